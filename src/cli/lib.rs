@@ -37,6 +37,7 @@ use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, count, erase, get, pipe, produce, tail, work};
 use klamm_observe::printable;
 pub use klamm_storage::disk::Allocator;
+use klamm_storage::disk::{raise_open_files_limit, restore_open_files_limit};
 
 /// Apache Kafka's core as one Unix program.
 ///
@@ -206,6 +207,8 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return print_clap(error),
     };
+    raise_open_files_limit();
+    klamm_net::credential_program::prepare_with(restore_open_files_limit);
     klamm_cli_base::embedded::install(embedded::start);
     let mut output = Output::new();
     if !matches!(matches.subcommand_name(), Some("backup")) {

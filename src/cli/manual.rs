@@ -50,8 +50,9 @@ pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
         }
         name => format!("cannot display the page with man; 'klamm {name} --help' has the same content"),
     };
-    let mut man =
-        Process::new("man").args(["-l", "-"]).stdin(Stdio::piped()).spawn().with_context(instead)?;
+    let mut man = Process::new("man");
+    klamm_storage::disk::restore_open_files_limit(&mut man);
+    let mut man = man.args(["-l", "-"]).stdin(Stdio::piped()).spawn().with_context(instead)?;
     // A broken pipe means that the user quit the pager early.
     let _ = man.stdin.take().map(|mut stdin| stdin.write_all(&page));
     if man.wait()?.success() { Ok(Exit::Done) } else { Err(anyhow!(instead())) }

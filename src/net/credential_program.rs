@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::mpsc;
+use std::sync::{OnceLock, mpsc};
 use std::time::Duration;
 
 use klamm_types::print_duration;
@@ -14,9 +14,18 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const OUTPUT_BYTES_MAX: u64 = 1 << 20;
 
 static RUNNING: Mutex<Vec<Pid>> = Mutex::new(Vec::new());
+static PREPARE: OnceLock<fn(&mut Command)> = OnceLock::new();
+
+/// Lets the binary undo, for each program, what it has changed in its own process. Only the first call has an effect.
+pub fn prepare_with(prepare: fn(&mut Command)) {
+    PREPARE.get_or_init(|| prepare);
+}
 
 /// Blocks. An error continues a sentence that begins with the program's name.
 pub fn run(command: &mut Command) -> Result<Output, String> {
+    if let Some(prepare) = PREPARE.get() {
+        prepare(command);
+    }
     run_within(command, TIMEOUT)
 }
 

@@ -14,6 +14,7 @@ pub mod backlog;
 pub mod budget;
 pub mod connection;
 pub mod credential_program;
+pub mod descriptors;
 pub mod frames;
 mod hold;
 pub mod http;

@@ -17,6 +17,7 @@ use tracing::{debug, info, warn};
 
 use super::budget::Budget;
 use super::connection::{Closed, Connection};
+use super::descriptors::has_room_for;
 use super::quotas::{ConnectionQuotas, ConnectionSlot, Rejected};
 use super::repeats::Repeats;
 use super::socket::Socket;
@@ -291,7 +292,10 @@ impl<S: Service> SocketServer<S> {
 
 async fn accept_forever<S: Service>(shared: &Arc<Shared<S>>, listener: &Listener) {
     loop {
+        let has_priority = || shared.quotas.is_between_nodes(&listener.name);
         match listener.accept().await {
+            Ok((Socket::Tcp(stream), _)) if !has_room_for(&stream, has_priority()) => {}
+            Ok((Socket::Unix(stream), _)) if !has_room_for(&stream, has_priority()) => {}
             Ok((socket, peer)) => match shared.quotas.admit(&peer.listener, peer.ip).await {
                 Ok(slot) => admit(shared, listener, socket, peer, slot),
                 Err(rejected) => reject(shared, socket, &peer, rejected),

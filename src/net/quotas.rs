@@ -177,6 +177,12 @@ impl ConnectionQuotas {
         self.shared.state.lock().limits.overrides.clone()
     }
 
+    /// Whether `listener` is the protected one, or a controller's, which has no limit.
+    pub(crate) fn is_between_nodes(&self, listener: &str) -> bool {
+        let limits = &self.shared.state.lock().limits;
+        limits.protects(listener) || limits.all == ConnectionLimit::NONE
+    }
+
     pub fn set_address_rates(&self, rates: AddressRates) {
         self.shared.state.lock().address_rates = rates;
     }

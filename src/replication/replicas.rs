@@ -48,9 +48,7 @@ impl Partition {
         let PartitionState { log, role: Role::Leader(leader), .. } = &mut *locked else {
             return Err(PartitionError::NotLeader);
         };
-        let outcome = read_log(log, spec, start, log.log_end_offset());
-        log.limit_open_files();
-        let mut outcome = outcome?;
+        let mut outcome = read_log(log, spec, start, log.log_end_offset())?;
         if outcome.is_remote {
             return Err(
                 ReadError::NotLocal { requested: spec.from, start: log.local_log_start_offset() }.into()

@@ -48,13 +48,17 @@ pub enum StorageError {
     Rejected(String),
 }
 
+/// Whether the error is ENOSPC or EDQUOT.
+pub(crate) fn is_out_of_space(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 /// The remedy to append to an ENOSPC or EDQUOT error; empty for other errors.
 pub fn disk_full_hint(error: &io::Error) -> &'static str {
-    match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            ": free a few MiB there and restart; then topics can be deleted and records trimmed"
-        }
-        _ => "",
+    if is_out_of_space(error) {
+        ": free a few MiB there and restart; then topics can be deleted and records trimmed"
+    } else {
+        ""
     }
 }
 

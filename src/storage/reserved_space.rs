@@ -5,11 +5,17 @@
 //! | used                                             | free: for records | reserved for the node's own files |
 //! ```
 //! Other programs can fill the disk too. Part of the reserve is therefore preallocated beyond the end of the lock file,
-//! which still reads as empty. A startup that finds the disk full releases it first.
+//! which still reads as empty. A startup that finds the disk full releases it first, and a write that finds the disk full
+//! takes from it what it needs.
 
+use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
+use std::sync::{Arc, Weak};
+
+use parking_lot::Mutex;
 
 use super::disk::{DiskLock, DiskSpace};
+use super::error::is_out_of_space;
 
 /// The reserve of a large disk.
 const RESERVED_BYTES_MAX: u64 = 64 << 20;
@@ -17,8 +23,10 @@ const RESERVED_BYTES_MAX: u64 = 64 << 20;
 const RESERVED_DIVISOR: u64 = 16;
 /// Half of the reserve is preallocated, up to this limit.
 const PREALLOCATED_BYTES_MAX: u64 = 8 << 20;
-/// The most that is written between two checks of the free space.
-const CHECK_INTERVAL_BYTES: i64 = 16 << 20;
+/// The longest time for which a check of the free space is trusted.
+const CHECK_INTERVAL_MS: u64 = 20;
+/// After a write has taken a part, the rest is preallocated again in units of this fraction.
+const PREALLOCATION_STEPS: u64 = 32;
 
 const LOG_TARGET: &str = "klamm_storage::room";
 
@@ -32,19 +40,40 @@ impl DiskSpace {
         // Less than a page would fit one small record at best.
         self.usable_bytes < reserved_bytes(self) + 4_096
     }
+
+    /// Whether next to nothing is left of the reserve.
+    pub(crate) fn lacks_reserve(self) -> bool {
+        self.usable_bytes < reserved_bytes(self) / 64
+    }
 }
 
-/// Preallocates part of the reserve. If space is too short, releases it for the startup instead, and returns `false`.
-pub(super) fn preallocate(lock: &dyn DiskLock, space: DiskSpace) -> bool {
-    let bytes = (reserved_bytes(space) / 2).min(PREALLOCATED_BYTES_MAX);
-    // Leave the same amount again for what the startup writes.
-    let has_space = space.usable_bytes > 2 * bytes;
-    let needed = if has_space { bytes } else { 0 };
-    if let Err(error) = lock.reserve_space(needed) {
+fn preallocated_bytes(space: DiskSpace) -> u64 {
+    (reserved_bytes(space) / 2).min(PREALLOCATED_BYTES_MAX)
+}
+
+/// The part of the reserve that is held by the lock file.
+#[derive(Debug)]
+struct Preallocation {
+    /// Weak, so that an open segment does not keep the directory locked.
+    lock: Weak<dyn DiskLock>,
+    bytes: u64,
+    is_whole: bool,
+}
+
+impl Preallocation {
+    /// Returns false if the disk or the user's quota has no room for `bytes`.
+    fn set(&self, bytes: u64) -> bool {
+        let Some(Err(error)) = self.lock.upgrade().map(|lock| lock.reserve_space(bytes)) else { return true };
         // Not every file system supports fallocate.
-        tracing::debug!(target: LOG_TARGET, %error, needed, "cannot preallocate reserved space in the lock file");
+        tracing::debug!(target: LOG_TARGET, %error, bytes, "cannot preallocate reserved space in the lock file");
+        !is_out_of_space(&error)
     }
-    has_space
+
+    /// Takes back what has been released. Returns whether there was room for it.
+    fn refill(&mut self) -> bool {
+        self.is_whole = self.is_whole || self.set(self.bytes);
+        self.is_whole
+    }
 }
 
 /// Tracks how much a log directory may still write.
@@ -52,23 +81,64 @@ pub(super) fn preallocate(lock: &dyn DiskLock, space: DiskSpace) -> bool {
 pub(super) struct SpaceBudget {
     /// Bytes that may be written before the next check.
     left: AtomicI64,
+    checked_ms: AtomicI64,
     is_exhausted: AtomicBool,
+    preallocation: Mutex<Option<Preallocation>>,
 }
 
 impl SpaceBudget {
-    /// Whether `bytes` of records may be written. Calls `query_space` only occasionally.
-    pub(super) fn has(&self, bytes: u64, query_space: impl FnOnce() -> Option<DiskSpace>) -> bool {
+    /// Preallocates part of the reserve. If space is too short, releases it for the startup instead, and returns `false`.
+    pub(super) fn preallocate(&self, lock: &Arc<dyn DiskLock>, space: DiskSpace) -> bool {
+        let bytes = preallocated_bytes(space);
+        // Leave the same amount again for what the startup writes.
+        let has_space = space.usable_bytes > 2 * bytes;
+        let preallocation = Preallocation { lock: Arc::downgrade(lock), bytes, is_whole: has_space };
+        preallocation.set(if has_space { bytes } else { 0 });
+        *self.preallocation.lock() = Some(preallocation);
+        has_space
+    }
+
+    /// Runs `write`. If that is refused for lack of space, releases the preallocation and runs it once more. Records are then
+    /// rejected until the preallocation is whole again. `write` must be repeatable, which a sync is not.
+    pub(super) fn with_reserve<T>(&self, mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        let error = match write() {
+            Err(error) if is_out_of_space(&error) => error,
+            outcome => return outcome,
+        };
+        let Some(preallocation) = &mut *self.preallocation.lock() else { return Err(error) };
+        self.left.store(0, Ordering::Relaxed);
+        preallocation.is_whole = false;
+        preallocation.set(0);
+        let outcome = write();
+        // The program that has filled the disk would take the rest.
+        let step_bytes = preallocation.bytes / PREALLOCATION_STEPS;
+        (1..PREALLOCATION_STEPS).rev().any(|steps| preallocation.set(steps * step_bytes));
+        outcome
+    }
+
+    /// Whether `bytes` of records may be written. With the time, it calls `query_space` only occasionally.
+    pub(super) fn has(
+        &self,
+        bytes: u64,
+        now_ms: Option<i64>,
+        query_space: impl FnOnce() -> Option<DiskSpace>,
+    ) -> bool {
         let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
-        if self.left.fetch_sub(bytes, Ordering::Relaxed) > bytes {
+        let age_ms =
+            now_ms.map_or(u64::MAX, |now_ms| now_ms.abs_diff(self.checked_ms.load(Ordering::Relaxed)));
+        if age_ms < CHECK_INTERVAL_MS && self.left.fetch_sub(bytes, Ordering::Relaxed) > bytes {
             return true;
         }
         // If statvfs fails, let the write report the error.
         let Some(space) = query_space() else { return true };
         let free = space.usable_bytes.saturating_sub(reserved_bytes(space));
         let free = i64::try_from(free).unwrap_or(i64::MAX);
-        let is_exhausted = free <= bytes;
-        let until_next_check = if is_exhausted { 0 } else { (free / 2).min(CHECK_INTERVAL_BYTES) };
-        self.left.store(until_next_check, Ordering::Relaxed);
+        let is_exhausted =
+            free <= bytes || !self.preallocation.lock().as_mut().is_none_or(Preallocation::refill);
+        // If another program fills the disk before the next check, these records fit into the preallocation.
+        let unchecked_max = (preallocated_bytes(space) / 2).cast_signed();
+        self.left.store(if is_exhausted { 0 } else { (free / 2).min(unchecked_max) }, Ordering::Relaxed);
+        self.checked_ms.store(now_ms.unwrap_or(0), Ordering::Relaxed);
         if self.is_exhausted.swap(is_exhausted, Ordering::Relaxed) != is_exhausted {
             let usable_bytes = space.usable_bytes;
             if is_exhausted {
@@ -100,12 +170,12 @@ mod tests {
     fn records_never_use_the_reserved_space() {
         let budget = SpaceBudget::default();
         let mut usable = 100 * MIB;
-        while budget.has(MIB, || space(usable / MIB)) {
+        while budget.has(MIB, Some(0), || space(usable / MIB)) {
             usable -= MIB;
         }
         assert_eq!(usable, 11 * MIB, "10 of 160 MiB are kept");
-        assert!(!budget.has(1, || space(10)), "the next look is at once");
-        assert!(budget.has(MIB, || space(50)), "there is room again");
+        assert!(!budget.has(1, Some(0), || space(10)), "the next look is at once");
+        assert!(budget.has(MIB, Some(0), || space(50)), "there is room again");
     }
 
     #[test]
@@ -113,11 +183,49 @@ mod tests {
         let budget = SpaceBudget::default();
         let mut looks = 0;
         for _ in 0..1_000 {
-            assert!(budget.has(1 << 10, || {
+            assert!(budget.has(1 << 10, Some(0), || {
                 looks += 1;
                 space(100)
             }));
         }
         assert_eq!(looks, 1);
+        assert!(!budget.has(1, Some(1_000), || space(0)), "another program has filled the disk");
+    }
+
+    /// Holds up to `room` bytes.
+    #[derive(Debug)]
+    struct Lock {
+        room: Mutex<u64>,
+        held: Mutex<u64>,
+    }
+
+    impl DiskLock for Lock {
+        fn reserve_space(&self, bytes: u64) -> io::Result<()> {
+            if bytes > *self.room.lock() {
+                return Err(io::ErrorKind::QuotaExceeded.into());
+            }
+            *self.held.lock() = bytes;
+            Ok(())
+        }
+    }
+
+    #[test]
+    fn a_refused_write_takes_from_the_preallocation_and_records_wait_until_that_is_whole() {
+        let lock = Arc::new(Lock { room: (5 * MIB).into(), held: 0.into() });
+        let budget = SpaceBudget::default();
+        assert!(budget.preallocate(&(Arc::clone(&lock) as _), space(100).unwrap()));
+        let write = || {
+            if *lock.held.lock() > 0 {
+                return Err(io::ErrorKind::QuotaExceeded.into());
+            }
+            *lock.room.lock() -= MIB;
+            Ok(())
+        };
+        budget.with_reserve(write).unwrap();
+        assert!((3 * MIB..=4 * MIB).contains(&*lock.held.lock()));
+        assert!(!budget.has(1, Some(0), || space(100)), "statvfs does not show a quota");
+        *lock.room.lock() = 50 * MIB;
+        assert!(budget.has(1, Some(0), || space(100)));
+        assert_eq!(*lock.held.lock(), 5 * MIB);
     }
 }

@@ -41,6 +41,10 @@ pub trait SegmentSource: fmt::Debug + Send + Sync {
     fn has_checksums(&self, _offset: Offset) -> bool {
         false
     }
+    /// See [`Disk::is_near_open_files_limit`].
+    fn is_near_open_files_limit(&self) -> bool {
+        false
+    }
     /// The largest timestamp of a segment, if it is known without reading.
     fn max_timestamp_ms(&self, _base: Offset) -> Option<i64> {
         None
@@ -75,6 +79,10 @@ impl PartitionFiles {
 }
 
 impl SegmentSource for PartitionFiles {
+    fn is_near_open_files_limit(&self) -> bool {
+        self.disk.is_near_open_files_limit()
+    }
+
     fn location(&self) -> &Path {
         &self.dir
     }

@@ -5,6 +5,7 @@
 
 mod backoff;
 mod clock;
+mod descriptors;
 mod ids;
 mod order;
 mod plural;
@@ -19,6 +20,7 @@ mod uuid;
 
 pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SystemClock};
+pub use descriptors::DescriptorBudget;
 pub use ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 pub use order::Order;
 pub use plural::plural;

@@ -19,7 +19,7 @@ use klamm_copier::backup_source::BackupSource;
 use klamm_copier::directory_target::{DirectoryTarget, Settings};
 use klamm_log_reader::backup::Backup;
 use klamm_storage::RealDisk;
-use klamm_storage::disk::raise_open_files_limit;
+use klamm_storage::disk::descriptor_budget;
 use klamm_types::parse_duration;
 
 use crate::copying::{self, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
@@ -34,7 +34,7 @@ const BUCKET_INTERVAL: Duration = Duration::from_secs(300);
 const CLAIMS_MAX: u32 = 3;
 
 /// An open log has three files, and its indexes cache up to 20 KiB.
-const OPEN_FILES_MAX: u64 = 600;
+const OPEN_FILES_MAX: usize = 600;
 
 /// Copy a cluster into a log directory, with identical offsets
 ///
@@ -136,8 +136,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return copying::block_on(into_bucket(args, &settings, output));
     }
     // The other files are sockets, and those that a sync opens.
-    let files_max = raise_open_files_limit().map_or(OPEN_FILES_MAX, |limit| OPEN_FILES_MAX.min(limit / 4));
-    let disk = RealDisk::with_files_max(usize::try_from(files_max)?);
+    let disk = RealDisk::with_files_max(OPEN_FILES_MAX.min(descriptor_budget().limit / 4));
     let target = DirectoryTarget::new(disk, &args.backup, settings, warn_directly)?;
     copying::block_on(back_up(args, target, None, output))
 }

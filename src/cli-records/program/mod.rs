@@ -16,6 +16,7 @@ use std::time::Duration;
 
 pub(crate) use delimiters::delimiters;
 pub(crate) use input::Input;
+use klamm_storage::disk::restore_open_files_limit;
 use klamm_types::Clock;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::sys::signal::{Signal, killpg};
@@ -127,6 +128,7 @@ pub(crate) fn command(words: &[OsString]) -> io::Result<Command> {
     };
     let mut command = Command::new(program);
     command.args(arguments);
+    restore_open_files_limit(&mut command);
     Ok(command)
 }
 

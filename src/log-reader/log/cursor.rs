@@ -81,6 +81,11 @@ impl LogCursor {
             Err(error) if self.log.is_salvaged && !matches!(error, StorageError::Damaged(_)) => {
                 Err(self.skip_segment(&error)?.into())
             }
+            // A reader has a cursor for each partition.
+            Ok(read) if self.log.source.is_near_open_files_limit() => {
+                self.at = None;
+                Ok(read)
+            }
             read => read,
         }
     }

@@ -22,6 +22,7 @@ use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
 pub use super::body::{BodyError, BodyReader};
+use crate::descriptors::has_room_for;
 use crate::listener::ACCEPT_BACKOFF;
 use crate::tls::TlsServer;
 
@@ -81,6 +82,7 @@ impl HttpServer {
                 continue;
             }
             match listener.accept().await {
+                Ok((tcp, _)) if !has_room_for(&tcp, true) => {}
                 Ok((tcp, from)) => drop(connections.spawn(Arc::clone(&server).connection(tcp, from.ip()))),
                 Err(error) => {
                     warn!("cannot accept a connection for {}: {error}", server.name);

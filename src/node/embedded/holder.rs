@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::BrokerConfig;
+use klamm_net::descriptors::has_room_for;
 use klamm_net::socket::Socket;
 use klamm_server::Work;
 use klamm_storage::disk::{LockError, OnClaim, Reservation};
@@ -215,7 +216,8 @@ impl Acceptor {
     async fn accept(self, listener: UnixListener, directory: Arc<SocketDirectory>) {
         let clock = SystemClock::new();
         loop {
-            let Ok((stream, _)) = listener.accept().await else {
+            let accepted = listener.accept().await.ok();
+            let Some((stream, _)) = accepted.filter(|(stream, _)| has_room_for(stream, true)) else {
                 clock.wait(ACCEPT_BACKOFF).await;
                 continue;
             };

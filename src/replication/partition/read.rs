@@ -22,13 +22,11 @@ impl Partition {
     /// Reads the records that a consumer may see. Followers serve this too, unless `spec.leader_only`.
     pub fn read(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
         let end = |log: &Log| spec.isolation.limit_in(log);
-        let (mut locked, start) = self.lock_to_read(spec, end)?;
+        let (locked, start) = self.lock_to_read(spec, end)?;
         if spec.leader_only && !matches!(locked.role, Role::Leader(_)) {
             return Err(PartitionError::NotLeader);
         }
-        let outcome = read_log(&locked.log, spec, start, end(&locked.log));
-        locked.limit_open_files();
-        outcome
+        read_log(&locked.log, spec, start, end(&locked.log))
     }
 
     /// Locks the partition once the start of the read is in the page cache. `end` returns the reader's upper limit.

@@ -108,8 +108,8 @@ impl Snapshot {
     }
 }
 
-/// The guard of a partition's lock. On release it queues any flush that the log needs, so that no append path can
-/// forget to.
+/// The guard of a partition's lock. On release it queues any flush that the log needs, and closes its files if too
+/// many are open, so that no path can forget to.
 pub(crate) struct Locked<'a> {
     partition: &'a Partition,
     held: MutexGuard<'a, PartitionState>,
@@ -135,11 +135,6 @@ impl<'a> Locked<'a> {
             debug_assert_ne!(following.leader, self.partition.context().node(), "{id} follows itself");
         }
     }
-
-    /// Closes the log's files if too many are open, without marking it as modified.
-    pub(crate) fn limit_open_files(&mut self) {
-        self.held.log.limit_open_files();
-    }
 }
 
 impl Drop for Locked<'_> {
@@ -150,6 +145,7 @@ impl Drop for Locked<'_> {
         if self.is_touched {
             self.partition.context().touch();
         }
+        self.held.log.limit_open_files();
         if self.held.log.take_flush_request() {
             self.partition.flush_soon();
         }

@@ -88,7 +88,6 @@ fn find(
             from = from.max(log.log_start_offset());
             let slice = log.read(from, log.high_watermark(), 1, true)?;
             let aborted = log.aborted_transactions(from, slice.upper_bound)?;
-            log.limit_open_files();
             Ok((slice.region, aborted))
         });
         let (batch, aborted) = match local {

@@ -225,11 +225,7 @@ impl ShareSlot {
         &self,
         query: impl FnOnce(&Log) -> Result<T, PartitionError>,
     ) -> Result<T, ApiError> {
-        let outcome = self.partition.with_log(self.epoch.0, |log| {
-            let outcome = query(log);
-            log.limit_open_files();
-            outcome
-        });
+        let outcome = self.partition.with_log(self.epoch.0, |log| query(log));
         outcome.map_err(|error| match error {
             // Share consumers do not track leader epochs.
             PartitionError::FencedLeaderEpoch { .. } => ErrorCode::NotLeaderOrFollower.into(),

@@ -173,6 +173,9 @@ fn work(core: &Core, job: Job) {
         Job::Flush => {
             core.partitions.all().iter().for_each(|partition| flush_if_due(partition, now_ms));
         }
+        // A periodic checkpoint can wait for space, but one that fails takes its directory offline.
+        Job::RecoveryPoints | Job::LogStartOffsets | Job::CleanerPoints | Job::HighWatermarks
+            if core.directories.are_out_of_space() => {}
         Job::RecoveryPoints => checkpoint(core, Checkpoint::RecoveryPoint),
         Job::LogStartOffsets => checkpoint(core, Checkpoint::LogStartOffset),
         Job::CleanerPoints => checkpoint(core, Checkpoint::Cleaner),

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use super::backup::{Marker, RELEASE_FILE};
 use super::checkpoint::MetaProperties;
 use super::directory::{DirectoryError, LogDirectory, PlannedLog};
-use super::disk::{Disk, raise_open_files_limit};
+use super::disk::{Disk, DiskSpace};
 use super::error::StorageError;
 use super::last_command::LastCommand;
 use super::log::Log;
@@ -40,13 +40,11 @@ pub struct LogDirectories {
 }
 
 impl LogDirectories {
-    /// Locks and reads all directories, and raises the process's open files limit to its maximum. Directories with I/O
-    /// errors are listed in [`LogDirectories::failed`].
+    /// Locks and reads all directories. Directories with I/O errors are listed in [`LogDirectories::failed`].
     ///
     /// # Errors
     /// A directory is locked by another broker or has a malformed `meta.properties`, or all of them failed.
     pub fn open(disk: &Arc<dyn Disk>, paths: &[PathBuf]) -> Result<Self, DirectoryError> {
-        tracing::debug!(limit = raise_open_files_limit(), "open files limit");
         let mut directories = Vec::with_capacity(paths.len());
         let mut failed = Vec::new();
         for path in paths {
@@ -423,6 +421,11 @@ impl LogDirectories {
         }
     }
 
+    /// Whether other programs have taken even the reserved space of every disk.
+    pub fn are_out_of_space(&self) -> bool {
+        self.working_log_dirs().all(|directory| directory.space().is_ok_and(DiskSpace::lacks_reserve))
+    }
+
     /// The last step of a clean shutdown, after all logs are closed: writes the checkpoints and the clean shutdown
     /// files. Returns the number of clean directories.
     pub fn finish_clean(
@@ -431,7 +434,7 @@ impl LogDirectories {
         broker_epoch: i64,
         command: Option<&LastCommand>,
     ) -> usize {
-        if self.directories.iter().any(|directory| !directory.context().disk.has_space(0)) {
+        if self.directories.iter().any(|directory| !directory.context().disk.has_space(0, None)) {
             // No reader is left, and a user who deleted data on a full disk needs the space now.
             self.tick(i64::MAX);
         }

@@ -30,7 +30,6 @@ use super::offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 use super::options::LogOptions;
 use super::partition_dir::{DirKind, METADATA_TOPIC, PartitionDir};
 use super::recovery::{OpenHints, Recovered};
-use super::reserved_space;
 
 /// Why a log directory cannot be used.
 #[derive(Debug, Error)]
@@ -66,7 +65,7 @@ pub struct LogDirectory {
     /// Logs that were found but not yet opened or renamed. The directory is not marked clean while any remain.
     unopened: AtomicUsize,
     partitions: AtomicUsize,
-    lock: Box<dyn DiskLock>,
+    lock: Arc<dyn DiskLock>,
 }
 
 impl fmt::Debug for LogDirectory {
@@ -89,7 +88,7 @@ impl LogDirectory {
         let guarded = GuardedDisk::new(Arc::clone(disk), path);
         let health = Arc::clone(guarded.health());
         let disk: Arc<dyn Disk> = guarded;
-        let lock = disk.lock(&path.join(LOCK_FILE))?;
+        let lock = disk.lock(&path.join(LOCK_FILE))?.into();
         let meta = read_meta(&*disk, path)?;
         let mark = path.join(CLEAN_SHUTDOWN_FILE);
         let clean = read_small(&*disk, &mark).map_err(StorageError::io("read", &mark))?;
@@ -143,7 +142,7 @@ impl LogDirectory {
     /// Durably removes the clean shutdown file; call it before any other write. Also preallocates reserved space or, on
     /// a full disk, frees what it can.
     pub fn remove_clean_shutdown_file(&self) -> Result<(), StorageError> {
-        if !reserved_space::preallocate(&*self.lock, self.space()?) {
+        if !self.health.budget.preallocate(&self.lock, self.space()?) {
             self.remove_deleted()?;
         }
         self.lock.claim();

@@ -18,6 +18,7 @@ mod job_control;
 mod links;
 mod location;
 mod lock;
+mod open_files;
 mod owner;
 mod region;
 mod stats;
@@ -29,8 +30,11 @@ use std::fs;
 use std::io;
 use std::io::{IoSlice, IoSliceMut};
 use std::ops::Deref;
+use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -38,15 +42,16 @@ use std::time::UNIX_EPOCH;
 
 pub use failures::{FailureWatch, is_failure_list};
 pub use job_control::StopRequests;
-use klamm_types::duration_of_ms;
+use klamm_types::{DescriptorBudget, duration_of_ms};
 use location::Location;
 pub use location::OpenDirectory;
 use lock::Locks;
 pub use lock::{DiskLock, LockError, LockFile, LockState, OnClaim, Reservation, RunningWriter};
 use nix::libc;
-use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use nix::unistd::Gid;
+pub use open_files::{descriptor_budget, raise_open_files_limit, restore_open_files_limit};
 use owner::NewEntry;
 pub use owner::is_shared_mode;
 pub use region::Region;
@@ -138,8 +143,9 @@ pub trait Disk: Send + Sync + fmt::Debug {
         false
     }
     fn space(&self, dir: &Path) -> io::Result<DiskSpace>;
-    /// Whether `bytes` of records may be written. Some space is reserved for the node's own files.
-    fn has_space(&self, _bytes: u64) -> bool {
+    /// Whether `bytes` of records may be written. Some space is reserved for the node's own files. With the time,
+    /// a recent check of the free space may be reused.
+    fn has_space(&self, _bytes: u64, _now_ms: Option<i64>) -> bool {
         true
     }
     fn stats(&self) -> &DiskStats;
@@ -255,6 +261,7 @@ fn read_page_cache(file: &fs::File, buffer: &mut [u8], position: u64) -> Option<
 #[derive(Debug)]
 pub struct RealDisk {
     stats: Arc<DiskStats>,
+    budget: DescriptorBudget,
     /// With this many open files, files are closed after use.
     files_max: usize,
     locks: Locks,
@@ -262,42 +269,40 @@ pub struct RealDisk {
 }
 
 impl RealDisk {
-    /// Keeps at most half of the open files limit open; connections need the rest.
+    /// Keeps as many files open as the [`DescriptorBudget`] allows.
     pub fn new() -> Arc<Self> {
-        Self::with_files_max(default_files_max())
+        Arc::new(Self::within_budget())
     }
 
     /// Like [`RealDisk::new`], and calls `on_claim` for each directory that is locked and about to be written.
     pub fn observed_by(on_claim: Arc<OnClaim>, flushes_early: bool) -> Arc<Self> {
-        Arc::new(Self {
-            stats: Arc::default(),
-            files_max: default_files_max(),
-            locks: Locks::observed_by(on_claim),
-            flushes_early,
-        })
+        Arc::new(Self { locks: Locks::observed_by(on_claim), flushes_early, ..Self::within_budget() })
     }
 
     /// A disk that closes files after use once `files_max` are open.
     pub fn with_files_max(files_max: usize) -> Arc<Self> {
-        Arc::new(Self { stats: Arc::default(), files_max, locks: Locks::default(), flushes_early: false })
+        Arc::new(Self { files_max, ..Self::within_budget() })
     }
-}
 
-fn default_files_max() -> usize {
-    let limit = getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(_, hard)| hard);
-    usize::try_from(limit / 2).unwrap_or(usize::MAX)
+    fn within_budget() -> Self {
+        let budget = descriptor_budget();
+        let files_max = budget.kept_files_max();
+        Self { stats: Arc::default(), budget, files_max, locks: Locks::default(), flushes_early: false }
+    }
 }
 
 #[derive(Debug)]
 struct RealFile {
     file: Arc<fs::File>,
     kind: FileKind,
+    has_reserved_descriptor: bool,
     stats: Arc<DiskStats>,
 }
 
 impl Drop for RealFile {
     fn drop(&mut self) {
         self.stats.open_files.fetch_sub(1, Ordering::Relaxed);
+        self.stats.reserved_descriptors.fetch_sub(self.has_reserved_descriptor.into(), Ordering::Relaxed);
     }
 }
 
@@ -319,7 +324,9 @@ impl Disk for RealDisk {
         let kind = FileKind::of(path);
         self.stats.of(kind).opens.fetch_add(1, Ordering::Relaxed);
         self.stats.open_files.fetch_add(1, Ordering::Relaxed);
-        Ok(Arc::new(RealFile { file, kind, stats: Arc::clone(&self.stats) }))
+        let has_reserved_descriptor = self.budget.is_reserved(file.as_raw_fd());
+        self.stats.reserved_descriptors.fetch_add(has_reserved_descriptor.into(), Ordering::Relaxed);
+        Ok(Arc::new(RealFile { file, kind, has_reserved_descriptor, stats: Arc::clone(&self.stats) }))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
@@ -389,6 +396,7 @@ impl Disk for RealDisk {
 
     fn is_near_open_files_limit(&self) -> bool {
         self.stats.open_files() >= self.files_max
+            || self.stats.reserved_descriptors.load(Ordering::Relaxed) >= self.budget.kept_reserved_max()
     }
 
     fn flushes_early(&self) -> bool {
@@ -491,18 +499,18 @@ impl DiskFile for RealFile {
     }
 
     fn region(&self, position: u64, len: usize) -> io::Result<Region> {
-        Ok(Region::File { file: Arc::clone(&self.file), position, len })
+        let region = Region::File { file: Arc::clone(&self.file), position, len };
+        // A response keeps a file of each partition open until it is sent.
+        if self.has_reserved_descriptor { region.read().map(Region::Bytes) } else { Ok(region) }
     }
 }
 
-/// Raises the soft limit of open files to the hard limit, because an active partition needs three. Returns the
-/// effective limit.
-pub fn raise_open_files_limit() -> Option<u64> {
-    let (soft, hard) = getrlimit(Resource::RLIMIT_NOFILE).ok()?;
-    if soft >= hard {
-        return Some(soft);
-    }
-    Some(if setrlimit(Resource::RLIMIT_NOFILE, hard, hard).is_ok() { hard } else { soft })
+/// Sets the soft and hard limits of open files in the process that `command` starts.
+fn set_files_limits_of(command: &mut Command, soft: u64, hard: u64) {
+    // This fails only if the hard limit has been lowered since, and the program then runs with that.
+    let set = move || setrlimit(Resource::RLIMIT_NOFILE, soft, hard).or(Ok(()));
+    // SAFETY: between fork and exec, the closure makes one system call, and neither allocates nor takes a lock.
+    unsafe { command.pre_exec(set) };
 }
 
 /// Makes glibc return large allocations to the system when they are freed. By default its mmap threshold adapts: after

@@ -65,6 +65,8 @@ pub struct DiskStats {
     kinds: [KindStats; FileKind::ALL.len()],
     /// Files that are open only for a region being sent are not counted.
     pub(super) open_files: AtomicUsize,
+    /// How many of the open files have descriptors that are reserved, because connections have the others.
+    pub(super) reserved_descriptors: AtomicUsize,
 }
 
 impl DiskStats {

@@ -4,6 +4,8 @@
 //! All logs of a log directory share one [`GuardedDisk`]. After a failed write, sync, rename or removal, or a read that
 //! returned EIO, every call fails with [`DirectoryOffline`] and nothing is retried. Regions that were already handed
 //! out stay readable. A segment that another program removes or shortens counts as a failed write.
+//!
+//! A write that is refused for lack of space has not failed yet: it is repeated once with the reserved space.
 
 mod segments;
 
@@ -29,6 +31,7 @@ pub struct DirectoryHealth {
     /// Not guarded.
     disk: Arc<dyn Disk>,
     segments: WatchedSegments,
+    pub(super) budget: SpaceBudget,
 }
 
 impl DirectoryHealth {
@@ -38,6 +41,7 @@ impl DirectoryHealth {
             failure: OnceLock::new(),
             disk,
             segments: WatchedSegments::default(),
+            budget: SpaceBudget::default(),
         })
     }
 
@@ -79,6 +83,11 @@ impl DirectoryHealth {
         op().inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
     }
 
+    /// Like [`Self::write_op`], for an operation that may need space and can be repeated.
+    fn allocating_op<T>(&self, what: &str, path: &Path, op: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+        self.write_op(what, path, || self.budget.with_reserve(op))
+    }
+
     /// Runs a read-only operation. Only EIO takes the directory offline.
     fn read_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
@@ -94,13 +103,12 @@ impl DirectoryHealth {
 pub struct GuardedDisk {
     inner: Arc<dyn Disk>,
     health: Arc<DirectoryHealth>,
-    budget: SpaceBudget,
 }
 
 impl GuardedDisk {
     pub fn new(inner: Arc<dyn Disk>, directory: &Path) -> Arc<Self> {
         let health = DirectoryHealth::new(directory, Arc::clone(&inner));
-        Arc::new(Self { inner, health, budget: SpaceBudget::default() })
+        Arc::new(Self { inner, health })
     }
 
     pub fn health(&self) -> &Arc<DirectoryHealth> {
@@ -118,7 +126,8 @@ struct GuardedFile {
 
 impl GuardedFile {
     /// `change` returns the file's new length, given the old one.
-    fn change(&self, what: &str, change: impl FnOnce(u64) -> io::Result<u64>) -> io::Result<()> {
+    fn change(&self, what: &str, mut change: impl FnMut(u64) -> io::Result<u64>) -> io::Result<()> {
+        let mut change = |len| self.health.budget.with_reserve(|| change(len));
         self.health.write_op(what, &self.path, || match &self.segment {
             Some(segment) => segment.change(&*self.health.disk, &self.path, &*self.inner, change),
             None => change(0).map(drop),
@@ -135,7 +144,7 @@ impl Disk for GuardedDisk {
         }
         let inner = match access {
             Access::Read | Access::Write => self.health.read_op("open", path, open),
-            Access::Create | Access::Replace => self.health.write_op("create", path, open),
+            Access::Create | Access::Replace => self.health.allocating_op("create", path, open),
         };
         let is_missing = inner.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
         if is_missing && access == Access::Write && segments.contains(path) {
@@ -155,13 +164,13 @@ impl Disk for GuardedDisk {
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.health.write_op("create", path, || self.inner.create_dir(path))
+        self.health.allocating_op("create", path, || self.inner.create_dir(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.health.segments.forget(from);
         self.health.segments.forget(to);
-        self.health.write_op("rename", from, || self.inner.rename(from, to))
+        self.health.allocating_op("rename", from, || self.inner.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -186,8 +195,8 @@ impl Disk for GuardedDisk {
         self.health.read_op("statvfs", dir, || self.inner.space(dir))
     }
 
-    fn has_space(&self, bytes: u64) -> bool {
-        self.budget.has(bytes, || self.space(&self.health.directory).ok())
+    fn has_space(&self, bytes: u64, now_ms: Option<i64>) -> bool {
+        self.health.budget.has(bytes, now_ms, || self.space(&self.health.directory).ok())
     }
 
     fn stats(&self) -> &DiskStats {
@@ -220,7 +229,8 @@ impl ReadFile for GuardedFile {
 impl DiskFile for GuardedFile {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         let end = position + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
-        self.change("write", |len| self.inner.write_at(pieces, position).map(|()| len.max(end)))
+        // A partial write advances the slices, so each attempt gets a copy of them.
+        self.change("write", |len| self.inner.write_at(&mut pieces.to_vec(), position).map(|()| len.max(end)))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {

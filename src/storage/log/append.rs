@@ -98,7 +98,7 @@ impl Log {
             next = batch.header.next_offset();
         }
         let is_record = matches!(origin, AppendOrigin::Client | AppendOrigin::Coordinator);
-        if is_record && !self.location.disk.has_space(bytes.len() as u64) {
+        if is_record && !self.location.disk.has_space(bytes.len() as u64, Some(now_ms)) {
             return Err(AppendError::DiskFull);
         }
         self.assign_epoch_start(epoch, self.log_end_offset);
@@ -120,7 +120,7 @@ impl Log {
         let active = &self.segments[self.segments.len() - 1];
         if active.size == 0
             || active.should_roll(&self.location, &params)?
-            || !self.location.disk.has_space(params.batch_bytes)
+            || !self.location.disk.has_space(params.batch_bytes, Some(now_ms))
         {
             return Ok(None);
         }

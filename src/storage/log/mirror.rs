@@ -49,7 +49,7 @@ impl Log {
         source_start: Offset,
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
-        if !self.location.disk.has_space(bytes.len() as u64) {
+        if !self.location.disk.has_space(bytes.len() as u64, Some(now_ms)) {
             return Err(AppendError::DiskFull);
         }
         let end = self.log_end_offset;

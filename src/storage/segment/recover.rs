@@ -341,7 +341,7 @@ impl Segment {
             path.display(),
             self.size - position
         );
-        if !location.disk.has_space(self.size - position) {
+        if !location.disk.has_space(self.size - position, None) {
             tracing::error!("{cut}, and the disk has no space for a copy of them");
             return Ok(());
         }

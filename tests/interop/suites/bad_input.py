@@ -125,7 +125,7 @@ def limits_10000_idle_connections(bootstrap):
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     try:
         with contextlib.ExitStack() as stack:
-            for number in range(min(9_950, hard - 500)):
+            for number in range(min(9_950, hard * 3 // 4 - 500)):
                 stack.enter_context(Connection(bootstrap))
                 if number % 40 == 39:
                     # The queue of connections to accept holds 50: behind an answer it is empty.

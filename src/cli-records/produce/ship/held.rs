@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_storage::disk::descriptor_budget;
 use klamm_types::Order as _;
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
 
@@ -41,6 +42,7 @@ impl HeldFiles {
 
     /// Keeps those of `files` open that may still get lines, or have some that are not sent.
     pub(super) fn update(&mut self, mut files: Vec<(&Found, &Position)>, now_ms: i64) {
+        let files_max = FILES_MAX.min(descriptor_budget().limit / 4);
         let mut before = std::mem::take(&mut self.open);
         files.order_by_key(|(file, _)| std::cmp::Reverse(file.stamp.modified_ns));
         for (file, position) in files {
@@ -51,7 +53,7 @@ impl HeldFiles {
                     !file.is_rotated || position.unsent_bytes() > 0 || file.stamp.idle_ms(now_ms) < ROTATED_MS
                 }
             };
-            if (is_active || !position.is_read) && self.open.len() < FILES_MAX {
+            if (is_active || !position.is_read) && self.open.len() < files_max {
                 let open = before.remove(&file.stamp.inode).or_else(|| file.open_file().ok().map(Arc::new));
                 self.open.extend(open.map(|open| (file.stamp.inode, open)));
             } else if let Some(held) = &file.held {
