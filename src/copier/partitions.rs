@@ -3,11 +3,15 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_types::MessageLimit;
 use klamm_types::{Backoff, TopicName, TopicPartition};
 
 use super::fetcher::Ticket;
 use super::reading::{Plan, Progress, TombstoneWatch};
 use super::{Bounds, Description, GroupOffset, PartitionReport, Position};
+
+/// How often each warning about a partition is repeated. There can be thousands of partitions.
+const WARNING_INTERVAL: Duration = Duration::from_secs(3_600);
 
 const BACKOFF: Backoff = Backoff { first: Duration::from_millis(50), max: Duration::from_secs(1) };
 
@@ -32,8 +36,8 @@ pub(super) struct Partition {
     first_pass: TombstoneWatch,
     /// How often it has begun again since it last caught up.
     pub(super) recopies: u32,
-    pub(super) has_warned_of_slow_pass: bool,
-    pub(super) has_warned_of_hole: bool,
+    pub(super) slow_pass_warnings: MessageLimit,
+    pub(super) hole_warnings: MessageLimit,
     /// The target's start, and its end.
     copied: Option<Bounds>,
     /// Whether the source has confirmed that it continues the copy.
@@ -63,8 +67,8 @@ impl Partition {
             bounds: None,
             first_pass: TombstoneWatch::default(),
             recopies: 0,
-            has_warned_of_slow_pass: false,
-            has_warned_of_hole: false,
+            slow_pass_warnings: MessageLimit::new(1, WARNING_INTERVAL),
+            hole_warnings: MessageLimit::new(1, WARNING_INTERVAL),
             copied: None,
             is_verified: false,
             first_offset: None,

@@ -12,11 +12,13 @@ use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::os::fd::AsFd;
 use std::os::unix::fs::FileTypeExt as _;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 use anstyle::{AnsiColor, Style};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use klamm_observe::{acts, printable};
+use klamm_types::{Clock as _, SystemClock};
 use nix::fcntl::{FcntlArg, fcntl};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use serde::Serialize;
@@ -24,7 +26,7 @@ pub use table::Table;
 use tokio::sync::watch;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
-use crate::exit::StdoutClosed;
+use crate::exit::{StdoutClosed, is_signalled};
 
 const BUFFER_BYTES: usize = 64 << 10;
 const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
@@ -60,6 +62,7 @@ pub struct Output {
     /// Data bytes written so far, including buffered ones.
     accepted_bytes: u64,
     has_printed_error: bool,
+    is_optional_after_signal: bool,
 }
 
 /// How much of stdout its reader has consumed.
@@ -84,7 +87,15 @@ impl Output {
             _ => None,
         };
         let (is_pipe, is_socket) = kind.map_or((false, false), |kind| (kind.is_fifo(), kind.is_socket()));
-        Self { sink, is_terminal, is_pipe, is_socket, accepted_bytes: 0, has_printed_error: false }
+        Self {
+            sink,
+            is_terminal,
+            is_pipe,
+            is_socket,
+            accepted_bytes: 0,
+            has_printed_error: false,
+            is_optional_after_signal: false,
+        }
     }
 
     pub fn discard() -> Self {
@@ -95,6 +106,7 @@ impl Output {
             is_socket: false,
             accepted_bytes: 0,
             has_printed_error: false,
+            is_optional_after_signal: false,
         }
     }
 
@@ -203,6 +215,12 @@ impl Output {
         self.flush()
     }
 
+    /// Ignores the errors of stdout once a signal has arrived, which may have ended its reader, so that the command can finish
+    /// its work.
+    pub fn ignore_errors_after_signal(&mut self) {
+        self.is_optional_after_signal = true;
+    }
+
     /// Prints an informational message on stderr.
     pub fn info(&mut self, message: impl fmt::Display) {
         self.emit("", Style::new(), &printable(&message.to_string()));
@@ -278,6 +296,7 @@ impl Output {
             is_socket: false,
             accepted_bytes: 0,
             has_printed_error: false,
+            is_optional_after_signal: false,
         }
     }
 
@@ -304,6 +323,12 @@ pub fn warn_directly(message: impl fmt::Display) {
 /// Like [`Output::info`], for code that has no [`Output`].
 pub fn note_directly(message: impl fmt::Display) {
     write_message("note: ", Style::new().bold(), &printable(&message.to_string()));
+}
+
+/// The time for a [`klamm_types::MessageLimit`], in code that has no clock.
+pub fn message_time() -> Duration {
+    static CLOCK: LazyLock<Arc<SystemClock>> = LazyLock::new(SystemClock::new);
+    CLOCK.elapsed()
 }
 
 /// Whether a person reads the messages, so that a [`hint`] is worth finding.
@@ -384,7 +409,10 @@ impl Default for Output {
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let accepted = match &mut self.sink {
-            Sink::Stdout(stdout) => stdout.write(bytes).map_err(StdoutClosed::mark),
+            Sink::Stdout(stdout) => match stdout.write(bytes) {
+                Err(_) if self.is_optional_after_signal && is_signalled() => Ok(bytes.len()),
+                written => written.map_err(StdoutClosed::mark),
+            },
             Sink::Missing => Err(io::Error::other("standard output is closed")),
             Sink::Discard => Ok(bytes.len()),
             Sink::Memory(memory) => memory.write(bytes),
@@ -395,7 +423,10 @@ impl Write for Output {
 
     fn flush(&mut self) -> io::Result<()> {
         match &mut self.sink {
-            Sink::Stdout(stdout) => stdout.flush().map_err(StdoutClosed::mark),
+            Sink::Stdout(stdout) => match stdout.flush() {
+                Err(_) if self.is_optional_after_signal && is_signalled() => Ok(()),
+                flushed => flushed.map_err(StdoutClosed::mark),
+            },
             Sink::Missing | Sink::Discard => Ok(()),
             Sink::Memory(_) => Ok(()),
         }

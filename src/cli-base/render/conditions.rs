@@ -2,14 +2,14 @@
 
 use klamm_query::{LineFormat, Outcome, Query, QueryError};
 use klamm_record::RecordRef;
-use klamm_types::plural;
+use klamm_types::{MessageLimit, plural};
 
 use crate::exit::usage;
-use crate::output::{Output, warn_directly};
+use crate::output::{Output, message_time, warn_directly};
 use crate::schemas::Decoded;
 
-pub const NOT_JSON_REMEDY: &str =
-    "'-R' and '--parse' read lines of text, and '--schemas' decodes Avro and Protobuf";
+pub const NOT_JSON_REMEDY: &str = "'--parse json' expects such lines in a JSON log, '-R' and '--parse' read lines of text, \
+    and '--schemas' decodes Avro and Protobuf";
 
 /// Conditions that must all match.
 #[derive(Debug, Default, Clone)]
@@ -17,6 +17,7 @@ pub struct Conditions {
     queries: Vec<Query>,
     /// Since the last report.
     pub skipped: Skipped,
+    early_reports: MessageLimit,
     has_reported_not_json: bool,
     has_reported_failures: bool,
     has_reported_misfits: bool,
@@ -120,8 +121,11 @@ impl Conditions {
         self.report_order(output);
     }
 
-    /// Warns only the first time for each reason, for commands that follow a topic indefinitely.
+    /// Warns of a new reason at once, and of the others once a minute, for commands that follow a topic indefinitely.
     pub fn report_early(&mut self, output: &mut Output) {
+        if self.skipped != Skipped::default() && self.early_reports.admit(message_time()) {
+            return self.report(output);
+        }
         if !self.has_reported_not_json {
             self.report_not_json(output);
         }

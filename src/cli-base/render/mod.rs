@@ -101,7 +101,7 @@ impl Renderer {
         }
     }
 
-    /// Warns, once for each reason, of what is left out. For commands that may never end.
+    /// Warns, at a limited rate, of what is left out. For commands that may never end.
     pub fn report_early(&mut self, output: &mut Output) {
         self.selection.conditions.report_early(output);
         if let Layout::Csv { table, .. } = &mut self.layout {

@@ -3,11 +3,12 @@
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
+use klamm_cli_base::output::message_time;
 use klamm_cli_base::render::LogRecord;
 use klamm_record::RecordRef;
+use klamm_types::MessageLimit;
 use memchr::memmem;
 
-/// Checks records until it has found one.
 #[derive(Debug, Default)]
 pub(super) struct DelimiterCheck {
     /// Empty if records are not delimited.
@@ -16,6 +17,7 @@ pub(super) struct DelimiterCheck {
     /// With a format string, how often that prints the delimiter for each record.
     count_in_format: Option<usize>,
     warning: Option<String>,
+    limit: MessageLimit,
 }
 
 impl DelimiterCheck {
@@ -40,12 +42,14 @@ impl DelimiterCheck {
             Some(count) => self.in_formatted(written, count),
             None => self.in_delimited(record),
         };
-        let Some(problem) = problem else { return };
-        let warning = format!(
-            "{topic}-{partition}, offset {}: {problem}. Further such records are not reported",
-            record.offset,
-        );
-        *self = Self { warning: Some(warning), ..Self::default() };
+        if let Some(problem) = problem
+            && self.limit.admit(message_time())
+        {
+            self.warning = Some(format!(
+                "{topic}-{partition}, offset {}: {problem}. One such record is reported each minute",
+                record.offset
+            ));
+        }
     }
 
     fn in_formatted(&self, written: &[u8], count: usize) -> Option<String> {
@@ -78,7 +82,7 @@ impl DelimiterCheck {
         ))
     }
 
-    /// The warning about the first such record, once.
+    /// The warning that is due, if any.
     pub(super) fn take_warning(&mut self) -> Option<String> {
         self.warning.take()
     }

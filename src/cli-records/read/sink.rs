@@ -4,14 +4,17 @@
 use std::io::{self, Write as _};
 use std::ops::ControlFlow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::output::message_time;
 use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Skipped};
 use klamm_cli_base::schemas::Decoded;
 use klamm_client::{Fetched, ReadState};
 use klamm_query::QueryError;
 use klamm_record::{BatchError, RecordRef};
+use klamm_types::MessageLimit;
 use klamm_types::{Clock as _, SystemClock, plural};
 use parking_lot::Mutex;
 
@@ -26,8 +29,9 @@ const WRITE_BYTES: usize = 128 << 10;
 /// writes reduce throughput.
 const SLOW_WRITE_BYTES: usize = 16 << 10;
 
-/// Further records that cannot be formatted are only counted.
+/// Further records that cannot be formatted within the period are only counted.
 const NAMED_RECORDS_MAX: u64 = 10;
+const NAMING_PERIOD: Duration = Duration::from_secs(60);
 
 /// Called between writes; returns true if printing should pause.
 pub(crate) type Pause<'a> = &'a dyn Fn() -> bool;
@@ -36,9 +40,9 @@ pub(crate) type Pause<'a> = &'a dyn Fn() -> bool;
 pub(crate) struct Sink {
     pub(crate) renderer: Renderer,
     pub(crate) decoder: Option<Decoder>,
-    /// Whether a record that cannot be decoded is taken as it is, with a warning for the first.
+    /// Whether a record that cannot be decoded is taken as it is, with a warning.
     pub(super) is_lenient: bool,
-    has_warned_of_decoding: bool,
+    decoding_warnings: MessageLimit,
     pub(crate) reading: ReadState,
     /// `-c`.
     count_max: u64,
@@ -49,8 +53,8 @@ pub(crate) struct Sink {
     pub(crate) printed: u64,
     /// The number of records that were skipped because they cannot be decoded or formatted.
     pub(crate) skipped: u64,
-    /// How many of those could not be formatted.
-    unformatted: u64,
+    /// For the errors of those that could not be formatted.
+    unformatted: MessageLimit,
     /// `--cursor`.
     pub(crate) cursor: Option<CursorFile>,
     /// Empty between calls.
@@ -116,14 +120,14 @@ impl Sink {
             renderer,
             decoder: None,
             is_lenient: false,
-            has_warned_of_decoding: false,
+            decoding_warnings: MessageLimit::default(),
             reading: ReadState::default(),
             count_max,
             is_unbuffered: false,
             tally: None,
             printed: 0,
             skipped: 0,
-            unformatted: 0,
+            unformatted: MessageLimit::new(NAMED_RECORDS_MAX, NAMING_PERIOD),
             cursor: None,
             buffer: Vec::new(),
         }
@@ -156,19 +160,21 @@ impl Sink {
         count.is_some()
     }
 
-    /// Warns, once, of the records that `--where` has skipped. For commands that may never end.
+    /// Reports, at a limited rate, the records that have been skipped. For commands that may never end.
     pub(crate) fn report_early(&mut self, output: &mut Output) {
         self.renderer.report_early(output);
+        self.report_unnamed(message_time(), output);
     }
 
     /// Reports what was left out and has not been reported yet.
     pub(super) fn report(&mut self, output: &mut Output) {
         self.renderer.report(output);
-        if self.unformatted > NAMED_RECORDS_MAX {
-            output.error(format_args!(
-                "skipped {}",
-                plural(self.unformatted - NAMED_RECORDS_MAX, "more record")
-            ));
+        self.report_unnamed(Duration::MAX, output);
+    }
+
+    fn report_unnamed(&mut self, now: Duration, output: &mut Output) {
+        if let Some(count) = self.unformatted.take_suppressed(now) {
+            output.error(format_args!("skipped {}", plural(count, "more record")));
         }
     }
 
@@ -410,7 +416,7 @@ impl Sink {
                 .error(format_args!("{topic}-{partition}: skipped the record at offset {offset}: {why}"));
             return Ok(None);
         }
-        if !std::mem::replace(&mut self.has_warned_of_decoding, true) {
+        if self.decoding_warnings.admit(message_time()) {
             writer.output.warn(format_args!(
                 "{topic}-{partition}: the record at offset {offset} cannot be decoded: {why}; such records are shown as \
                  bytes"
@@ -440,8 +446,9 @@ impl Sink {
             FormatError::Query(error) => return Err(PrintError::Query { offset, error }),
         };
         self.skipped += 1;
-        self.unformatted += 1;
-        if self.unformatted <= NAMED_RECORDS_MAX {
+        let now = message_time();
+        self.report_unnamed(now, writer.output);
+        if self.unformatted.admit(now) {
             // Write the preceding records first, so that the error appears after them.
             writer.write(&mut self.buffer)?;
             let LogRecord { topic, partition, .. } = record;

@@ -105,11 +105,11 @@ impl Engine<'_> {
                 let Some(partition) = self.partitions.all.get_mut(name) else { return };
                 let had_warned = partition.has_warned;
                 partition.advance(progress, self.options.follows_start, self.clock.now_ms());
-                if progress.is_slow_pass && !std::mem::replace(&mut partition.has_warned_of_slow_pass, true) {
+                if progress.is_slow_pass && partition.slow_pass_warnings.admit(self.clock.elapsed()) {
                     self.observer.event(Event::Partition(name, PartitionEvent::SlowPass));
                 }
                 if let Some(offset) = progress.unexplained_hole
-                    && !std::mem::replace(&mut partition.has_warned_of_hole, true)
+                    && partition.hole_warnings.admit(self.clock.elapsed())
                 {
                     self.observer.event(Event::Partition(name, PartitionEvent::UnexplainedHole(offset)));
                 }

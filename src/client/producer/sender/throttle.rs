@@ -18,6 +18,7 @@ const LIFTED_AFTER: Duration = Duration::from_secs(30);
 /// The throttling of the producer by all brokers.
 #[derive(Default)]
 pub(super) struct Throttling {
+    /// Since the quota was last assumed to be lifted.
     total: Duration,
     /// The end of the latest throttle time, unless the quota is assumed to be lifted.
     until: Option<Duration>,
@@ -51,6 +52,7 @@ impl Sender {
         let throttling = &mut self.throttling;
         if time.is_zero() {
             if throttling.until.take_if(|until| *until + LIFTED_AFTER <= now).is_some() {
+                throttling.total = Duration::ZERO;
                 self.budget.set_throttled(false);
             }
             return;
@@ -58,9 +60,13 @@ impl Sender {
         let state = self.brokers.entry(broker).or_default();
         state.throttled_until = state.throttled_until.max(until);
         throttling.until = throttling.until.max(Some(until));
+        let was_reported = throttling.total >= NOTICEABLE;
         throttling.total += time;
         self.budget.set_throttled(true);
-        if let Some(report) = throttling.report.take_if(|_| throttling.total >= NOTICEABLE) {
+        if let Some(report) = throttling.report
+            && !was_reported
+            && throttling.total >= NOTICEABLE
+        {
             report(broker);
         }
     }
