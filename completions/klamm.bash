@@ -687,7 +687,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__audit)
-            opts="-b -d -F -X -h --topic --consumer --from --until --grace --all --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --topic --consumer --from --until --grace --all --json --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -710,6 +710,10 @@ _klamm() {
                     return 0
                     ;;
                 --grace)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2035,7 +2039,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__consume)
-            opts="-p -o -R -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --raw-input --parse --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-p -o -R -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --raw-input --parse --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2161,6 +2165,10 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --time-zone)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --bootstrap)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2201,7 +2209,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__count)
-            opts="-p -R -b -d -F -X -h --by --per --top --sum --min --max --mean --percentiles --json --partitions --since --until --grep --where --raw-input --parse --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-p -R -b -d -F -X -h --by --per --top --sum --min --max --mean --percentiles --json --partitions --since --until --grep --where --raw-input --parse --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2275,6 +2283,10 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --time-zone)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --bootstrap)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2315,7 +2327,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-d -f -R -h --files --dir --json --raw --summary --batches --format --hex --next-intact --position --from --to --where --raw-input --parse --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -f -R -h --files --dir --json --raw --summary --batches --format --hex --next-intact --position --from --to --where --time-zone --raw-input --parse --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2357,6 +2369,10 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --time-zone)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --parse)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -2393,7 +2409,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__erase)
-            opts="-p -o -R -c -d -F -X -h --partitions --record --offset --since --until --key --key-encoding --grep --where --raw-input --parse --tail --count --trimmed --execute --values --json --dir --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --command-config --help"
+            opts="-p -o -R -c -d -F -X -h --partitions --record --offset --time-zone --since --until --key --key-encoding --grep --where --raw-input --parse --tail --count --trimmed --execute --values --json --dir --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2416,6 +2432,10 @@ _klamm() {
                     return 0
                     ;;
                 -o)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2495,7 +2515,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__get)
-            opts="-a -A -p -f -D -K -Z -R -b -d -F -X -h --table --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --raw-input --parse --uncommitted --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-a -A -p -f -D -K -Z -R -b -d -F -X -h --table --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --raw-input --parse --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2562,6 +2582,10 @@ _klamm() {
                     return 0
                     ;;
                 --schemas-user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2965,7 +2989,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__groups__subcmd__reset)
-            opts="-b -d -F -X -h --all-topics --share --to --shift-by --from-file --execute --json --csv --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --all-topics --share --to --shift-by --from-file --execute --json --csv --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2980,6 +3004,10 @@ _klamm() {
                     return 0
                     ;;
                 --from-file)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3405,13 +3433,17 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__offsets__subcmd__get)
-            opts="-b -d -F -X -h --at --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --at --json --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --at)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3455,13 +3487,17 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__offsets__subcmd__trim)
-            opts="-b -d -F -X -h --until --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --until --execute --json --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --until)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3611,7 +3647,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --null --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --acks --rate --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --null --drain --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3661,6 +3697,10 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --drain)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
                 --count)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -3706,6 +3746,10 @@ _klamm() {
                     return 0
                     ;;
                 -H)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --file-header)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -3782,6 +3826,10 @@ _klamm() {
                     return 0
                     ;;
                 --audit-as)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4237,7 +4285,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__restore)
-            opts="-r -c -b -d -F -X -h --exclude --until --earlier-offsets --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --throttle --json --bootstrap --dir --timeout --command-config --help"
+            opts="-r -c -b -d -F -X -h --exclude --until --earlier-offsets --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --throttle --json --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4276,6 +4324,10 @@ _klamm() {
                     return 0
                     ;;
                 --throttle)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4645,7 +4697,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__tail)
-            opts="-n -p -R -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --raw-input --parse --exit --count --idle --uncommitted --cut --indent --color --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --bootstrap --dir --timeout --command-config --help"
+            opts="-n -p -R -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --raw-input --parse --exit --count --idle --uncommitted --cut --indent --color --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4748,6 +4800,10 @@ _klamm() {
                     return 0
                     ;;
                 --schemas-user)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --time-zone)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, anyhow, bail};
 use clap::Subcommand;
-use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::Timestamp;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_cli_base::times::{parse_local, parse_utc};
+use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
 use klamm_client::{ClientError, Cluster, IsolationLevel};
 use klamm_directory::Directory;
@@ -56,12 +56,15 @@ struct GetArgs {
     partitions: Vec<Partitions>,
 
     /// earliest, latest, max-timestamp, or a time (the first record at or after it); may be repeated
-    #[arg(long, value_name = "POSITION", default_value = "latest", value_parser = parse_point, allow_hyphen_values = true)]
-    at: Vec<Point>,
+    #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true)]
+    at: Vec<String>,
 
     /// Print one JSON object per line
     #[arg(long)]
     json: bool,
+
+    #[command(flatten)]
+    zone: ZoneFlag,
 
     #[command(flatten)]
     connection: Connection,
@@ -82,8 +85,8 @@ struct TrimArgs {
 
     /// For partitions without =OFFSET: keep the first record from this local time on, and all after it. Examples: 30d,
     /// yesterday, 2026-01-01
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_until)]
-    until: Option<i64>,
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    until: Option<String>,
 
     /// Delete the records; without this, only show what would be deleted
     #[arg(long)]
@@ -92,6 +95,9 @@ struct TrimArgs {
     /// Print one JSON object per line
     #[arg(long)]
     json: bool,
+
+    #[command(flatten)]
+    zone: ZoneFlag,
 
     #[command(flatten)]
     connection: Connection,
@@ -140,9 +146,9 @@ fn parse_until(text: &str) -> Result<i64, String> {
     if text.trim_end().strip_suffix('M').is_some_and(|rest| rest.ends_with(char::is_numeric)) {
         return Err("M is ambiguous; m is minutes, and mo is months".to_owned());
     }
-    let now = Zoned::now();
-    let until_ms = parse_local(text, &now)?;
-    if until_ms > now.timestamp().as_millisecond() {
+    let now_ms = SystemClock::new().now_ms();
+    let until_ms = parse_local(text, now_ms)?;
+    if until_ms > now_ms {
         return Err("it is in the future; TOPIC=end deletes all records".to_owned());
     }
     // ListOffsets has other meanings for negative times.
@@ -171,6 +177,9 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
+    let points: Result<Vec<Point>, _> = args.at.iter().map(|text| parse_point(text)).collect();
+    let points = points.map_err(|error| usage(format!("'--at': {error}")))?;
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = open_directory(&dir)?;
@@ -182,7 +191,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
                 directory.report_partitions_elsewhere(whole.topic.as_str());
             }
             let mut printer = Printer::new(args);
-            for point in &args.at {
+            for point in &points {
                 for partition in &partitions {
                     let found = directory.offset_at(partition, point.timestamp);
                     printer.add(partition, point, found, output)?;
@@ -195,7 +204,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             let cluster = args.connection.cluster(output).await?;
             let (mut partitions, complete) = expand_in_cluster(&cluster, &args.partitions, output).await?;
             let mut printer = Printer::new(args);
-            for point in &args.at {
+            for point in &points {
                 let found = cluster.offsets_at(&partitions, point.timestamp, isolation).await;
                 // Do not wait again for a partition that timed out.
                 partitions.retain(|one| !matches!(found.get(one), Some(Err(error)) if error.is_retriable()));
@@ -308,13 +317,19 @@ impl Plan {
 }
 
 fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    match (args.trims.iter().find(|trim| trim.before.is_none()), args.until) {
+    args.zone.apply();
+    let until_ms = args.until.as_deref().map(parse_until).transpose();
+    let until_ms = until_ms.map_err(|error| usage(format!("'--until': {error}")))?;
+    if args.execute {
+        zones::require_known()?;
+    }
+    match (args.trims.iter().find(|trim| trim.before.is_none()), until_ms) {
         (Some(trim), None) => {
             return Err(usage(format!("{}: {TRIM_EXPECTED}", trim.partitions.topic)));
         }
         (None, Some(_)) => return Err(usage("'--until' is for partitions without =OFFSET")),
         (_, Some(until_ms)) => {
-            let until = Timestamp::from_millisecond(until_ms)?.to_zoned(TimeZone::system());
+            let until = Timestamp::from_millisecond(until_ms)?.to_zoned(zones::local_or_utc().clone());
             output.info(format_args!("keeping the records from {} on", until.strftime("%F %T %Z")));
         }
         (None, None) => {}
@@ -322,7 +337,7 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if args.execute {
         let mut trimmed = Vec::new();
         let exit = args.connection.for_changing(output, async |cluster, output| {
-            let plan = plan(args, &cluster, output).await?;
+            let plan = plan(args, until_ms, &cluster, output).await?;
             trimmed = execute_trims(args, &cluster, &plan.trims, output).await?;
             Ok(Exit::failed_if(trimmed.len() < plan.trims.len() || plan.failed))
         })?;
@@ -331,12 +346,12 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let plan = match args.connection.target()? {
         // A dry run needs neither a broker nor the directory lock.
-        Target::Dir(dir) => plan_in(args, &open_directory(&dir)?, output)?,
+        Target::Dir(dir) => plan_in(args, until_ms, &open_directory(&dir)?, output)?,
         Target::Cluster(_) => {
             let mut planned = Plan::default();
             let exit = block_on(0, async {
                 let cluster = args.connection.cluster(output).await?;
-                planned = plan(args, &cluster, output).await?;
+                planned = plan(args, until_ms, &cluster, output).await?;
                 Ok(Exit::Done)
             })?;
             if exit != Exit::Done {
@@ -354,14 +369,19 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
     Ok(Exit::failed_if(plan.failed))
 }
 
-async fn plan(args: &TrimArgs, cluster: &Cluster, output: &mut Output) -> anyhow::Result<Plan> {
+async fn plan(
+    args: &TrimArgs,
+    until_ms: Option<i64>,
+    cluster: &Cluster,
+    output: &mut Output,
+) -> anyhow::Result<Plan> {
     let mut plan = Plan::default();
     for trim in &args.trims {
         let (partitions, complete) = expand_in_cluster(cluster, [&trim.partitions], output).await?;
         plan.failed |= !complete;
         // The end comes first, so that a record that is appended in between is not taken for an old one.
         let bounds = cluster.bounds_of(&partitions).await;
-        let mut at_time = match args.until.filter(|_| trim.before.is_none()) {
+        let mut at_time = match until_ms.filter(|_| trim.before.is_none()) {
             Some(until_ms) => {
                 cluster.offsets_at(&partitions, until_ms, IsolationLevel::ReadUncommitted).await
             }
@@ -378,7 +398,12 @@ async fn plan(args: &TrimArgs, cluster: &Cluster, output: &mut Output) -> anyhow
     Ok(plan)
 }
 
-fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyhow::Result<Plan> {
+fn plan_in(
+    args: &TrimArgs,
+    until_ms: Option<i64>,
+    directory: &Directory,
+    output: &mut Output,
+) -> anyhow::Result<Plan> {
     let mut plan = Plan::default();
     for trim in &args.trims {
         let of_topic = |topic: &str| directory.partitions_of(topic);
@@ -389,7 +414,7 @@ fn plan_in(args: &TrimArgs, directory: &Directory, output: &mut Output) -> anyho
         for partition in partitions {
             let start = directory.offset_at(&partition, EARLIEST);
             let bounds = start.and_then(|start| Ok((start, directory.offset_at(&partition, LATEST)?)));
-            let before = trim.before(|| directory.offset_at(&partition, args.until.unwrap_or_default()));
+            let before = trim.before(|| directory.offset_at(&partition, until_ms.unwrap_or_default()));
             plan.add(partition, before, bounds, output)?;
         }
     }

@@ -30,6 +30,7 @@ pub mod text_file;
 pub mod times;
 pub mod topics;
 pub mod transactions;
+pub mod zones;
 
 /// What a build of the `dev` profile says about itself, so that nobody takes its speed for klamm's.
 pub const UNOPTIMIZED: Option<&str> = if cfg!(debug_assertions) {

@@ -1,9 +1,9 @@
 //! `-R` and `--parse`, which let jq expressions read values that are not JSON.
 
-use jiff::tz::TimeZone;
 use klamm_query::LineFormat;
 
 use crate::exit::usage;
+use crate::zones;
 
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct LineFlags {
@@ -11,8 +11,9 @@ pub struct LineFlags {
     #[arg(short = 'R', long, hide_short_help = true)]
     raw_input: bool,
 
-    /// Read lines as combined, syslog, logfmt or a regex. jq expressions then see the line's fields; the record stays
-    /// the line. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path,
+    /// Read lines as json, combined, syslog, logfmt or a regex. jq expressions then see the line's fields; the record stays
+    /// the line. json is for a log with other lines, such as a panic, between its JSON objects.
+    /// combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path,
     /// protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and
     /// severity. A regular expression has its named groups: (?<ms>\d+)
     #[arg(long, value_name = "FORMAT", allow_hyphen_values = true, conflicts_with = "raw_input")]
@@ -23,7 +24,7 @@ impl LineFlags {
     /// `None` if the values are JSON.
     pub fn format(&self) -> anyhow::Result<Option<LineFormat>> {
         let Some(text) = &self.parse else { return Ok(self.raw_input.then_some(LineFormat::Raw)) };
-        LineFormat::parse(text, TimeZone::system)
+        LineFormat::parse(text, zones::local)
             .map(Some)
             .map_err(|why| usage(format!("'--parse {text}': {why}")))
     }

@@ -1,115 +1,158 @@
-//! Times on the command line. `--since` and `--until` of the commands that read records are local; all others are UTC.
+//! Times on the command line: those that lines can have, and those that are relative to now.
 
-use std::io::IsTerminal as _;
-use std::sync::Once;
+use std::time::Duration;
 
-use jiff::civil::{Date, DateTime, Time};
+use jiff::civil::Time;
+use jiff::fmt::temporal::Pieces;
 use jiff::tz::TimeZone;
-use jiff::{Span, Timestamp, Zoned};
-use klamm_types::{UnitError, parse_duration, parse_time};
+use jiff::{Span, Timestamp};
+use klamm_query::times::{ParsedTime, Precision, TimeParser, YEARS};
+use klamm_types::{UnitError, parse_duration};
 
-use crate::output::note_directly;
+use crate::zones;
 
-/// [`parse_time`], with a note on a terminal if the user may have meant the local time. It also takes what [`parse_local`]
-/// does, except a bare duration, which may be meant forward.
-pub fn parse_utc(text: &str, now_ms: i64) -> Result<i64, UnitError> {
-    static NOTE: Once = Once::new();
-    let text = text.trim().trim_start_matches('@');
-    let now = Timestamp::from_millisecond(now_ms).unwrap_or_default().to_zoned(TimeZone::UTC);
-    let has_words =
-        || text.ends_with(" ago") || text.ends_with(" UTC") || text.starts_with(char::is_alphabetic);
-    let time_ms = parse_time(text, now_ms)
-        .or_else(|error| parse_local(text, &now).ok().filter(|_| has_words()).ok_or(error))?;
-    if std::io::stderr().is_terminal()
-        && let Some(note) = utc_note(text.trim(), time_ms, &TimeZone::system())
-    {
-        NOTE.call_once(|| note_directly(note));
-    }
-    Ok(time_ms)
-}
-
-fn utc_note(text: &str, time_ms: i64, zone: &TimeZone) -> Option<String> {
-    let time = Timestamp::from_millisecond(time_ms).ok()?;
-    let utc = TimeZone::UTC.to_datetime(time);
-    let here = time.to_zoned(zone.clone());
-    (local(text, utc.date()) == Some(utc) && !here.offset().is_zero()).then(|| {
-        format!(
-            "{text} is read as UTC, which is {} here; the local time is {}{}",
-            here.strftime("%F %H:%M %Z"),
-            utc.strftime("%FT%T"),
-            here.strftime("%:z")
-        )
-    })
-}
+const TIME_FORMS: &str = "a date (2026-01-01), a time today (09:30), both (2026-01-01T09:30:00), in UTC unless \
+    an offset follows (+01:00); seconds or milliseconds since 1970; now, or relative to it (-15m)";
 
 const EXPECTED: &str = "expected a duration (15m, 2h, 1d), a time today (09:30), today or yesterday with an optional \
-    time, a date (2026-01-01) with an optional time, or seconds or milliseconds since 1970";
+    time, a date (2026-01-01) with an optional time, a time from a log, or seconds or milliseconds since 1970";
 
-/// Parses the TIME of `--since` and `--until`, in the zone of `now`. A duration counts backward.
-pub fn parse_local(text: &str, now: &Zoned) -> Result<i64, String> {
-    // `consume -o` puts an @ before a time.
-    let trimmed = text.trim().trim_start_matches('@');
-    if let Some(time) = trimmed.strip_suffix(" UTC") {
-        return parse_local(time, &now.with_time_zone(TimeZone::UTC));
+/// Parses a time that is in UTC by default, with a warning if the user may have meant the local time. A duration needs a sign or
+/// `ago`.
+pub fn parse_utc(text: &str, now_ms: i64) -> Result<i64, UnitError> {
+    let time = try_utc(text, now_ms).ok_or_else(|| UnitError {
+        given: trimmed(text).to_owned(),
+        what: "time",
+        expected: TIME_FORMS,
+    })?;
+    zones::warn_of_utc(trimmed(text), time);
+    Ok(time.ms)
+}
+
+/// [`parse_utc`] without the warning, for text that may turn out to be something else.
+pub fn try_utc(text: &str, now_ms: i64) -> Option<ParsedTime> {
+    parse(trimmed(text), zones::utc_parser(), now_ms)
+}
+
+/// Parses a time that is local by default. A duration counts backward.
+pub fn parse_local(text: &str, now_ms: i64) -> Result<i64, String> {
+    parse_backward(text, TimeParser { local: zones::local, is_local: true }, now_ms)
+}
+
+fn parse_backward(given: &str, parser: TimeParser, now_ms: i64) -> Result<i64, String> {
+    let text = trimmed(given);
+    let absolute = |text: &str| parse(text, parser, now_ms).map(|time| time.ms);
+    let time_ms = match text.len() {
+        _ if !is_digits(text) => absolute(text).or_else(|| before(text, parser, now_ms)),
+        // A short number could be seconds or minutes before now, or a time of day.
+        ..=7 => None,
+        8 => absolute(&format!("{text}T00")),
+        _ => absolute(text),
+    };
+    time_ms.ok_or_else(|| format!("{given:?} is not a time; {EXPECTED}"))
+}
+
+/// `consume -o` puts an @ before a time.
+fn trimmed(text: &str) -> &str {
+    text.trim().trim_start_matches('@')
+}
+
+fn is_digits(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+fn parse(text: &str, parser: TimeParser, now_ms: i64) -> Option<ParsedTime> {
+    static UTC: TimeZone = TimeZone::UTC;
+    if let Some(text) = text.strip_suffix(" UTC") {
+        return parse(text, TimeParser { local: || &UTC, is_local: true }, now_ms);
     }
-    let is_number = trimmed.bytes().all(|byte| byte.is_ascii_digit());
-    let time_ms = match local(trimmed, now.date()) {
-        Some(local) => {
-            local.to_zoned(now.time_zone().clone()).ok().map(|time| time.timestamp().as_millisecond())
+    if let Some(duration) = text.strip_prefix('-').or_else(|| text.strip_suffix(" ago")) {
+        return before(duration, parser, now_ms).map(Into::into);
+    }
+    if let Some(duration) = text.strip_prefix('+') {
+        return Some(now_ms.saturating_add(millis(parse_duration(duration).ok()?)).into());
+    }
+    match text {
+        "now" => Some(now_ms.into()),
+        // ISO 8601's durations.
+        _ if text.starts_with(['P', 'p']) => before(text, parser, now_ms).map(Into::into),
+        // Scripts write "no end" as milliseconds that, read in a finer unit, would be in the past.
+        _ if is_digits(text) && text.len() > 14 && !matches!(text.len(), 16 | 19) => {
+            text.parse::<i64>().ok().map(Into::into)
         }
-        // It could be seconds or minutes before now, or a time of day.
-        None if is_number && trimmed.len() < 9 => None,
-        None if is_number => parse_time(trimmed, 0).ok(),
-        None => before(trimmed, now).or_else(|| parse_time(trimmed, now.timestamp().as_millisecond()).ok()),
-    };
-    time_ms.ok_or_else(|| format!("{text:?} is not a time; {EXPECTED}"))
+        _ if is_misleading_number(text) => None,
+        _ => on_recent_day(text, parser, now_ms).or_else(|| parser.parse(text, now_ms.into())),
+    }
 }
 
-/// A date or time without an offset.
-fn local(text: &str, today: Date) -> Option<DateTime> {
-    let (first, rest) = text.split_once(' ').unwrap_or((text, "00:00"));
-    let day = match first.to_ascii_lowercase().as_str() {
-        "today" => today,
-        "yesterday" => today.yesterday().ok()?,
-        _ if text.parse::<Timestamp>().is_ok() => return None,
-        _ if matches!(text.len(), 12 | 14) && text.bytes().all(|byte| byte.is_ascii_digit()) => {
-            return format!("{}T{}", &text[..8], &text[8..]).parse().ok();
+/// Whether a number is more likely a partial date (`2027`, `202701`), a time of day (`0930`, `9.30`) or a duration than a time in 1970.
+fn is_misleading_number(text: &str) -> bool {
+    if !is_digits(text) {
+        return text.parse::<f64>().is_ok_and(|number| number < 1e9);
+    }
+    let has_year = text.get(..4).and_then(|year| year.parse().ok()).is_some_and(|year| YEARS.contains(&year));
+    (matches!(text.len(), 4 | 6) && has_year) || (matches!(text.len(), 2..=8) && text.starts_with('0'))
+}
+
+/// `09:30`, `18:00:05+01:00`, `today`, `yesterday 18:00`.
+fn on_recent_day(text: &str, parser: TimeParser, now_ms: i64) -> Option<ParsedTime> {
+    let (first, rest) = text.split_once(' ').unwrap_or((text, ""));
+    let (is_yesterday, clock) = match first.to_ascii_lowercase().as_str() {
+        day @ ("today" | "yesterday") => (day == "yesterday", rest.trim()),
+        _ if text.is_empty() => return None,
+        _ => (false, text),
+    };
+    let (time, offset, precision) = match clock.find(':') {
+        Some(hour_digits @ (1 | 2)) => {
+            let iso = format!("1970-01-01T{}{clock}", "0".repeat(2 - hour_digits));
+            let pieces = Pieces::parse(&iso).ok()?;
+            (pieces.time()?, pieces.to_numeric_offset(), Precision::TimeOfDay)
         }
-        _ => match time_of_day(text) {
-            Some(time) => return Some(today.to_datetime(time)),
-            None => return text.parse().ok(),
-        },
+        None if clock.is_empty() => (Time::midnight(), None, Precision::Date),
+        _ => return None,
     };
-    Some(day.to_datetime(time_of_day(rest.trim())?))
+    let now = Timestamp::from_millisecond(now_ms).ok()?;
+    let today = match offset {
+        Some(offset) => offset.to_datetime(now),
+        None if parser.is_local => (parser.local)().to_datetime(now),
+        None => TimeZone::UTC.to_datetime(now),
+    };
+    let civil = if is_yesterday { today.yesterday().ok()? } else { today }.date().to_datetime(time);
+    match offset {
+        Some(offset) => Some(offset.to_timestamp(civil).ok()?.as_millisecond().into()),
+        None => parser.of_civil(civil, precision, now_ms.into()),
+    }
 }
 
-fn time_of_day(text: &str) -> Option<Time> {
-    let is_plain = text.bytes().all(|byte| byte.is_ascii_digit() || matches!(byte, b':' | b'.'));
-    let padding = if text.find(':')? == 1 { "0" } else { "" };
-    format!("{padding}{text}").parse().ok().filter(|_| is_plain)
+/// The time that is `15m`, `1h30m` or `2 hours` before now.
+fn before(text: &str, parser: TimeParser, now_ms: i64) -> Option<i64> {
+    if let Ok(duration) = parse_duration(text) {
+        return Some(now_ms.saturating_sub(millis(duration)));
+    }
+    if text.contains([':', '+', '-']) {
+        return None;
+    }
+    let zone = if parser.is_local { zones::local_or_utc().clone() } else { TimeZone::UTC };
+    let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(zone);
+    Some(now.checked_sub(text.parse::<Span>().ok()?).ok()?.timestamp().as_millisecond())
 }
 
-/// `15m`, `-15m`, `1h30m`, `2 hours ago`.
-fn before(text: &str, now: &Zoned) -> Option<i64> {
-    let text = text.strip_prefix('-').or_else(|| text.strip_suffix(" ago")).unwrap_or(text);
-    let time = match parse_duration(text) {
-        Ok(duration) => now.timestamp().checked_sub(duration).ok()?,
-        Err(_) if text.contains([':', '+', '-']) => return None,
-        Err(_) => now.checked_sub(text.parse::<Span>().ok()?).ok()?.timestamp(),
-    };
-    Some(time.as_millisecond())
+fn millis(duration: Duration) -> i64 {
+    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
 mod tests {
-    use jiff::tz::TimeZone;
+    use std::sync::LazyLock;
 
     use super::*;
 
-    /// Noon on the day after the clocks were put forward.
-    fn now() -> Zoned {
-        let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
-        "2026-03-30T10:00Z".parse::<Timestamp>().unwrap().to_zoned(zone)
+    /// At noon on the day after the clocks were put forward.
+    fn in_berlin(text: &str) -> Result<i64, String> {
+        static ZONE: LazyLock<TimeZone> =
+            LazyLock::new(|| TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap());
+        let now_ms = parse_utc("2026-03-30T10:00Z", 0).unwrap();
+        parse_backward(text, TimeParser { local: || &ZONE, is_local: true }, now_ms)
     }
 
     #[test]
@@ -134,31 +177,79 @@ mod tests {
             ("202601010930", "2026-01-01T08:30"),
             ("2026-01-01 09:30", "2026-01-01T08:30"),
             ("2026-01-01T09:30:00Z", "2026-01-01T09:30"),
+            ("2026/01/01", "2025-12-31T23:00"),
+            ("Jan  1 09:30:00", "2026-01-01T08:30"),
+            ("[01/Jan/2026:09:30:00 -0100]", "2026-01-01T10:30"),
+            ("2026-01-01 09:30:00.837 CET", "2026-01-01T08:30:00.837"),
             ("1767225600", "2026-01-01T00:00"),
             ("1767225600000", "2026-01-01T00:00"),
         ] {
             let expected = format!("{utc}Z").parse::<Timestamp>().unwrap().as_millisecond();
-            assert_eq!(parse_local(text, &now()), Ok(expected), "{text}");
+            assert_eq!(in_berlin(text), Ok(expected), "{text}");
         }
     }
 
     #[test]
-    fn only_a_time_without_an_offset_gets_a_note_and_only_outside_utc() {
-        let note = |text, zone: &TimeZone| utc_note(text, parse_time(text, 1_767_225_600_000).unwrap(), zone);
-        let zone = now().time_zone().clone();
-        for text in ["22:10", "2026-01-01", "2026-01-01T22:10:05", "202601012210"] {
-            assert!(note(text, &zone).is_some_and(|note| note.ends_with("+01:00")), "{text}");
-            assert_eq!(note(text, &TimeZone::UTC), None, "{text}");
+    fn only_a_time_without_an_offset_is_assumed_to_be_utc() {
+        let assumed = |text| try_utc(text, 1_767_225_600_000).unwrap().assumed_utc;
+        for text in ["22:10", "2026-01-01T22:10:05", "202601012210", "yesterday 9:00"] {
+            assert_eq!(assumed(text), Some(Precision::TimeOfDay), "{text}");
         }
-        for text in ["22:10Z", "2026-01-01T22:10+09:00", "-15m", "now", "1767225600"] {
-            assert_eq!(note(text, &zone), None, "{text}");
+        assert_eq!(assumed("2026-01-01"), Some(Precision::Date));
+        for text in ["22:10Z", "22:10 UTC", "2026-01-01T22:10+09:00", "-15m", "now", "1767225600"] {
+            assert_eq!(assumed(text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn times_parse_in_every_form() {
+        let now = 1_800_000_000_000;
+        let cases = [
+            ("now", now),
+            ("-15m", now - 900_000),
+            ("+1h", now + 3_600_000),
+            ("1767225600000", 1_767_225_600_000),
+            ("1767225600", 1_767_225_600_000),
+            ("2026-01-01", 1_767_225_600_000),
+            ("2026-01-01T00:00:00", 1_767_225_600_000),
+            ("2026-01-01T00:00:00Z", 1_767_225_600_000),
+            ("2026-01-01T01:00:00+01:00", 1_767_225_600_000),
+        ];
+        for (text, expected) in cases {
+            assert_eq!(parse_utc(text, now), Ok(expected), "{text}");
+        }
+        assert!(parse_utc("15m", now).is_err());
+    }
+
+    #[test]
+    fn times_of_day_and_dates_without_separators_are_not_1970() {
+        let now = parse_utc("2027-01-15T23:30:00Z", 0).unwrap();
+        let cases = [
+            ("09:30", "2027-01-15T09:30:00Z"),
+            ("9:30", "2027-01-15T09:30:00Z"),
+            ("00:00", "2027-01-15T00:00:00Z"),
+            ("18:00:05.250Z", "2027-01-15T18:00:05.250Z"),
+            ("00:10+01:00", "2027-01-16T00:10:00+01:00"),
+            ("09:30-05:00", "2027-01-15T09:30:00-05:00"),
+            ("20270101", "2027-01-01T00:00:00Z"),
+            ("19991231", "1999-12-31T00:00:00Z"),
+            ("202701011230", "2027-01-01T12:30:00Z"),
+            ("20270101123005", "2027-01-01T12:30:05Z"),
+            ("0", "1970-01-01T00:00:00Z"),
+            ("2000", "1970-01-01T00:33:20Z"),
+        ];
+        for (text, meant) in cases {
+            assert_eq!(parse_utc(text, now), parse_utc(meant, 0), "{text}");
+        }
+        for bad in ["25:00", "09:61", "09:30pm", "2027", "202701", "20271301", "0930"] {
+            assert_eq!(parse_utc(bad, now).unwrap_err().expected, TIME_FORMS, "{bad}");
         }
     }
 
     #[test]
     fn ambiguous_times_are_rejected() {
         for text in ["", "15", "0930", "25:00", "25:00:00", "soon", "yesterday noon", "2026-13-01", "1e99d"] {
-            assert!(parse_local(text, &now()).is_err_and(|error| error.contains("yesterday with")), "{text}");
+            assert!(in_berlin(text).is_err_and(|error| error.contains("yesterday with")), "{text}");
         }
     }
 }

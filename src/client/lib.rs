@@ -77,8 +77,9 @@ pub use options::ClientOptions;
 pub use partitioner::{Partitioner, murmur2};
 pub use produce_batch::ProducedBatch;
 pub use producer::{
-    AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, NewRecord, Producer, Tags, TopicHandle,
-    TransactionError, init_producer_id,
+    AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, InvalidRecords, InvalidTimestamp,
+    NewRecord, Producer, ProducerNotice, Tags, TopicHandle, TransactionError, WaitCause, WaitPolicy,
+    init_producer_id, is_about_missing_key,
 };
 pub use retry::Retry;
 pub use share::{AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent};

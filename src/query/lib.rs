@@ -12,6 +12,7 @@ mod patterns;
 mod print;
 mod results;
 mod syntax;
+pub mod times;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -31,6 +32,7 @@ pub use limits::{DEPTH_MAX, is_deeper};
 pub use lines::LineFormat;
 pub use print::{Printed, tsv_cell};
 pub use results::Input;
+use times::TimeContext;
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
 const SHORT_QUERY_BYTES: usize = 128;
@@ -291,13 +293,13 @@ impl Query {
     fn on_json<T>(
         &self,
         value: &[u8],
-        now_ms: i64,
+        context: TimeContext,
         work: impl FnOnce(&[u8]) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
         let Some(format) = &self.lines else { return work(value) };
         BUFFER.with_borrow_mut(|json| {
             json.clear();
-            if format.write_json(value, now_ms, self.names(), json) {
+            if format.write_json(value, context, self.names(), json) {
                 work(json)
             } else {
                 Err(QueryError::Misfit)
@@ -346,7 +348,7 @@ impl Query {
     /// exceeded.
     pub fn test(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Result<Outcome, QueryError> {
         let Some(value) = record.value else { return Ok(Outcome::Rejected) };
-        self.on_json(value, record.timestamp_ms, |json| {
+        self.on_json(value, record.timestamp_ms.into(), |json| {
             let scanned = self.scan(json);
             if let Some(result) =
                 scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members))
@@ -367,7 +369,7 @@ impl Query {
         let Some(value) = record.value else {
             return Ok(Verdict { outcome: Outcome::Rejected, has_expected_types: true });
         };
-        let (outcome, mixing) = self.on_json(value, record.timestamp_ms, |json| {
+        let (outcome, mixing) = self.on_json(value, record.timestamp_ms.into(), |json| {
             self.run(json, self.scan(json).as_ref(), || variables(topic, partition, record), outcome)
         })?;
         Ok(Verdict { outcome, has_expected_types: !mixing.compares && outcome != Outcome::Failed })
@@ -376,13 +378,16 @@ impl Query {
     /// The error behind [`Outcome::Failed`]. It runs the query again, so that other failures need no formatting.
     pub fn failure(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Option<String> {
         let run = |json: &[u8]| self.run(json, None, || variables(topic, partition, record), failure);
-        self.on_json(record.value?, record.timestamp_ms, run).ok()?.0
+        self.on_json(record.value?, record.timestamp_ms.into(), run).ok()?.0
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
-    /// `now_ms` is for [`LineFormat::write_json`].
-    pub fn find(&self, value: Option<&[u8]>, now_ms: i64) -> Result<Option<Vec<u8>>, QueryError> {
-        value.map_or(Ok(None), |value| self.on_json(value, now_ms, |json| self.find_in(json)))
+    pub fn find(
+        &self,
+        value: Option<&[u8]>,
+        context: impl Into<TimeContext>,
+    ) -> Result<Option<Vec<u8>>, QueryError> {
+        value.map_or(Ok(None), |value| self.on_json(value, context.into(), |json| self.find_in(json)))
     }
 
     fn find_in(&self, json: &[u8]) -> Result<Option<Vec<u8>>, QueryError> {

@@ -73,7 +73,7 @@ impl Query {
         match input.value.filter(|_| self.reads_value()) {
             Some(line) if self.field_of(line, input.timestamp_ms, &mut each) => Ok(Ok(())),
             Some(value) => {
-                self.on_json(value, input.timestamp_ms, |json| self.each_of(json, input, &mut each))
+                self.on_json(value, input.timestamp_ms.into(), |json| self.each_of(json, input, &mut each))
             }
             None => self.each_of(b"null", input, &mut each),
         }
@@ -85,7 +85,7 @@ impl Query {
         let Some(format) = &self.lines else { return false };
         let Some(name) = self.fast_path.as_deref().and_then(FastPath::only_member) else { return false };
         BUFFER.with_borrow_mut(|json| {
-            format.write_field(line, now_ms, name, json)
+            format.write_field(line, now_ms.into(), name, json)
                 && Scalar::of(json).and_then(Scalar::printed).map(each).is_some()
         })
     }

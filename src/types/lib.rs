@@ -30,5 +30,5 @@ pub use rate::{Rate, RateWindow};
 pub use task::Boxed;
 pub use throttle::Throttle;
 pub use topic::{InvalidTopicName, TopicName, TopicPartition};
-pub use units::{ByteSize, UnitError, duration_of_ms, parse_duration, parse_time, print_duration};
+pub use units::{ByteSize, UnitError, duration_of_ms, parse_duration, print_duration};
 pub use uuid::{InvalidUuid, Uuid};

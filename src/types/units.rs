@@ -1,11 +1,9 @@
-//! Parses and prints sizes, durations and times, with one syntax for all flags and files.
+//! Parses and prints sizes and durations, with one syntax for all flags and files.
 
 use std::fmt;
-use std::ops::RangeInclusive;
 use std::str::FromStr;
 use std::time::Duration;
 
-use jiff::{Timestamp, civil, tz::TimeZone};
 use thiserror::Error;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -118,89 +116,9 @@ pub fn print_duration(duration: Duration) -> String {
     format!("{rounded}{unit}")
 }
 
-const TIME_FORMS: &str = "a date (2026-01-01), a time today (09:30), both (2026-01-01T09:30:00), in UTC unless \
-    an offset follows (+01:00); seconds or milliseconds since 1970; now, or relative to it (-15m)";
-
-/// A number that starts with one of these years is a date, not a time shortly after 1970.
-const YEARS: RangeInclusive<i16> = 2001..=2099;
-
-const DAY_MS: i64 = 86_400_000;
-
-/// Reads a point in time, in milliseconds since the Unix epoch: epoch milliseconds (11 digits or more),
-/// epoch seconds (10 digits or fewer), ISO 8601 (`2026-01-01`, `20260101`, `2026-01-01T12:00`, with `Z`, an offset, or
-/// none for UTC), a time on the day of `now_ms` (`09:30`, `18:00:05+01:00`), `now`, or relative to `now_ms`: `-15m`, `+1h`.
-pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, UnitError> {
-    let error = || UnitError { given: text.to_owned(), what: "time", expected: TIME_FORMS };
-    let text = text.trim();
-    if text == "now" {
-        return Ok(now_ms);
-    }
-    if !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit()) {
-        return parse_digits(text).ok_or_else(error);
-    }
-    if begins_with_time_of_day(text) {
-        return parse_time_of_day(text, now_ms).ok_or_else(error);
-    }
-    if let Some(back) = text.strip_prefix('-') {
-        return parse_duration(back).map(|d| now_ms.saturating_sub(millis(d))).map_err(|_| error());
-    }
-    if let Some(ahead) = text.strip_prefix('+') {
-        return parse_duration(ahead).map(|d| now_ms.saturating_add(millis(d))).map_err(|_| error());
-    }
-    parse_iso(text).ok_or_else(error)
-}
-
-fn parse_iso(text: &str) -> Option<i64> {
-    if let Ok(timestamp) = text.parse::<Timestamp>() {
-        return Some(timestamp.as_millisecond());
-    }
-    let civil = text.parse::<civil::DateTime>().or_else(|_| text.parse::<civil::Date>().map(Into::into));
-    Some(civil.ok()?.to_zoned(TimeZone::UTC).ok()?.timestamp().as_millisecond())
-}
-
-/// Parses a date without separators, or else a time since the epoch. A partial date (`2027`, `202701`) or a time of day
-/// (`0930`) is rejected.
-fn parse_digits(digits: &str) -> Option<i64> {
-    let year = digits.get(..4).and_then(|year| year.parse::<i16>().ok());
-    let has_year = year.is_some_and(|year| YEARS.contains(&year));
-    let since_epoch = |unit_ms| digits.parse::<i64>().ok().map(|number| number * unit_ms);
-    match digits.len() {
-        4 | 6 if has_year => None,
-        8 if has_year => parse_iso(digits),
-        8 if year.is_some_and(|year| (1970..3000).contains(&year)) => {
-            parse_iso(digits).or(since_epoch(1_000))
-        }
-        12 | 14 if has_year => parse_iso(&format!("{}T{}", &digits[..8], &digits[8..])).or(since_epoch(1)),
-        2..=8 if digits.starts_with('0') => None,
-        ..=10 => since_epoch(1_000),
-        _ => since_epoch(1),
-    }
-}
-
-/// Whether `text` starts with `H:MM` or `HH:MM`, even if the numbers are out of range.
-fn begins_with_time_of_day(text: &str) -> bool {
-    let digits = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count();
-    text.split_once(':').is_some_and(|(hour, rest)| {
-        matches!(hour.len(), 1 | 2) && digits(hour) == hour.len() && digits(rest) == 2
-    })
-}
-
-/// That time on the current day at its UTC offset, or in UTC if it has none.
-fn parse_time_of_day(text: &str, now_ms: i64) -> Option<i64> {
-    let padding = if text.find(':') == Some(1) { "0" } else { "" };
-    let zone = text.find(['+', '-']).map_or("Z", |at| &text[at..]);
-    let first_midnight_ms = parse_iso(&format!("1970-01-01T00:00{zone}"))?;
-    let days = now_ms.checked_sub(first_midnight_ms)?.div_euclid(DAY_MS);
-    parse_iso(&format!("1970-01-01T{padding}{text}"))?.checked_add(days.checked_mul(DAY_MS)?)
-}
-
 /// Converts the signed milliseconds of requests and configs. A negative value becomes zero.
 pub fn duration_of_ms(ms: impl Into<i64>) -> Duration {
     Duration::from_millis(ms.into().max(0).unsigned_abs())
-}
-
-fn millis(duration: Duration) -> i64 {
-    i64::try_from(duration.as_millis()).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
@@ -231,50 +149,5 @@ mod tests {
         assert!(parse_duration("soon").is_err());
         assert_eq!(print_duration(Duration::from_millis(250)), "250ms");
         assert_eq!(print_duration(Duration::from_secs(90)), "1.5m");
-    }
-
-    #[test]
-    fn times_parse_in_every_form() {
-        let now = 1_800_000_000_000;
-        let cases = [
-            ("now", now),
-            ("-15m", now - 900_000),
-            ("+1h", now + 3_600_000),
-            ("1767225600000", 1_767_225_600_000),
-            ("1767225600", 1_767_225_600_000),
-            ("2026-01-01", 1_767_225_600_000),
-            ("2026-01-01T00:00:00", 1_767_225_600_000),
-            ("2026-01-01T00:00:00Z", 1_767_225_600_000),
-            ("2026-01-01T01:00:00+01:00", 1_767_225_600_000),
-        ];
-        for (text, expected) in cases {
-            assert_eq!(parse_time(text, now), Ok(expected), "{text}");
-        }
-        assert!(parse_time("yesterday", now).is_err());
-    }
-
-    #[test]
-    fn times_of_day_and_dates_without_separators_are_not_1970() {
-        let now = parse_time("2027-01-15T23:30:00Z", 0).unwrap();
-        let cases = [
-            ("09:30", "2027-01-15T09:30:00Z"),
-            ("9:30", "2027-01-15T09:30:00Z"),
-            ("00:00", "2027-01-15T00:00:00Z"),
-            ("18:00:05.250Z", "2027-01-15T18:00:05.250Z"),
-            ("00:10+01:00", "2027-01-16T00:10:00+01:00"),
-            ("09:30-05:00", "2027-01-15T09:30:00-05:00"),
-            ("20270101", "2027-01-01T00:00:00Z"),
-            ("19991231", "1999-12-31T00:00:00Z"),
-            ("202701011230", "2027-01-01T12:30:00Z"),
-            ("20270101123005", "2027-01-01T12:30:05Z"),
-            ("0", "1970-01-01T00:00:00Z"),
-            ("2000", "1970-01-01T00:33:20Z"),
-        ];
-        for (text, meant) in cases {
-            assert_eq!(parse_time(text, now), parse_time(meant, 0), "{text}");
-        }
-        for bad in ["25:00", "09:61", "09:30pm", "2027", "202701", "20271301", "0930"] {
-            assert_eq!(parse_time(bad, now).unwrap_err().expected, TIME_FORMS, "{bad}");
-        }
     }
 }

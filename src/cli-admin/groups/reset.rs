@@ -11,6 +11,7 @@ use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_cli_base::text_file;
 use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::{Committed, ConsumerGroupMetadata, Group};
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, parse_duration};
@@ -71,6 +72,9 @@ pub(super) struct ResetArgs {
     /// Print Kafka's CSV format: topic,partition,offset
     #[arg(long, conflicts_with = "json")]
     csv: bool,
+
+    #[command(flatten)]
+    zone: ZoneFlag,
 
     #[command(flatten)]
     connection: Connection,
@@ -162,6 +166,7 @@ fn duration_ms(text: &str) -> Result<i64, String> {
 }
 
 pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     let spec = args.to.spec(&args.group, SystemClock::new().now_ms())?;
     if matches!(spec, ResetSpec::Target(_)) && args.partitions.is_empty() && !args.all_topics {
         return Err(usage("specify the topics: 'TOPIC[:PARTITIONS]…' or '--all-topics'"));

@@ -5,11 +5,11 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
 use klamm_cli_base::configs::configs_in;
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::topics::TopicView;
 use klamm_cli_base::transactions::hidden;
+use klamm_cli_base::zones;
 use klamm_client::admin::ConfigResource;
 use klamm_client::{
     Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, Position, ReadState, Unread,
@@ -225,7 +225,7 @@ pub(super) fn print(
     overviews: &[Overview],
     output: &mut Output,
 ) -> std::io::Result<()> {
-    let zone = TimeZone::system();
+    let zone = zones::local();
     let mut table = Table::new(["TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE", "OLDEST", "RETENTION"]);
     for (topic, overview) in topics.iter().zip(overviews) {
         let at_most = if overview.is_exact { "" } else { "≤" };

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Once;
 
 use klamm_query::QueryError;
 use klamm_record::RecordRef;
@@ -10,6 +11,7 @@ use regex_syntax::ParserBuilder;
 use regex_syntax::hir::literal::Extractor;
 
 use super::{Conditions, LogRecord};
+use crate::output::warn_directly;
 use crate::schemas::Decoded;
 
 #[derive(Default, Clone)]
@@ -51,7 +53,13 @@ impl Selection {
 /// A condition on a record. A record is printed only if it matches all filters.
 #[derive(Debug, Clone)]
 pub enum Filter {
-    Matches { is_negated: bool, what: Field, pattern: Regex },
+    Matches {
+        is_negated: bool,
+        what: Field,
+        pattern: Regex,
+        /// Set if the pattern has `^` or `$`: the same pattern, in which they match at each line.
+        by_line: Option<Regex>,
+    },
     Timestamp(Range<i64>),
 }
 
@@ -84,20 +92,23 @@ impl Filter {
             _ => (Field::Value, rest),
         };
         let pattern = Regex::new(pattern).map_err(|error| format!("{text:?}: {error}"))?;
-        Ok(Self::Matches { is_negated, what, pattern })
+        let has_anchor = pattern.as_str().starts_with('^') || pattern.as_str().ends_with('$');
+        let by_line =
+            (has_anchor && !is_negated).then(|| Regex::new(&format!("(?m){pattern}")).ok()).flatten();
+        Ok(Self::Matches { is_negated, what, pattern, by_line })
     }
 
     /// What every match begins with.
     fn required_bytes(&self) -> Option<Vec<u8>> {
-        let Self::Matches { is_negated: false, what, pattern } = self else { return None };
+        let Self::Matches { is_negated: false, what, pattern, .. } = self else { return None };
         let parsed = ParserBuilder::new().utf8(false).build().parse(pattern.as_str()).ok()?;
         let start = Extractor::new().extract(&parsed).longest_common_prefix()?.to_vec();
         (!matches!(what, Field::Topic)).then_some(start)
     }
 
     fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
-        let (is_negated, what, pattern) = match self {
-            Self::Matches { is_negated, what, pattern } => (*is_negated, what, pattern),
+        let (is_negated, what, pattern, by_line) = match self {
+            Self::Matches { is_negated, what, pattern, by_line } => (*is_negated, what, pattern, by_line),
             Self::Timestamp(window) => return window.contains(&record.timestamp_ms),
         };
         let matches = |bytes: &[u8]| pattern.is_match(bytes);
@@ -112,7 +123,23 @@ impl Filter {
                 .any(|header| header.key == name.as_bytes() && header.value.is_some_and(matches)),
             Field::Topic => matches(topic.as_bytes()),
         };
+        if !found && let (Field::Value, Some(by_line), Some(value)) = (what, by_line, record.value) {
+            warn_of_inner_line(by_line, value);
+        }
         found != is_negated
+    }
+}
+
+/// Says once that a pattern has missed a record in which grep would find a line, as in a stack trace.
+fn warn_of_inner_line(by_line: &Regex, value: &[u8]) {
+    static WARNED: Once = Once::new();
+    if !WARNED.is_completed() && memchr::memchr(b'\n', value).is_some() && by_line.is_match(value) {
+        WARNED.call_once(|| {
+            warn_directly(format_args!(
+                "'--grep' has left out a record of several lines, because ^ and $ match only at the ends of a record; \
+                 '{by_line}' matches at each line"
+            ));
+        });
     }
 }
 

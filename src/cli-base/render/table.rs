@@ -85,7 +85,7 @@ impl CsvTable {
             let Some(value) = input.value else { return Ok(()) };
             fields = match &self.lines {
                 None => fields_of(value)?,
-                Some(format) if format.write_json(value, input.timestamp_ms, None, &mut json) => {
+                Some(format) if format.write_json(value, input.timestamp_ms.into(), None, &mut json) => {
                     fields_of(&json)?
                 }
                 Some(_) => return Err(QueryError::Misfit.into()),

@@ -73,7 +73,7 @@ impl View {
         let mut view = Self {
             long_values: LongValues::Whole,
             clock: SystemClock::new(),
-            zone: TimeZone::system(),
+            zone: crate::zones::local().clone(),
             has_colors,
             shows_topic,
             position_columns: 0,

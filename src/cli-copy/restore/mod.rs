@@ -15,6 +15,7 @@ use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::contents::{self, Choice};
 use klamm_types::{Clock as _, SystemClock, TopicName};
 use plan::Plan;
@@ -48,8 +49,8 @@ pub struct Args {
     selection: SelectionArgs,
 
     /// End each partition before its first batch with a later timestamp, as in 2026-03-01T09:30Z or -2h
-    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_until)]
-    until: Option<Until>,
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
+    until: Option<String>,
 
     /// With --until, give groups their offsets from the last run before that time, so that they skip no record
     #[arg(long, requires = "until", conflicts_with = "no_groups")]
@@ -94,6 +95,9 @@ pub struct Args {
     copy: CopyArgs,
 
     #[command(flatten)]
+    zone: ZoneFlag,
+
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -104,8 +108,9 @@ struct Until {
     is_relative: bool,
 }
 
-fn parse_until(text: &str) -> Result<Until, String> {
-    let time_ms = parse_utc(text, SystemClock::new().now_ms()).map_err(|error| error.to_string())?;
+fn parse_until(text: &str) -> anyhow::Result<Until> {
+    let time_ms =
+        parse_utc(text, SystemClock::new().now_ms()).map_err(|error| usage(format!("'--until': {error}")))?;
     Ok(Until { time_ms, is_relative: text.trim().starts_with(['-', '+']) || text.trim() == "now" })
 }
 
@@ -126,6 +131,8 @@ fn parse_name(text: &str) -> Result<TopicName, String> {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
+    let until = args.until.as_deref().map(parse_until).transpose()?;
     klamm_cli_base::buckets::reject_misspelled(&args.directory)?;
     let is_one_topic = matches!(args.selection.topics.as_slice(), [only] if !only.contains('*'));
     if args.name.is_some() && !is_one_topic {
@@ -138,7 +145,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let outcome = match args.connection.dir.as_ref().filter(|_| is_bucket) {
         Some(dir) => download::run(args, dir, output),
-        None => block_on(WORKER_THREADS, restore(args, output)),
+        None => block_on(WORKER_THREADS, restore(args, until, output)),
     };
     match outcome {
         Err(error) if contents::is_damage(&error) => {
@@ -146,18 +153,18 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             Ok(Exit::Damage)
         }
         Ok(Exit::Interrupted) if args.execute => {
-            output.info(format_args!("interrupted: {}", how_to_continue(args.until)));
+            output.info(format_args!("interrupted: {}", how_to_continue(until)));
             Ok(Exit::Interrupted)
         }
         outcome => outcome,
     }
 }
 
-async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyhow::Result<Exit> {
     let choice = Choice {
         selection: &args.selection.selection(),
         run: args.run,
-        until_ms: args.until.map(|until| until.time_ms),
+        until_ms: until.map(|until| until.time_ms),
         is_partial: args.partial,
         takes_earlier_offsets: args.earlier_offsets,
     };
@@ -168,7 +175,7 @@ async fn restore(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         options.leader_timeout = options.leader_timeout.filter(|_| is_limited);
         options.unresponsive_timeout = options.unresponsive_timeout.filter(|_| is_limited || !args.execute);
     });
-    let plan = Plan::new(args, contents, connected.await?).await?;
+    let plan = Plan::new(args, until, contents, connected.await?).await?;
     summary::announce(&plan, output);
     if !args.execute || plan.is_rejected() {
         summary::print(&plan, None, args.copy.json, output)?;

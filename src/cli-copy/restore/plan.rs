@@ -93,7 +93,12 @@ pub(super) struct Plan {
 }
 
 impl Plan {
-    pub(super) async fn new(args: &Args, mut contents: Contents, cluster: Cluster) -> anyhow::Result<Self> {
+    pub(super) async fn new(
+        args: &Args,
+        until: Option<Until>,
+        mut contents: Contents,
+        cluster: Cluster,
+    ) -> anyhow::Result<Self> {
         let topics = adapted(args, std::mem::take(&mut contents.topics));
         let renamed = topics.iter().filter(|stored| stored.source_name != *stored.name());
         let options = TargetOptions {
@@ -106,7 +111,7 @@ impl Plan {
             restore: RestorePoint {
                 run: contents.run.map(|(number, _)| number),
                 directory_id: contents.backup_id,
-                until_ms: args.until.map(|until| until.time_ms),
+                until_ms: until.map(|until| until.time_ms),
             },
         };
         let produce_reason = if args.produce {
@@ -119,7 +124,7 @@ impl Plan {
             cluster,
             cluster_id: contents.cluster_id.take(),
             run: contents.run,
-            until: args.until,
+            until,
             options,
             steps: Vec::new(),
             access: Access::default(),

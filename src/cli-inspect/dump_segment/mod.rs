@@ -33,6 +33,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Conditions;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::ClientConfig;
 use klamm_storage::Disk;
 use klamm_types::{Clock, SystemClock};
@@ -146,6 +147,9 @@ pub struct Args {
     conditions: Vec<String>,
 
     #[command(flatten)]
+    zone: ZoneFlag,
+
+    #[command(flatten)]
     lines: LineFlags,
 
     #[command(flatten)]
@@ -255,6 +259,7 @@ impl KafkaOptions {
 /// Dumps every file that the arguments name. A problem with a file is reported and affects the exit code, but is not
 /// returned as an error.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     let now_ms = SystemClock::new().now_ms();
     let bound = |text: &Option<String>| {
         text.as_deref().map(|text| Bound::parse(text, now_ms)).transpose().map_err(usage)

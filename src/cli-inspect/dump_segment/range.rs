@@ -15,11 +15,13 @@ pub(super) enum Bound {
 impl Bound {
     /// Reads `1000` and `0@1000` as an offset. A time needs its `@` only if it is a number.
     pub(super) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
-        match (split_position(text).map_or(text, |(_, offset)| offset).parse(), parse_utc(text, now_ms)) {
-            (Ok(offset), _) => Ok(Self::Offset(Offset(offset))),
-            (_, Ok(time_ms)) => Ok(Self::TimeMs(time_ms)),
-            (_, Err(error)) if text.starts_with('@') => Err(error.to_string()),
-            _ => Err(format!("{text:?} is neither an offset nor @TIME")),
+        if let Ok(offset) = split_position(text).map_or(text, |(_, offset)| offset).parse() {
+            return Ok(Self::Offset(Offset(offset)));
+        }
+        match parse_utc(text, now_ms) {
+            Ok(time_ms) => Ok(Self::TimeMs(time_ms)),
+            Err(error) if text.starts_with('@') => Err(error.to_string()),
+            Err(_) => Err(format!("{text:?} is neither an offset nor @TIME")),
         }
     }
 

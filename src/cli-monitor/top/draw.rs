@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
+use klamm_cli_base::zones;
 use klamm_observe::printable;
 use ratatui_core::buffer::Buffer;
 use ratatui_core::layout::Rect;
@@ -172,7 +172,7 @@ fn draw_state(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
 
 /// Shows when the outage began, with the date if that was not today.
 fn draw_outage(silence: &Outage, line: Rect, buffer: &mut Buffer) {
-    let zone = TimeZone::system();
+    let zone = zones::local();
     let local = |ms| Timestamp::from_millisecond(ms).unwrap_or_default().to_zoned(zone.clone());
     let since = local(silence.since_ms);
     let is_today = since.date() == local(silence.until_ms).date();

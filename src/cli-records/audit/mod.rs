@@ -17,6 +17,7 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_record::BatchError;
 use klamm_types::{Clock as _, SystemClock, TopicName, parse_duration};
@@ -90,6 +91,9 @@ pub struct Args {
     json: bool,
 
     #[command(flatten)]
+    zone: ZoneFlag,
+
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -109,6 +113,7 @@ impl RowFilter<'_> {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     let topic = TopicName::new(&args.topic).map_err(|error| usage(error.to_string()))?;
     let now_ms = SystemClock::new().now_ms();
     let time = |flag: &str, text: &Option<String>, otherwise: i64| match text {

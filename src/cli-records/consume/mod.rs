@@ -17,6 +17,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::split_position;
 use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_storage::disk::was_stdout_closed;
 use klamm_types::parse_duration;
 
@@ -162,10 +163,14 @@ pub struct Args {
     audit: AuditArgs,
 
     #[command(flatten)]
+    zone: ZoneFlag,
+
+    #[command(flatten)]
     connection: Connection,
 }
 
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     take_position(&mut args)?;
     let input = files::open(&mut args, output)?;
     let args = &args;

@@ -12,6 +12,7 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::{Counter, Counts, Group, Measure, Statistic};
 use klamm_cli_base::schemas::RegistryArgs;
+use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_query::{LineFormat, Printed};
 use klamm_storage::disk::explain_lack_of_memory;
 use klamm_types::{Order as _, parse_duration, plural};
@@ -108,6 +109,9 @@ pub struct Args {
     registry: RegistryArgs,
 
     #[command(flatten)]
+    zone: ZoneFlag,
+
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -158,6 +162,7 @@ fn parse_percentiles(text: &str) -> Result<(Vec<f64>, &str), &'static str> {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
     let times = args.times.parse(output)?;
     let lines = args.filters.lines.format()?;
@@ -181,8 +186,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         is_for_people: false,
         reads_json: has_fields || !args.filters.grep.is_empty(),
     };
-    let report =
-        Report { by: &args.by, per: args.per, columns, zone: TimeZone::system(), is_json: args.json };
+    let report = Report {
+        by: &args.by,
+        per: args.per,
+        columns,
+        zone: args.per.map_or(TimeZone::UTC, |_| zones::local().clone()),
+        is_json: args.json,
+    };
     let is_grouped = has_fields || args.per.is_some();
     let mut sink = setup.sink(false)?;
     sink.renderer.selection.filters.extend(times.filter());

@@ -15,6 +15,7 @@ use klamm_cli_base::directory::findings;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::erase::{FOR_A_CLUSTER, LogErasure, Node};
 use klamm_directory::suggestions::directory_flag;
 use klamm_storage::StorageError;
@@ -79,6 +80,9 @@ pub struct Args {
     offset: Vec<String>,
 
     #[command(flatten)]
+    zone: ZoneFlag,
+
+    #[command(flatten)]
     times: TimeFlags,
 
     /// Only the records with this key, in any partition
@@ -138,6 +142,7 @@ pub struct Args {
 type Logs = Vec<(TopicPartition, LogErasure)>;
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     let selection = Selection::of(args, output)?;
     let (connection, dirs) = directories(args)?;
     let setup = Setup {

@@ -10,6 +10,7 @@ use anyhow::ensure;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{parse_ranges, split_position};
+use klamm_cli_base::zones;
 use klamm_types::{Clock as _, Offset, Order as _, SystemClock, TopicName, TopicPartition};
 
 use super::Args;
@@ -129,6 +130,12 @@ impl Selection {
         check(args, selects, moving)?;
 
         let times = args.times.parse(output)?;
+        if args.filters.reads_local_times() {
+            zones::local();
+        }
+        if args.execute {
+            zones::require_known()?;
+        }
         let since_ms = times.since_ms.or(range.time());
         let until_ms = times.until_ms.or(range.window().map(|window| window.end));
         let ranges =

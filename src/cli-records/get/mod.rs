@@ -18,6 +18,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::parse_ranges;
 use klamm_cli_base::render::{LogRecord, View};
 use klamm_cli_base::schemas::RegistryArgs;
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::Partitioner;
 use klamm_types::{TopicName, TopicPartition};
 
@@ -102,6 +103,9 @@ pub struct Args {
     registry: RegistryArgs,
 
     #[command(flatten)]
+    zone: ZoneFlag,
+
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -123,6 +127,7 @@ struct Search {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     let search = search(args)?;
     let setup = Setup {
         format: &args.format,

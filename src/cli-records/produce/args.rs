@@ -11,7 +11,9 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::JSON;
 use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::schemas::RegistryArgs;
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::Partitioner;
+use klamm_query::LineFormat;
 use klamm_types::parse_duration;
 
 use super::sender::{CommitInterval, Rate};
@@ -31,8 +33,8 @@ const LINE_FORMATS: [&str; 4] = ["delimiter", "key_delimiter", "format", "record
 By default each line, even an empty one, is the value of one record.
 Format strings (-f) are the same as for 'klamm consume -f', so the output of one is valid input for the other.
 Timestamps in the input (--json, %T) are milliseconds and are sent unchanged. The record size limit is 1MiB \
-(-X max.request.size); with --json or -f it is the topic's max.message.bytes. If the disk is full, the command stops \
-immediately and reports the last line written.
+(-X max.request.size); with --json or -f it is the topic's max.message.bytes. Lines wait up to two minutes for a broker \
+(-X delivery.timeout.ms), and those of an open pipe also for disk space. Then they are reported as not sent.
 
 Exit codes: 0 success, 1 failure or a record was not sent, 3 shipped lines were lost, 130 interrupted.
 
@@ -131,6 +133,12 @@ pub struct Args {
     #[arg(short = 'Z', long, hide_short_help = true, help_heading = INPUT)]
     pub(super) null: bool,
 
+    /// After a signal, go on reading a pipe for so long. The program that writes into it can then log its shutdown. A second
+    /// signal ends the wait, and 0 stops reading at once
+    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, hide_short_help = true,
+          help_heading = INPUT)]
+    pub(super) drain: Duration,
+
     /// Stop after N records
     #[arg(short = 'c', long, value_name = "N", help_heading = INPUT)]
     pub(super) count: Option<u64>,
@@ -170,7 +178,7 @@ pub struct Args {
     pub(super) key: Option<String>,
 
     /// Take the key from this field of the JSON value. That is any jq expression, such as .user. A record without the
-    /// field is an error, unless it has a key of its own or -k is given
+    /// field is an error, unless it has a key of its own or -k, --parse, --resume or --follow is given
     #[arg(long, value_name = "FIELD", conflicts_with = "key_delimiter", help_heading = RECORDS)]
     pub(super) key_field: Option<String>,
 
@@ -178,8 +186,9 @@ pub struct Args {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = RECORDS)]
     pub(super) timestamp: Option<String>,
 
-    /// Take the timestamp from this field. It is ISO 8601, RFC 2822, or epoch seconds, milliseconds, microseconds or
-    /// nanoseconds. A record without the field is an error, unless it has a timestamp of its own or --timestamp is given
+    /// Take the timestamp from this field. It is ISO 8601, the time of a common server's log, or a number since 1970,
+    /// in UTC unless it or --time-zone names a zone. With --parse, --resume or --follow, a line without a usable time gets that of
+    /// the line before. Otherwise it is an error, unless it has a timestamp of its own or --timestamp is given
     #[arg(long, value_name = "FIELD", help_heading = RECORDS)]
     pub(super) timestamp_field: Option<String>,
 
@@ -189,6 +198,11 @@ pub struct Args {
     /// Add a header to every record. Without '=' its value is null. May be repeated
     #[arg(short = 'H', long = "header", value_name = "NAME=VALUE", help_heading = RECORDS)]
     pub(super) headers: Vec<String>,
+
+    /// Add a header with the name of each line's file. With --resume and --follow, a rotated file has the name of its log
+    #[arg(long, value_name = "HEADER", value_parser = NonEmptyStringValueParser::new(), hide_short_help = true,
+          help_heading = RECORDS)]
+    pub(super) file_header: Option<String>,
 
     /// Send every record to this partition
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i32).range(0..),
@@ -242,6 +256,11 @@ pub struct Args {
     #[arg(long, value_name = "RATE", help_heading = DELIVERY)]
     pub(super) rate: Option<Rate>,
 
+    /// Wait without limit for a broker or disk space. No line is dropped then, but the program that writes into the pipe is
+    /// blocked while the buffer is full. After a signal, the delivery timeout applies again
+    #[arg(long, help_heading = DELIVERY)]
+    pub(super) wait: bool,
+
     /// Send the whole input in one transaction. read_committed consumers see all of the records or none. With --resume
     /// and --follow, this replaces the id that is made from the topic, the shipper's name and the files
     #[arg(long, group = "transactional", value_name = "ID", conflicts_with = "audit", help_heading = DELIVERY)]
@@ -271,17 +290,44 @@ pub struct Args {
     pub(super) audit: AuditArgs,
 
     #[command(flatten)]
+    pub(super) zone: ZoneFlag,
+
+    #[command(flatten)]
     pub(super) connection: Connection,
 }
 
 impl Args {
+    pub(super) fn ships(&self) -> bool {
+        self.resume || self.follow
+    }
+
+    /// Whether a line is sent even if it lacks its key or time. A shipper's line cannot be corrected and sent again.
+    pub(super) fn keeps_lines(&self) -> anyhow::Result<bool> {
+        Ok(self.lines.format()?.is_some() || (self.ships() && !self.csv))
+    }
+
+    pub(super) fn has_schema(&self) -> bool {
+        self.schema.is_some() || self.key_schema.is_some()
+    }
+
+    /// Whether the input is written as a whole or not at all.
+    pub(super) fn is_all_or_nothing(&self) -> bool {
+        self.transactional_id.is_some() && self.commit_every.is_none() && !self.ships()
+    }
+
     pub(super) fn reads_json(&self) -> bool {
         (self.json && !self.dry_run) || self.format.as_deref() == Some(JSON)
     }
 
-    /// clap cannot check this, because `--json` is no input format in a dry run.
-    pub(super) fn check_formats(&self) -> anyhow::Result<()> {
-        if self.lines.format()?.is_some() && (self.csv || self.json_array || self.schema.is_some()) {
+    /// The conflicts that clap cannot check. For example, `--json` is no input format in a dry run.
+    pub(super) fn check_conflicts(&self) -> anyhow::Result<()> {
+        if self.wait && self.transactional_id.is_some() && !self.ships() {
+            return Err(usage(
+                "'--wait' cannot be used with '--transactional-id', because a transaction times out",
+            ));
+        }
+        let reads_text = !matches!(self.lines.format()?, None | Some(LineFormat::Json));
+        if reads_text && (self.csv || self.json_array || self.schema.is_some()) {
             return Err(usage("'-R' and '--parse' read lines of text, but the values are JSON"));
         }
         let others = [

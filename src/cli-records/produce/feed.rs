@@ -1,18 +1,17 @@
 //! The loop that sends standard input or files once. One thread reads, parses and appends records, and handles delivery
 //! reports, idle input and signals between blocks.
 
-use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use indicatif::ProgressBar;
-use klamm_cli_base::exit::{Exit, in_one_line};
+use klamm_cli_base::exit::Exit;
 use klamm_cli_base::format::input::{RECORD_IDLE, Resume, Splitter};
-use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
+use klamm_types::{ByteSize, plural};
 
-use super::decompress::check_format;
 use super::encoding::{HEAD_BYTES, not_lines, reject_utf16};
+use super::inputs::CheckedInput;
 use super::parser::{Parser, Place, Receiver as _, Survey, Syntax, is_array};
 use super::sender::{INPUT_BYTES_MAX, SendOptions, Sender};
 use super::session::Session;
@@ -26,12 +25,17 @@ const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
 const GATHERED_BYTES: usize = 1 << 20;
 const GATHER_TIME: Duration = Duration::from_secs(1);
 
+/// A program that writes this much after a signal is not shutting down.
+const DRAINED_BYTES_MAX: u64 = 64 << 20;
+
 pub(super) struct Feed<'a> {
     session: &'a Session<'a>,
     syntax: &'a Syntax,
     options: &'a SendOptions,
     sender: Sender<'a>,
     decompresses: bool,
+    /// How much has been read since a signal.
+    drained_bytes: u64,
 }
 
 /// The input that is being read.
@@ -42,30 +46,6 @@ struct Input<'a> {
     is_array: bool,
 }
 
-/// A `topic` that is the name of a file is probably a slip.
-pub(super) fn open_sources(
-    topic: Option<&str>,
-    files: &[PathBuf],
-    output: &mut Output,
-) -> anyhow::Result<Vec<Source>> {
-    let file = topic.filter(|topic| Path::new(topic).is_file());
-    match files {
-        [] => {
-            let stdin = Source::open("-".as_ref())?;
-            if let Some(file) = file.filter(|file| file.contains('.') && !stdin.is_file(Path::new(file))) {
-                output.warn(format_args!(
-                    "{file} is taken as the topic, and standard input is read; to send that file, name a topic before it"
-                ));
-            }
-            Ok(vec![stdin])
-        }
-        files => files
-            .iter()
-            .map(|path| Source::open(path).map_err(|error| with_order_hint(error, topic)))
-            .collect(),
-    }
-}
-
 impl<'a> Feed<'a> {
     pub(super) fn new(
         session: &'a Session<'a>,
@@ -74,13 +54,14 @@ impl<'a> Feed<'a> {
         sender: Sender<'a>,
         decompresses: bool,
     ) -> Self {
-        Self { session, syntax, options, sender, decompresses }
+        Self { session, syntax, options, sender, decompresses, drained_bytes: 0 }
     }
 
     /// Sends everything and waits until it is acknowledged.
-    pub(super) fn run(mut self, sources: Vec<Source>) -> anyhow::Result<Exit> {
+    pub(super) fn run(mut self, inputs: Vec<CheckedInput>) -> anyhow::Result<Exit> {
         let is_transactional = self.options.transaction.is_some();
-        let mut outcome = self.send_all(sources);
+        let mut outcome = self.send_all(inputs);
+        self.session.interrupt.set_drains(false);
         if is_transactional {
             outcome = outcome.and_then(|()| self.commit());
             self.sender.give_up();
@@ -103,23 +84,16 @@ impl<'a> Feed<'a> {
         Ok(Exit::failed_if(self.sender.has_failures()))
     }
 
-    fn send_all(&mut self, sources: Vec<Source>) -> anyhow::Result<()> {
-        // Detect unreadable files before creating a topic or sending anything.
-        sources.iter().try_for_each(|source| self.check_head(source))?;
-        self.announce_terminal(&sources[0]);
-        // With `--json`, create the topic only once a valid record arrives, so that invalid input creates nothing.
-        if !self.options.is_json
-            || sources[0].wait(&self.session.waker, Some(FIRST_LINE_TIMEOUT))? == Wake::Nothing
-        {
-            self.sender.open_topic()?;
-        }
-        self.sender.begin()?;
-        for (index, source) in sources.into_iter().enumerate() {
-            if self.sender.is_over() {
+    fn send_all(&mut self, inputs: Vec<CheckedInput>) -> anyhow::Result<()> {
+        for (index, input) in inputs.into_iter().enumerate() {
+            let source = input.open()?;
+            self.session.interrupt.set_drains(source.is_pipe);
+            if index > 0 && self.is_over(&source) {
                 break;
             }
-            if index > 0 {
-                self.announce_terminal(&source);
+            self.announce_terminal(&source);
+            if index == 0 {
+                self.begin(&source)?;
             }
             self.send_source(source)?;
         }
@@ -129,17 +103,45 @@ impl<'a> Feed<'a> {
         Ok(())
     }
 
-    fn check_head(&self, source: &Source) -> anyhow::Result<()> {
-        let head = source.peek()?;
-        if self.decompresses {
-            check_format(&head).with_context(|| source.name.clone())?;
+    fn begin(&mut self, first: &Source) -> anyhow::Result<()> {
+        // With `--json`, create the topic only once a valid record arrives, so that invalid input creates nothing.
+        if !self.options.is_json
+            || first.wait(&self.session.waker, Some(FIRST_LINE_TIMEOUT))? == Wake::Nothing
+        {
+            self.sender.open_topic()?;
         }
-        let is_decoded = self.syntax.structure.is_some() && ByteOrderMark::of(&head).is_some();
-        if self.syntax.splitter.reads_text() && !is_decoded {
-            reject_utf16(&source.name, &head)
+        Ok(self.sender.begin()?)
+    }
+
+    /// Whether `source` is read on after a signal.
+    fn drains(&self, source: &Source) -> bool {
+        source.is_pipe && !self.options.drain.is_zero() && !self.sender.cannot_send()
+    }
+
+    /// Whether to stop reading. What a closed pipe still holds needs no wait, so it is read even after the drain.
+    fn is_over(&self, source: &Source) -> bool {
+        self.sender.is_over() && !(self.drains(source) && source.is_closed())
+    }
+
+    /// Says what a signal has cost of a pipe.
+    fn report_rest(&mut self, source: &Source) {
+        let (rest, has_ended) = source.bytes();
+        let place = self.sender.name(Place::AfterLastRecord);
+        let warning = if has_ended {
+            let (bytes, unit) = (plural(rest.len() as u64, "byte"), self.options.unit);
+            format!(
+                "{place}: an unfinished {unit} of {bytes} is not sent, since the signal may have cut it short"
+            )
+        } else if self.drained_bytes >= DRAINED_BYTES_MAX {
+            let limit = ByteSize(DRAINED_BYTES_MAX);
+            format!("{place}: the rest is not read, because '--drain' takes at most {limit} after a signal")
         } else {
-            Ok(())
-        }
+            format!(
+                "{place}: the input has not ended, and what follows is not read; '--drain DURATION' sets how long it is \
+         read after a signal"
+            )
+        };
+        self.sender.output().warn(warning);
     }
 
     fn announce_terminal(&mut self, source: &Source) {
@@ -160,6 +162,8 @@ impl<'a> Feed<'a> {
             source.decompress(bar.clone())?;
         }
         self.sender.begin_input(&source.name, 0, source.size.is_none());
+        self.sender.set_file_name(&source.name);
+        self.sender.set_input_open(source.is_pipe || source.is_terminal);
         // The decompression counts the bytes of the file itself.
         let counted = Some(&bar).filter(|_| !source.is_decompressed);
         let mut parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
@@ -171,6 +175,14 @@ impl<'a> Feed<'a> {
         let mut input = Input { source, parser, is_array: false };
         let rejected = self.sender.rejected();
         let outcome = self.send_input(&mut input, counted);
+        self.sender.set_input_open(false);
+        if outcome.is_ok()
+            && !input.source.is_exhausted()
+            && self.drains(&input.source)
+            && self.session.interrupt.ends_input()
+        {
+            self.report_rest(&input.source);
+        }
         if input.is_array
             && self.sender.rejected() > rejected
             && (self.options.is_json || self.syntax.needs_json)
@@ -210,7 +222,7 @@ impl<'a> Feed<'a> {
     }
 
     /// Fills the buffer from a pipe for a moment, so that more than its first write chooses the types.
-    fn gather(&self, source: &mut Source) -> anyhow::Result<()> {
+    fn gather(&mut self, source: &mut Source) -> anyhow::Result<()> {
         let Session { clock, waker, .. } = self.session;
         let mut end = None;
         while !source.bytes().1 && source.bytes().0.len() < GATHERED_BYTES && !self.sender.is_over() {
@@ -234,7 +246,7 @@ impl<'a> Feed<'a> {
             if !is_gathered {
                 self.wait_for_input(input)?;
             }
-            if self.sender.is_over() {
+            if self.is_over(&input.source) {
                 break;
             }
             if !is_gathered && !self.fill(&mut input.source)? {
@@ -245,15 +257,16 @@ impl<'a> Feed<'a> {
                     break;
                 }
             }
-            if self.is_cut_short(&input.source) {
-                break;
-            }
+            let is_cut_short = self.is_cut_short(&input.source);
             is_begun = is_begun || self.examine_start(input)?;
             if is_begun && input.source.may_have_record(searched, self.syntax.terminator()) {
                 let (bytes, is_last) = input.source.bytes();
                 let length = bytes.len();
-                let taken = self.take(input, length, is_last)?;
+                let taken = self.take(input, length, is_last && !is_cut_short)?;
                 bar.inspect(|bar| bar.inc(taken as u64));
+            }
+            if is_cut_short {
+                break;
             }
             searched = input.source.bytes().0.len();
             self.sender.keep_up()?;
@@ -323,8 +336,16 @@ impl<'a> Feed<'a> {
     }
 
     /// [`Source::fill`]. Its error says how far the input was read.
-    fn fill(&self, source: &mut Source) -> anyhow::Result<bool> {
-        source.fill(self.sender.input_bytes_max()).with_context(|| self.sender.name(Place::AfterLastRecord))
+    fn fill(&mut self, source: &mut Source) -> anyhow::Result<bool> {
+        let before = source.bytes().0.len();
+        let has_room = source.fill(self.sender.input_bytes_max());
+        if self.session.interrupt.ends_input() {
+            self.drained_bytes += source.bytes().0.len().saturating_sub(before) as u64;
+            if self.drained_bytes >= DRAINED_BYTES_MAX {
+                self.session.interrupt.end_drain();
+            }
+        }
+        has_room.with_context(|| self.sender.name(Place::AfterLastRecord))
     }
 
     /// Examines the first bytes of an input. Returns false if more are needed.
@@ -384,7 +405,8 @@ impl<'a> Feed<'a> {
         let mut idle_at = self.syntax.splitter.joins_lines().then(|| clock.elapsed() + RECORD_IDLE);
         while !self.sender.is_over() {
             let idle_in = idle_at.map(|at| at.saturating_sub(clock.elapsed()));
-            let next_timeout = [timeout, self.sender.due_in(), idle_in].into_iter().flatten().min();
+            let next_timeout =
+                [timeout, self.sender.due_in(), self.sender.report_in(), idle_in].into_iter().flatten().min();
             match input.source.wait(waker, next_timeout)? {
                 Wake::Input => return Ok(()),
                 Wake::Waker => {
@@ -397,6 +419,7 @@ impl<'a> Feed<'a> {
                     }
                     self.sender.send_open()?;
                     self.commit_if_due()?;
+                    self.sender.report_deliveries()?;
                     timeout = None;
                 }
             }
@@ -460,12 +483,4 @@ fn topic_at_front(line: &[u8]) -> Option<String> {
     let rest = line.strip_prefix(b"{\"topic\":")?.trim_ascii_start().strip_prefix(b"\"")?;
     let length = rest.iter().take(256).position(|&byte| byte == b'"')?;
     String::from_utf8(rest[..length].to_vec()).ok()
-}
-
-/// For a file that cannot be opened.
-pub(super) fn with_order_hint(error: anyhow::Error, topic: Option<&str>) -> anyhow::Error {
-    match topic.filter(|topic| Path::new(topic).is_file()) {
-        Some(file) => anyhow!("{}; the topic comes first: klamm produce TOPIC {file}", in_one_line(&error)),
-        None => error,
-    }
 }

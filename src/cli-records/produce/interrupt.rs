@@ -1,4 +1,7 @@
 //! The signals that end the input of `produce`, and its wait for acknowledgements.
+//!
+//! A signal to a pipeline also reaches the program that writes into the pipe, and that logs while it shuts down. So the first signal
+//! only begins the drain: a limited time in which a pipe is still read.
 
 use std::io;
 use std::sync::Arc;
@@ -6,15 +9,21 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use klamm_cli_base::exit::{Exit, Signals, is_signalled};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::hint;
 use klamm_cli_base::runtime::Runtime;
-use klamm_types::Clock;
+use klamm_types::{Clock, SystemClock, print_duration};
 use tokio::sync::Notify;
 
 use super::waker::Waker;
 
-/// How long the wait for acknowledgements after a signal goes unexplained.
-const SILENT_WAIT: Duration = Duration::from_secs(1);
+/// How long a wait after a signal goes unexplained.
+pub(super) const SILENT_WAIT: Duration = Duration::from_secs(1);
+/// `timeout`, systemd and a closing terminal each send two signals for one request to stop. A repeat within this time is ignored: of
+/// SIGTERM and SIGHUP, and of SIGINT, which a person may repeat on purpose.
+const SAME_TERMINATION: Duration = Duration::from_secs(1);
+const SAME_INTERRUPT: Duration = Duration::from_millis(20);
+/// After a signal has ended the drain, the last lines get this long to be acknowledged.
+const LAST_LINES_WAIT: Duration = Duration::from_secs(1);
 
 /// The signals after which what has been read is committed, and not aborted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,58 +35,116 @@ pub(super) enum CommittingSignals {
 }
 
 /// Counts signals: the first ends the input, the second ends the wait for acknowledgements.
-#[derive(Default)]
 pub(super) struct Interrupt {
+    committing: CommittingSignals,
     count: AtomicUsize,
     /// Stop reading, but commit what has been read.
     ends_input: AtomicBool,
     /// Whether the last signal was SIGTERM or SIGHUP.
     is_termination: AtomicBool,
+    /// Whether the current input is one that is drained.
+    drains: AtomicBool,
+    is_drain_over: AtomicBool,
     notify: Notify,
+    pub(super) waker: Arc<Waker>,
 }
 
 impl Interrupt {
-    /// Handles SIGINT, SIGTERM and SIGHUP.
+    /// From here on, SIGINT, SIGTERM and SIGHUP no longer end the process.
     pub(super) fn listen(
         runtime: &Runtime,
-        waker: &Arc<Waker>,
-        clock: &Arc<dyn Clock>,
         committing: CommittingSignals,
+        drain: Duration,
     ) -> io::Result<Arc<Self>> {
-        // Installed before anything is read.
-        let mut signals = Signals::all()?;
-        let interrupt = Arc::<Self>::default();
-        let listening = Arc::clone(&interrupt);
-        let waker = Arc::clone(waker);
-        let clock = Arc::clone(clock);
-        runtime.spawn(async move {
-            let mut first_at = None;
-            loop {
-                let is_termination = signals.next().await == Exit::Done;
-                let now = clock.elapsed();
-                if is_termination && first_at.is_some_and(|first_at| now < first_at + SILENT_WAIT) {
-                    // `timeout`, systemd and a closing terminal each send two signals for one request to stop.
-                    continue;
-                }
-                first_at.get_or_insert(now);
-                listening.is_termination.store(is_termination, Ordering::Relaxed);
-                let commits = committing == CommittingSignals::All
-                    || (is_termination && committing == CommittingSignals::Termination);
-                if !commits || listening.ends_input.swap(true, Ordering::Relaxed) {
-                    listening.count.fetch_add(1, Ordering::Relaxed);
-                }
-                listening.notify.notify_one();
-                waker.wake();
-            }
+        let _inside = runtime.enter();
+        let signals = Signals::all()?;
+        let interrupt = Arc::new(Self {
+            committing,
+            count: 0.into(),
+            ends_input: false.into(),
+            is_termination: false.into(),
+            drains: false.into(),
+            is_drain_over: drain.is_zero().into(),
+            notify: Notify::new(),
+            waker: Arc::new(Waker::new()?),
         });
+        runtime.spawn(Arc::clone(&interrupt).count_signals(signals, drain));
         Ok(interrupt)
+    }
+
+    async fn count_signals(self: Arc<Self>, mut signals: Signals, drain: Duration) {
+        self.count(signals.next().await);
+        let clock = SystemClock::new();
+        let second = tokio::select! {
+            second = next_request(&mut signals, &*clock) => Some(second),
+            () = self.drain_time(&*clock, drain) => None,
+        };
+        let was_draining = self.is_draining();
+        self.end_drain();
+        if let Some(second) = second {
+            clock.wait(if was_draining { LAST_LINES_WAIT } else { Duration::ZERO }).await;
+            self.count(second);
+        }
+        loop {
+            self.count(next_request(&mut signals, &*clock).await);
+        }
+    }
+
+    async fn drain_time(&self, clock: &dyn Clock, drain: Duration) {
+        clock.wait_until(drain.min(SILENT_WAIT)).await;
+        if drain > SILENT_WAIT && self.is_draining() {
+            let drain = print_duration(drain);
+            hint(format_args!(
+                "reading until the input ends, for at most {drain}; press Ctrl-C again to stop now"
+            ));
+        }
+        clock.wait_until(drain).await;
+    }
+
+    fn count(&self, signal: Exit) {
+        let is_termination = signal == Exit::Done;
+        self.is_termination.store(is_termination, Ordering::Relaxed);
+        let commits = self.committing == CommittingSignals::All
+            || (is_termination && self.committing == CommittingSignals::Termination);
+        if !commits || self.ends_input.swap(true, Ordering::Relaxed) {
+            self.count.fetch_add(1, Ordering::Relaxed);
+        }
+        self.wake();
+    }
+
+    fn wake(&self) {
+        self.notify.notify_one();
+        self.waker.wake();
+    }
+
+    /// Says whether the input that is read from now on is drained after a signal.
+    pub(super) fn set_drains(&self, drains: bool) {
+        self.drains.store(drains, Ordering::Relaxed);
+    }
+
+    pub(super) fn end_drain(&self) {
+        self.is_drain_over.store(true, Ordering::Relaxed);
+        self.wake();
+    }
+
+    fn is_draining(&self) -> bool {
+        self.drains.load(Ordering::Relaxed) && !self.is_drain_over.load(Ordering::Relaxed)
+    }
+
+    /// Whether a signal has arrived, and no drain is going on.
+    pub(super) fn stops_reading(&self) -> bool {
+        self.ends_input() && !self.is_draining()
+    }
+
+    pub(super) fn is_repeated(&self) -> bool {
+        self.count.load(Ordering::Relaxed) > 1
     }
 
     pub(super) fn is_set(&self) -> bool {
         self.count.load(Ordering::Relaxed) > 0
     }
 
-    /// Whether to stop reading.
+    /// Whether a signal has arrived.
     pub(super) fn ends_input(&self) -> bool {
         self.is_set() || self.ends_input.load(Ordering::Relaxed)
     }
@@ -86,7 +153,7 @@ impl Interrupt {
         self.is_termination.load(Ordering::Relaxed)
     }
 
-    /// Resolves once reading is to stop.
+    /// Resolves once a signal has arrived.
     pub(super) async fn ended(&self) {
         while !self.ends_input() {
             self.notify.notified().await;
@@ -107,14 +174,18 @@ impl Interrupt {
         }
     }
 
-    /// Resolves at the second signal, and says how to send it if the first has no visible effect.
-    pub(super) async fn repeated(&self, clock: &dyn Clock, output: &mut Output) {
-        self.reached(1).await;
-        tokio::select! {
-            () = self.reached(2) => return,
-            () = clock.wait(SILENT_WAIT) => {}
+    /// Resolves at the next signal, or at the end of the drain.
+    pub(super) async fn changed(&self) {
+        self.notify.notified().await;
+    }
+}
+
+/// The next signal that does not belong to the first one, at which `clock` has started.
+async fn next_request(signals: &mut Signals, clock: &dyn Clock) -> Exit {
+    loop {
+        let signal = signals.next().await;
+        if clock.elapsed() >= if signal == Exit::Done { SAME_TERMINATION } else { SAME_INTERRUPT } {
+            return signal;
         }
-        output.info("sending the records that were already read; press Ctrl-C again to stop now");
-        self.reached(2).await;
     }
 }

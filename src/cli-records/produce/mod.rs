@@ -11,6 +11,7 @@ mod decompress;
 mod encoding;
 mod error;
 mod feed;
+mod inputs;
 mod interrupt;
 mod parser;
 mod sender;
@@ -27,10 +28,12 @@ use anyhow::Context as _;
 use args::AcksArg;
 pub use args::Args;
 use feed::Feed;
-use interrupt::CommittingSignals;
+use inputs::CheckedInput;
+use interrupt::{CommittingSignals, Interrupt};
 use klamm_cli_base::args::Target;
 use klamm_cli_base::csv;
-use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::embedded::Embedded;
+use klamm_cli_base::exit::{Exit, in_one_line, usage};
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::input::{Delimited, InputFormat, Joined, Splitter};
 use klamm_cli_base::format::{JSON, has_no_verb};
@@ -38,7 +41,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Encoder, EncodingOptions};
 use klamm_cli_base::times::parse_utc;
-use klamm_client::{Acks, ClientConfig, ProducerOptions};
+use klamm_client::{Acks, ClientConfig, Cluster, InvalidRecords, InvalidTimestamp, ProducerOptions};
 use klamm_record::Codec;
 use klamm_storage::disk::RunningWriter;
 use klamm_types::{Clock, SystemClock, TopicName};
@@ -47,7 +50,7 @@ use regex::bytes::Regex;
 use sender::{
     CommitInterval, Due, Encoders, Fields, Fixed, SendOptions, Sender, SizeLimit, TransactionOptions,
 };
-use session::Session;
+use session::{Session, outlast_outage, start_or_give_up};
 use ship::Shipping;
 
 use crate::audit::Auditor;
@@ -63,14 +66,20 @@ const SHIPPED_BATCH_BYTES: usize = 1_000_000;
 
 /// Failed records are reported on stderr and set exit code 1; they do not make this return an error.
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     let syntax = syntax(args)?;
     let mut options = send_options(args, &syntax)?;
     let shipping = shipping(args, &syntax)?;
     let config = config(args, shipping.as_ref(), output)?;
     options.transaction = transaction(args, &config.producer, shipping.is_some());
-    let limit = SizeLimit::new(&syntax, args.schema.is_some() || args.key_schema.is_some(), &config.producer);
+    let limit = SizeLimit::new(&syntax, args.has_schema(), &config.producer);
     if let Some(shipping) = shipping.as_ref().filter(|_| args.dry_run) {
-        return ship::dry_run(args, shipping, &syntax, limit, config, output);
+        match encoders(args, &config, &Runtime::new(0)?, output) {
+            Ok(encoders) => options.encoders = encoders,
+            Err(error) => output
+                .warn(format_args!("{}; the lines are not checked against the schema", in_one_line(&error))),
+        }
+        return ship::dry_run(args, shipping, &syntax, &options, limit, config, output);
     }
     if let (Some(shipping), Some(id)) = (&shipping, &config.producer.transactional_id)
         && let Target::Dir(dir) = args.connection.target()?
@@ -79,35 +88,48 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     {
         return Ok(Exit::Done);
     }
+    send(args, &syntax, options, shipping.as_ref(), config, limit, output)
+}
+
+fn send(
+    args: &Args,
+    syntax: &Syntax,
+    mut options: SendOptions,
+    shipping: Option<&Shipping>,
+    config: ClientConfig,
+    limit: SizeLimit,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let inputs =
+        if args.ships() { Vec::new() } else { inputs::check_all(topic(args), args, syntax, output)? };
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);
     let runtime = Runtime::new(2)?;
     options.encoders = encoders(args, &config, &runtime, output)?;
-    let (cluster, embedded) = runtime.block_on(args.connection.connect(config.client))?;
+    let signals =
+        options.transaction.as_ref().map_or(CommittingSignals::None, TransactionOptions::committing_signals);
+    let listen = || Interrupt::listen(&runtime, signals, options.drain);
+    // A program may be writing already. For other input, a signal ends the process until it has a broker.
+    let drains = !options.drain.is_zero() && inputs.iter().any(CheckedInput::is_pipe);
+    let interrupt = drains.then(listen).transpose()?;
+    if drains {
+        output.ignore_errors_after_signal();
+    }
+    let (cluster, embedded) = runtime.block_on(connect(args, &config, interrupt.as_deref()))?;
     let _announced = match (args.connection.target()?, &config.producer.transactional_id) {
         (Target::Dir(dir), Some(id)) if shipping.is_some() => RunningWriter::announce(&dir, id),
         _ => None,
     };
-    let send = || {
+    let run = || {
         let _inside = runtime.enter();
-        // Detect missing files before creating a topic. Opening a named pipe waits, so signals must still end the process.
-        let sources = if shipping.is_some() {
-            Vec::new()
-        } else {
-            feed::open_sources(topic(args), &args.files, output)?
-        };
-        let signals = options
-            .transaction
-            .as_ref()
-            .map_or(CommittingSignals::None, TransactionOptions::committing_signals);
-        let session = Session::start(&runtime, cluster, signals)?;
+        let session = Session::new(&runtime, cluster, interrupt.map_or_else(listen, Ok)?);
         let sender = Sender::start(&session, &options, config.producer, limit, tally, output)?;
-        match &shipping {
-            Some(shipping) => ship::run(&session, shipping, &syntax, &options, sender),
-            None => Feed::new(&session, &syntax, &options, sender, args.decompress).run(sources),
+        match shipping {
+            Some(shipping) => ship::run(&session, shipping, syntax, &options, sender),
+            None => Feed::new(&session, syntax, &options, sender, args.decompress).run(inputs),
         }
     };
-    let exit = send();
+    let exit = run();
     // Sync the log directory before reporting the outcome, even after a failure.
     if let Some(embedded) = embedded {
         runtime.block_on(embedded.stop()).context("the written records may not be synced to disk")?;
@@ -119,6 +141,20 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     // Nothing is in flight, and connections close with the process.
     runtime.shutdown_timeout(Duration::ZERO);
     Ok(exit)
+}
+
+async fn connect(
+    args: &Args,
+    config: &ClientConfig,
+    interrupt: Option<&Interrupt>,
+) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+    let attempt = async || args.connection.connect(config.client.clone()).await;
+    let connected = async { if args.wait { outlast_outage(attempt).await } else { attempt().await } };
+    let patience = if args.wait { config.producer.delivery_timeout } else { args.drain };
+    match interrupt {
+        Some(interrupt) => start_or_give_up(connected, interrupt, patience).await,
+        None => connected.await,
+    }
 }
 
 /// Whether a flag is checked against the topic, or writes to one, also without input.
@@ -133,7 +169,7 @@ fn encoders(
     runtime: &Runtime,
     output: &mut Output,
 ) -> anyhow::Result<Encoders> {
-    if args.schema.is_none() && args.key_schema.is_none() {
+    if !args.has_schema() {
         return Ok(Encoders::default());
     }
     let named = runtime.block_on(args.registry.resolved_or_advertised(&args.connection, output))?;
@@ -166,7 +202,8 @@ fn transaction(args: &Args, producer: &ProducerOptions, ships: bool) -> Option<T
 fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyhow::Result<ClientConfig> {
     let mut config = args.connection.client_config(output)?;
     let producer = &mut config.producer;
-    producer.leader_timeout = args.connection.timeout.is_given.then_some(args.connection.timeout.time);
+    producer.leader_timeout =
+        (args.connection.timeout.is_given && !args.wait).then_some(args.connection.timeout.time);
     if let Some(acks) = args.acks {
         producer.acks = match acks {
             AcksArg::None => Acks::None,
@@ -228,17 +265,17 @@ fn topic(args: &Args) -> Option<&str> {
 }
 
 fn syntax(args: &Args) -> anyhow::Result<Syntax> {
-    args.check_formats()?;
+    args.check_conflicts()?;
     let csv = csv_options(args)?;
     let has_json_fields =
-        (args.key_field.is_some() || args.timestamp_field.is_some()) && args.lines.format()?.is_none();
+        (args.key_field.is_some() || args.timestamp_field.is_some()) && !args.keeps_lines()?;
     Ok(Syntax {
         splitter: splitter(args)?,
         structure: args
             .csv
             .then_some(Structure::Csv(csv))
             .or(args.json_array.then_some(Structure::JsonArray)),
-        needs_json: has_json_fields || args.schema.is_some() || args.key_schema.is_some(),
+        needs_json: has_json_fields || args.has_schema(),
     })
 }
 
@@ -264,7 +301,7 @@ fn csv_options(args: &Args) -> anyhow::Result<CsvOptions> {
 }
 
 fn shipping(args: &Args, syntax: &Syntax) -> anyhow::Result<Option<Shipping>> {
-    if !args.resume && !args.follow {
+    if !args.ships() {
         return Ok(None);
     }
     if syntax.splitter.terminator().is_none() {
@@ -289,16 +326,14 @@ fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
         return Err(usage("'--keep-partition': records have a partition only with --json, or %p in -f"));
     }
     let strips_returns = if args.format.is_some() { "'\\r\\n' in -f" } else { "-D '\\r\\n'" };
+    let fields = Fields::new(args)?;
     Ok(SendOptions {
         topic: topic.map(str::to_owned),
         fixed: fixed(args, topic.is_some())?,
-        fields: Fields::new(
-            args.key_field.as_deref(),
-            args.timestamp_field.as_deref(),
-            args.lines.format()?.as_ref(),
-            args.key_schema.is_some(),
-            args.null,
-        )?,
+        invalid_records: invalid_records(args, &fields),
+        fields,
+        drain: if args.rate.is_some() || args.is_all_or_nothing() { Duration::ZERO } else { args.drain },
+        waits: args.wait,
         rate: args.rate,
         is_report: args.report,
         is_json: args.reads_json(),
@@ -311,6 +346,24 @@ fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
         transaction: None,
         encoders: Encoders::default(),
     })
+}
+
+/// A record that the broker rejects fails by itself if the cause is in its line. Otherwise the cause is a flag or the clock, and a
+/// shipper has to stop at its position. Any failure aborts a transaction that cannot be repeated.
+fn invalid_records(args: &Args, fields: &Fields) -> InvalidRecords {
+    let has_verb =
+        |verb| args.reads_json() || args.format.as_ref().is_some_and(|format| format.contains(verb));
+    let has_own_times = args.timestamp_field.is_some() || has_verb("%T");
+    let has_own_keys = args.key_field.is_some() || args.key_delimiter.is_some() || has_verb("%k");
+    let may_skip = args.ships() || args.transactional_id.is_none();
+    let timestamp = if fields.replaces_times() {
+        InvalidTimestamp::Replace
+    } else if has_own_times && may_skip {
+        InvalidTimestamp::Skip
+    } else {
+        InvalidTimestamp::FailBatch
+    };
+    InvalidRecords { timestamp, skips_keyless: has_own_keys && may_skip, skips_too_large: args.ships() }
 }
 
 fn fixed(args: &Args, has_topic: bool) -> anyhow::Result<Fixed> {
@@ -333,6 +386,7 @@ fn fixed(args: &Args, has_topic: bool) -> anyhow::Result<Fixed> {
         has_key: args.key.is_some(),
         partition: args.partition,
         headers: args.headers.iter().map(|text| header(text)).collect::<anyhow::Result<_>>()?,
+        file_header: args.file_header.clone(),
         timestamp_ms,
         due,
         keeps_partition: args.keep_partition,

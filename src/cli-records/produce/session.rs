@@ -1,14 +1,19 @@
 //! What the input thread of `produce` waits on: the runtime, the cluster, and signals.
 
-use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
+use klamm_cli_base::exit::{Exit, in_one_line};
+use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
-use klamm_client::Cluster;
-use klamm_types::Clock;
+use klamm_client::{ClientError, Cluster};
+use klamm_protocol::ErrorCode;
+use klamm_types::{Clock, SystemClock, print_duration};
 
-use super::interrupt::{CommittingSignals, Interrupt};
+use super::interrupt::Interrupt;
 use super::waker::Waker;
+
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
 pub(super) struct Session<'a> {
     pub(super) runtime: &'a Runtime,
@@ -19,15 +24,64 @@ pub(super) struct Session<'a> {
 }
 
 impl<'a> Session<'a> {
-    /// From here on, signals no longer end the process.
-    pub(super) fn start(
-        runtime: &'a Runtime,
-        cluster: Cluster,
-        signals: CommittingSignals,
-    ) -> io::Result<Self> {
+    pub(super) fn new(runtime: &'a Runtime, cluster: Cluster, interrupt: Arc<Interrupt>) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
-        let waker = Arc::new(Waker::new()?);
-        let interrupt = Interrupt::listen(runtime, &waker, &clock, signals)?;
-        Ok(Self { runtime, cluster, clock, interrupt, waker })
+        Self { runtime, cluster, clock, waker: Arc::clone(&interrupt.waker), interrupt }
     }
+}
+
+/// Repeats `attempt` for as long as the cluster is unavailable, and says so.
+pub(super) async fn outlast_outage<T>(
+    mut attempt: impl AsyncFnMut() -> anyhow::Result<T>,
+) -> anyhow::Result<T> {
+    let clock = SystemClock::new();
+    let mut has_waited = false;
+    loop {
+        match attempt().await {
+            Err(error) if error.downcast_ref().is_some_and(is_outage) => {
+                if !std::mem::replace(&mut has_waited, true) {
+                    warn_directly(format_args!(
+                        "{}; waiting for the broker without a limit",
+                        in_one_line(&error)
+                    ));
+                }
+                clock.wait(RETRY_PAUSE).await;
+            }
+            Ok(done) if has_waited => {
+                Output::new().info(format_args!("continuing after {}", print_duration(clock.elapsed())));
+                return Ok(done);
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+/// A topic that is missing is no outage, although that error is retriable.
+fn is_outage(error: &ClientError) -> bool {
+    error.is_transient() && error.code() != Some(ErrorCode::UnknownTopicOrPartition)
+}
+
+/// Runs `start`, which the input has to wait for. After a signal, it has `patience` left to succeed.
+pub(super) async fn start_or_give_up<T>(
+    start: impl Future<Output = anyhow::Result<T>>,
+    interrupt: &Interrupt,
+    patience: Duration,
+) -> anyhow::Result<T> {
+    let given_up = async {
+        interrupt.ended().await;
+        let clock = SystemClock::new();
+        tokio::select! {
+            () = clock.wait(patience) => {}
+            () = interrupt.reached(2) => {}
+        }
+    };
+    let why = tokio::select! {
+        started = start => match started {
+            Err(error) if interrupt.ends_input() => in_one_line(&error),
+            started => return started,
+        },
+        () = given_up => "interrupted while waiting for the broker".to_owned(),
+    };
+    Output::new().error(format_args!("{why}; the input is not sent"));
+    Err(Exit::Interrupted.into())
 }

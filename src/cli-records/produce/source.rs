@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, IsTerminal, Read, Seek as _};
 use std::os::fd::{AsFd, AsRawFd as _, OwnedFd};
-use std::os::unix::fs::{FileExt as _, MetadataExt as _};
+use std::os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _};
 use std::path::Path;
 use std::time::Duration;
 
@@ -27,6 +27,8 @@ pub(super) struct Source {
     pub(super) name: String,
     file: File,
     pub(super) is_terminal: bool,
+    /// A pipe or a socket.
+    pub(super) is_pipe: bool,
     /// Known only for a regular file.
     pub(super) size: Option<u64>,
     pub(super) is_decompressed: bool,
@@ -72,6 +74,7 @@ impl Source {
         anyhow::ensure!(!metadata.is_dir(), "{name} is a directory; name the files in it");
         Ok(Self {
             is_terminal: file.is_terminal(),
+            is_pipe: metadata.file_type().is_fifo() || metadata.file_type().is_socket(),
             size: metadata.is_file().then_some(metadata.len()),
             name,
             file,
@@ -163,8 +166,9 @@ impl Source {
 
     /// Waits until the input is readable, the waker fires or `timeout` expires. A regular file is always readable.
     pub(super) fn wait(&self, waker: &Waker, timeout: Option<Duration>) -> io::Result<Wake> {
-        let timeout = timeout
-            .map_or(PollTimeout::NONE, |timeout| PollTimeout::try_from(timeout).unwrap_or(PollTimeout::MAX));
+        let timeout = timeout.map_or(PollTimeout::NONE, |timeout| {
+            PollTimeout::try_from(timeout.as_micros().div_ceil(1_000)).unwrap_or(PollTimeout::MAX)
+        });
         let events = PollFlags::POLLIN;
         let mut fds = [PollFd::new(self.file.as_fd(), events), PollFd::new(waker.as_fd(), events)];
         match poll(&mut fds, timeout) {
@@ -177,6 +181,13 @@ impl Source {
             }
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Whether the writer of a pipe has closed it, so that only what the pipe holds is left.
+    pub(super) fn is_closed(&self) -> bool {
+        let mut fds = [PollFd::new(self.file.as_fd(), PollFlags::POLLIN)];
+        poll(&mut fds, PollTimeout::ZERO).is_ok()
+            && fds[0].revents().is_some_and(|events| events.contains(PollFlags::POLLHUP))
     }
 
     /// Reads more input, growing the buffer up to `limit` bytes. Returns false if the buffer is full at the limit.

@@ -201,6 +201,12 @@ impl FilterFlags {
         !(self.grep.is_empty() && self.conditions.is_empty())
     }
 
+    /// Whether a condition may read the times of syslog lines, which depend on the local zone.
+    pub(crate) fn reads_local_times(&self) -> bool {
+        matches!(self.lines.format(), Ok(Some(LineFormat::Syslog(_))))
+            && self.conditions.iter().any(|text| text.contains(".time"))
+    }
+
     /// The flag that searches for an empty text, which every text has.
     pub(crate) fn empty_search(&self) -> Option<&'static str> {
         let is_empty = |text: &String| match Filter::parse(text) {

@@ -8,7 +8,8 @@
 //! Timestamps can be out of order, so a record older than an END time can be anywhere in the log. The log is therefore
 //! read to its end and filtered by timestamp ([`Range::window`]).
 
-use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::times::{parse_utc, try_utc};
+use klamm_cli_base::zones;
 use klamm_types::UnitError;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -77,23 +78,34 @@ impl Range {
 
     /// Parses one `-o`.
     fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
+        // A part that is only tried must not get a warning about its zone.
+        let accept = |start: &str| {
+            if let Some(text) = start.strip_prefix('@')
+                && let Some(time) = try_utc(text, now_ms)
+            {
+                zones::warn_of_utc(text, time);
+            }
+        };
         // Times can contain colons, so try the whole text first, then split at each colon from the left.
         if let Some(start) = parse_start(text, now_ms) {
+            accept(text);
             return Ok(Self { start, end: None });
         }
         for (at, _) in text.match_indices(':') {
-            let start = &text[..at];
+            let before = &text[..at];
             let end = &text[at + 1..];
-            if is_hour_and_minute(start, end) {
+            if is_hour_and_minute(before, end) {
                 continue;
             }
             let start =
-                if start.is_empty() { Some(Start::AfterBeginning(0)) } else { parse_start(start, now_ms) };
+                if before.is_empty() { Some(Start::AfterBeginning(0)) } else { parse_start(before, now_ms) };
             let Some(start) = start else { continue };
             if end.is_empty() {
+                accept(before);
                 return Ok(Self { start, end: None });
             }
             if let Some(end) = parse_end(end, start, now_ms) {
+                accept(before);
                 return Self { start, end: Some(end) }.forward().ok_or_else(|| {
                     format!("{text:?} ends before it begins: expected START:END, with END exclusive")
                 });
@@ -175,7 +187,7 @@ fn parse_start(text: &str, now_ms: i64) -> Option<Start> {
         _ => {}
     }
     if let Some(time) = text.strip_prefix('@') {
-        return parse_utc(time, now_ms).ok().map(Start::TimeMs);
+        return try_utc(time, now_ms).map(|time| Start::TimeMs(time.ms));
     }
     if let Some(count) = text.strip_prefix("end-").or_else(|| text.strip_prefix('-')) {
         return number(count).map(Start::BeforeEnd);

@@ -1,10 +1,12 @@
 //! `--since` and `--until`, which `consume`, `tail`, `count` and `erase` share.
 
-use jiff::{SignedDuration, Zoned};
+use jiff::Timestamp;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Filter;
 use klamm_cli_base::times::parse_local;
+use klamm_cli_base::zones;
+use klamm_types::{Clock as _, SystemClock};
 
 use super::flags::SELECTION_HEADING;
 use super::range::Start;
@@ -36,20 +38,15 @@ impl TimeFlags {
     /// Whether a time is another one `later_ms` from now.
     pub(crate) fn is_relative(&self, later_ms: i64) -> bool {
         [&self.since, &self.until].into_iter().flatten().any(|text| {
-            let now = Zoned::now();
-            parse_local(text, &now)
-                != parse_local(text, &now.saturating_add(SignedDuration::from_millis(later_ms)))
+            let now_ms = SystemClock::new().now_ms();
+            parse_local(text, now_ms) != parse_local(text, now_ms + later_ms)
         })
     }
 
     pub(crate) fn parse(&self, output: &mut Output) -> anyhow::Result<Times> {
-        // Finding the zone takes a file or two.
-        if !self.is_given() {
-            return Ok(Times::default());
-        }
-        let now = Zoned::now();
+        let now_ms = SystemClock::new().now_ms();
         let parse = |flag: &str, text: &Option<String>| {
-            let parsed = text.as_deref().map(|text| parse_local(text, &now)).transpose();
+            let parsed = text.as_deref().map(|text| parse_local(text, now_ms)).transpose();
             parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
         };
         let since_ms = parse("since", &self.since)?;
@@ -57,10 +54,10 @@ impl TimeFlags {
         if since_ms.zip(until_ms).is_some_and(|(since_ms, until_ms)| until_ms < since_ms) {
             return Err(usage("'--until' is before '--since', so no record would be selected"));
         }
-        if since_ms.is_some_and(|since_ms| since_ms > now.timestamp().as_millisecond()) {
+        if since_ms.is_some_and(|since_ms| since_ms > now_ms) {
             output.warn(format_args!(
                 "'--since' is in the future: it is {} now; 'yesterday 23:30' selects a time of the day before",
-                now.strftime("%F %H:%M %Z")
+                Timestamp::from_millisecond(now_ms)?.to_zoned(zones::local_or_utc().clone()).strftime("%F %H:%M %Z")
             ));
         }
         Ok(Times { since_ms, until_ms })

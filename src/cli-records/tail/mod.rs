@@ -13,6 +13,7 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::{LongValues, View};
 use klamm_cli_base::schemas::RegistryArgs;
+use klamm_cli_base::zones::ZoneFlag;
 use klamm_types::parse_duration;
 
 use crate::read::discovery::{Discovery, Requested};
@@ -116,6 +117,9 @@ pub struct Args {
     registry: RegistryArgs,
 
     #[command(flatten)]
+    zone: ZoneFlag,
+
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -146,6 +150,7 @@ struct History {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    args.zone.apply();
     let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
     let times = args.times.parse(output)?;
     let mut history = history(args, times);

@@ -61,7 +61,7 @@ impl Tags {
     }
 }
 
-/// The outcome of one batch. Every appended record is in exactly one of these.
+/// The outcome of one batch, or of invalid records that were taken out of it. Every appended record is in exactly one of these.
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub topic: Arc<str>,
@@ -70,6 +70,30 @@ pub struct Delivery {
     /// The batch as it was sent, without assigned offsets. Empty if it was never built.
     pub batch: Bytes,
     pub outcome: Result<Delivered, DeliveryError>,
+}
+
+/// What happens to records before they have an outcome.
+#[derive(Debug, Clone)]
+pub enum ProducerNotice {
+    /// Records have waited for a noticeable time. This comes once for each outage.
+    Waiting(WaitCause),
+    Resumed {
+        after: Duration,
+    },
+    /// See [`super::InvalidTimestamp::Replace`].
+    TimestampsReplaced {
+        tags: Tags,
+        why: String,
+    },
+}
+
+#[derive(Debug, Clone)]
+pub enum WaitCause {
+    /// With the last error, if there was one.
+    Broker(Option<String>),
+    Leader(ClientError),
+    /// With the broker's message.
+    Space(String),
 }
 
 /// An acknowledged batch.
@@ -100,6 +124,8 @@ pub enum DeliveryCause {
         /// Per-record errors: the index in the batch, and the message.
         records: Vec<(usize, String)>,
     },
+    /// The broker rejected only these records of their batch. The others, and their transaction, go on.
+    Invalid { code: ErrorCode, why: String },
     /// `delivery.timeout.ms` or `retries` was exceeded. `last` is the error of the last attempt.
     TimedOut { after: Duration, last: Option<String> },
     /// A non-retriable client error.
@@ -124,7 +150,7 @@ impl DeliveryError {
     /// The Kafka error code, if there is one.
     pub fn code(&self) -> Option<ErrorCode> {
         match &self.cause {
-            DeliveryCause::Rejected { code, .. } => Some(*code),
+            DeliveryCause::Rejected { code, .. } | DeliveryCause::Invalid { code, .. } => Some(*code),
             DeliveryCause::Client(error) | DeliveryCause::Unavailable(error) => error.code(),
             DeliveryCause::DiskFull(_) => Some(ErrorCode::KafkaStorageError),
             _ => None,
@@ -152,6 +178,7 @@ impl fmt::Display for DeliveryError {
                     write!(f, "; the topic's message format predates Kafka 0.11: {remedy}")?;
                 }
             }
+            DeliveryCause::Invalid { code, why } => write!(f, "{why} ({})", code.name())?,
             DeliveryCause::TimedOut { after, last } => {
                 write!(f, "not acknowledged within {}", print_duration(*after))?;
                 if let Some(last) = last {

@@ -12,6 +12,7 @@ mod delivery;
 mod error_codes;
 mod pool;
 mod queue;
+mod revision;
 mod sender;
 #[cfg(test)]
 mod tests;
@@ -23,13 +24,14 @@ use std::time::Duration;
 
 use budget::Budget;
 use compression::CompressionStage;
-pub use delivery::{Delivered, Delivery, DeliveryCause, DeliveryError, Tags};
+pub use delivery::{Delivered, Delivery, DeliveryCause, DeliveryError, ProducerNotice, Tags, WaitCause};
 use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
 use klamm_types::{BrokerId, random, task};
 use pool::Pool;
 use queue::{Batch, Content, Rules};
-pub use sender::init_producer_id;
+pub use revision::{InvalidRecords, InvalidTimestamp, is_about_missing_key};
 use sender::{Event, FlushResult, Sender};
+pub use sender::{WaitPolicy, init_producer_id};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 pub use transactions::TransactionError;
@@ -91,6 +93,19 @@ pub struct NewRecord<'a> {
     pub value: Option<&'a [u8]>,
 }
 
+impl NewRecord<'_> {
+    /// The most bytes that it takes in a batch. Fails if a batch of only this record may exceed `max`.
+    #[inline]
+    pub fn size_within(&self, headers: &[HeaderRef<'_>], max: usize) -> Result<usize, AppendError> {
+        let size = BatchBuilder::record_size_max(self.key, self.value)
+            + headers.iter().map(header_size).sum::<usize>();
+        if size + BATCH_HEADER_SIZE > max {
+            return Err(AppendError::TooLarge { size: size + BATCH_HEADER_SIZE, max });
+        }
+        Ok(size)
+    }
+}
+
 /// Why a record was not appended.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum AppendError {
@@ -147,18 +162,28 @@ impl Producer {
         Ok((producer, delivered))
     }
 
-    /// Makes a full disk fail instead of being retried, and makes the first [fatal](DeliveryError::is_fatal) error fail
+    /// Limits the retries on a full disk to the [`WaitPolicy`], and makes the first [fatal](DeliveryError::is_fatal) error fail
     /// all waiting and later batches with [`DeliveryCause::Halted`].
     pub fn halt_on_fatal_error(&mut self) {
         self.send_event(Event::HaltOnFatalError);
     }
 
-    /// Calls `report` once each time records have to wait for a leaderless partition.
-    pub fn report_waits(&mut self, report: fn(&ClientError)) {
-        self.send_event(Event::ReportWaits(report));
+    pub fn set_wait_policy(&mut self, policy: WaitPolicy) {
+        self.send_event(Event::SetWaitPolicy(policy));
     }
 
-    /// Calls `report` once, when a broker has throttled the producer for a noticeable time.
+    pub fn handle_invalid_records(&mut self, policy: InvalidRecords) {
+        self.send_event(Event::HandleInvalidRecords(policy));
+    }
+
+    /// The notices from now on. Only the last receiver gets them.
+    pub fn notices(&mut self) -> mpsc::UnboundedReceiver<ProducerNotice> {
+        let (notices, received) = mpsc::unbounded_channel();
+        self.send_event(Event::SendNotices(notices));
+        received
+    }
+
+    /// Calls `report` once in each stretch of throttling that takes a noticeable time.
     pub fn report_throttling(&mut self, report: fn(BrokerId)) {
         self.send_event(Event::ReportThrottling(report));
     }
@@ -248,12 +273,7 @@ impl Producer {
         headers: &[HeaderRef<'_>],
         tag: u64,
     ) -> Result<(), AppendError> {
-        let size = BatchBuilder::record_size_max(record.key, record.value)
-            + headers.iter().map(header_size).sum::<usize>();
-        let max = self.record_bytes_max;
-        if size + BATCH_HEADER_SIZE > max {
-            return Err(AppendError::TooLarge { size: size + BATCH_HEADER_SIZE, max });
-        }
+        let size = record.size_within(headers, self.record_bytes_max)?;
         let known = self.topics[topic.0].queues.len();
         if record.partition.is_some_and(|partition| usize::try_from(partition).is_ok_and(|at| at >= known)) {
             self.catch_up(topic);
@@ -368,6 +388,7 @@ impl Producer {
             is_split_from_uncertain: false,
             disconnects: 0,
             last_failure: None,
+            rejected_ms: None,
         };
         self.send_event(Event::Sealed { queue, batch });
     }

@@ -15,14 +15,15 @@
 //! - A batch gets a new producer id only if it is certain that no attempt was appended: the broker reported the
 //!   sequence of the first batch as out of order.
 //! - With retries but without idempotence, only one batch is in flight.
+//! - When a batch loses invalid records, the batches after it are renumbered, but only if none of them may be in the log.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_record::{
-    BatchBuilder, BatchError, BatchRef, Compression, DecompressionLimits, ProducerState, Scratch,
-    advance_sequence, assign_producer,
+    BatchBuilder, BatchError, BatchHeader, BatchRef, Compression, DecompressionLimits, ProducerState,
+    RecordRef, Scratch, advance_sequence, assign_producer,
 };
 use klamm_types::{Backoff, ProducerEpoch, ProducerId};
 
@@ -61,11 +62,13 @@ pub(super) struct Batch {
     pub(super) attempts: u32,
     /// Whether an attempt may have been appended.
     pub(super) maybe_written: bool,
-    /// Split from a batch that may have been appended. The broker would not recognize it as a duplicate.
+    /// A part of a batch that may have been appended. The broker would not recognize it as a duplicate.
     pub(super) is_split_from_uncertain: bool,
     /// How many attempts ended with a closed connection.
     pub(super) disconnects: u32,
     pub(super) last_failure: Option<String>,
+    /// The wall-clock time of its first rejection.
+    pub(super) rejected_ms: Option<i64>,
 }
 
 #[derive(Debug)]
@@ -99,6 +102,8 @@ pub(super) enum Outcome {
     WrongSequence { why: String },
     /// The batch exceeds the broker's size limit.
     TooLarge,
+    /// The batch had invalid records, and has been rebuilt. It may be empty now.
+    Revised { is_shorter: bool },
     /// A non-retriable error.
     Rejected,
 }
@@ -123,6 +128,8 @@ enum State {
     NoResponse,
     Failed,
     Split,
+    /// It has lost records, which leaves a gap in the sequence numbers.
+    Shortened,
 }
 
 /// One partition's batches.
@@ -194,6 +201,11 @@ impl Queue {
         self.in_flight.front().is_some_and(|in_flight_batch| in_flight_batch.batch.id == id)
     }
 
+    /// Without sequence numbers, a later batch that is in flight would overtake one that is sent again.
+    pub(super) fn can_resend_in_order(&self, rules: &Rules) -> bool {
+        rules.is_idempotent || self.in_flight.len() == 1
+    }
+
     /// When the next batch may be sent; `None` if the queue is empty or blocked.
     pub(super) fn send_at(&self, rules: &Rules) -> Option<Duration> {
         let window = if self.is_repeating() || (rules.is_idempotent && !self.is_established) {
@@ -210,7 +222,10 @@ impl Queue {
 
     fn is_repeating(&self) -> bool {
         self.waiting.front().is_some_and(|batch| batch.sequence.is_some())
-            || self.in_flight.iter().any(|in_flight_batch| in_flight_batch.batch.attempts > 1)
+            || self
+                .in_flight
+                .iter()
+                .any(|InFlightBatch { batch, .. }| batch.attempts > 1 || batch.maybe_written)
     }
 
     pub(super) fn next_weight(&self) -> usize {
@@ -279,6 +294,12 @@ impl Queue {
             Outcome::Rejected => self.complete_unwritten(index),
             Outcome::TooLarge if self.in_flight[index].batch.records == 1 => self.complete_unwritten(index),
             Outcome::TooLarge => self.fail(index, State::Split),
+            Outcome::Revised { is_shorter } => {
+                let batch = &mut self.in_flight[index].batch;
+                batch.attempts -= 1;
+                batch.is_split_from_uncertain |= is_shorter && batch.maybe_written;
+                self.fail(index, if is_shorter { State::Shortened } else { State::Failed })
+            }
             Outcome::Retry { maybe_written, why } => {
                 let batch = &mut self.in_flight[index].batch;
                 batch.maybe_written |= maybe_written;
@@ -339,8 +360,13 @@ impl Queue {
     /// Restarts the delivery timeout at `time` for batches that only wait for their turn.
     pub(super) fn restart_timeout(&mut self, time: Duration) {
         if self.failures == 0 {
-            self.timed_from = self.timed_from.max(time);
+            self.time_from(time);
         }
+    }
+
+    /// Restarts the delivery timeout at `time`.
+    pub(super) fn time_from(&mut self, time: Duration) {
+        self.timed_from = self.timed_from.max(time);
     }
 
     /// Removes all waiting batches, so that they can be failed.
@@ -393,12 +419,29 @@ impl Queue {
                 for half in split(batch, rules.compression).into_iter().rev() {
                     self.waiting.push_front(half);
                 }
+            } else if state == State::Shortened {
+                self.requeue_shortened(batch);
             } else {
                 self.waiting.push_front(batch);
             }
         }
         if self.failures > 0 {
             self.retry_at = now + rules.backoff.after(self.failures);
+        }
+    }
+
+    /// Closes the gap in the sequence numbers after `batch`. If that is not safe, the broker rejects the next batch as out of
+    /// order.
+    fn requeue_shortened(&mut self, batch: Batch) {
+        if let Some(sequence) = batch.sequence
+            && !batch.maybe_written
+            && self.waiting.iter().all(|later| !later.maybe_written)
+        {
+            self.next_sequence = advance_sequence(sequence, batch.records);
+            self.waiting.iter_mut().for_each(|later| later.sequence = None);
+        }
+        if batch.records > 0 {
+            self.waiting.push_front(batch);
         }
     }
 }
@@ -450,6 +493,7 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
         is_split_from_uncertain: batch.maybe_written,
         disconnects: batch.disconnects,
         last_failure: None,
+        rejected_ms: batch.rejected_ms,
     };
     let second_sequence = batch.sequence.map(|sequence| advance_sequence(sequence, first_count));
     let first_weight = batch.weight / 2;
@@ -475,24 +519,40 @@ fn halve(
 ) -> Result<[Bytes; 2], BatchError> {
     let whole = BatchRef::first(bytes)?;
     let producer = |sequence: Option<i32>| ProducerState {
-        id: whole.header.producer_id,
-        epoch: whole.header.producer_epoch,
         base_sequence: sequence.unwrap_or(whole.header.base_sequence),
-        is_transactional: whole.header.is_transactional(),
+        ..producer_of(&whole.header)
     };
-    let mut scratch = Scratch::new();
-    // We built this batch, so it needs no decompression limit.
-    let limits = DecompressionLimits { floor_bytes: u64::MAX, ratio: 1 };
-    let mut records = whole.records(&limits, &mut scratch)?;
     let second_sequence = sequence.map(|sequence| advance_sequence(sequence, first_count));
     let mut first = BatchBuilder::new(compression).by(producer(sequence));
     let mut second = BatchBuilder::new(compression).by(producer(second_sequence));
     let mut index = 0;
-    while let Some(record) = records.next() {
-        let record = record?;
+    for_each_record(&whole, |record| {
         let half = if index < first_count { &mut first } else { &mut second };
-        half.append(record.timestamp_ms, record.key, record.value, record.headers);
+        half.append(record.timestamp_ms, record.key, record.value, record.headers.iter());
         index += 1;
-    }
+    })?;
     Ok([first.build()?, second.build()?])
+}
+
+pub(super) fn producer_of(header: &BatchHeader) -> ProducerState {
+    ProducerState {
+        id: header.producer_id,
+        epoch: header.producer_epoch,
+        base_sequence: header.base_sequence,
+        is_transactional: header.is_transactional(),
+    }
+}
+
+/// Reads a batch that this producer has built, and that therefore needs no decompression limit.
+pub(super) fn for_each_record(
+    batch: &BatchRef<'_>,
+    mut each: impl FnMut(&RecordRef<'_>),
+) -> Result<(), BatchError> {
+    let mut scratch = Scratch::new();
+    let limits = DecompressionLimits { floor_bytes: u64::MAX, ratio: 1 };
+    let mut records = batch.records(&limits, &mut scratch)?;
+    while let Some(record) = records.next() {
+        each(&record?);
+    }
+    Ok(())
 }

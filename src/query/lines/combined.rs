@@ -4,6 +4,7 @@
 //! [VHOST] CLIENT IDENT USER [DD/Mon/YYYY:HH:MM:SS +ZZZZ] "METHOD PATH PROTOCOL" STATUS BYTES "REFERER" "AGENT" REST
 //! ```
 
+use core::net::IpAddr;
 use std::io::Write as _;
 
 use super::{Object, is_digits, known, month, quoted, word, write_text};
@@ -63,16 +64,29 @@ pub(super) fn parse(line: &[u8], object: &mut Object<'_>) -> Option<()> {
 }
 
 /// The virtual host, the client, the ident and the user. The ident is almost always a dash, which shows where the client
-/// ends; a proxy may give a list of them.
+/// ends; a proxy may give a list of them. A prefix of syslog or a container runtime counts as the virtual host.
 fn split_names(names: &[u8]) -> [&[u8]; 4] {
-    let Some(at) = memchr::memmem::find(names, b" - ") else {
+    let mut dashes = memchr::memchr_iter(b'-', names)
+        .filter_map(|at| at.checked_sub(1))
+        .filter(|at| names[*at..].starts_with(b" - "));
+    let Some(first) = dashes.next() else {
         let (client, rest) = word(names);
         let (ident, user) = word(rest);
         return [b"-", client, ident, user];
     };
-    match word(&names[..at]) {
-        (vhost, client @ [_, ..]) if !vhost.ends_with(b",") => [vhost, client, b"-", &names[at + 3..]],
-        _ => [b"-", &names[..at], b"-", &names[at + 3..]],
+    // The prefix and the user may have dashes too.
+    let ends_in_address = |at: &usize| {
+        let last = names[..*at].rsplit(|byte| *byte == b' ').next().unwrap_or_default();
+        str::from_utf8(last).is_ok_and(|last| last.parse::<IpAddr>().is_ok())
+    };
+    let at = match dashes.find(ends_in_address) {
+        Some(later) if !ends_in_address(&first) => later,
+        _ => first,
+    };
+    let (before, user) = (&names[..at], &names[at + 3..]);
+    match memchr::memrchr_iter(b' ', before).find(|space| !before[..*space].ends_with(b",")) {
+        Some(space) => [&before[..space], &before[space + 1..], b"-", user],
+        None => [b"-", before, b"-", user],
     }
 }
 
@@ -161,7 +175,14 @@ mod tests {
             common.contains(r#""request":"\\x16\\x03\\xF0","method":null,"#)
                 && common.contains(r#""bytes":0,"#)
         );
-        for (names, client) in [("a.org:443 ::1", "::1"), ("10.0.0.1, 10.0.0.2", "10.0.0.1, 10.0.0.2")] {
+        for (names, client) in [
+            ("a.org:443 ::1", "::1"),
+            ("Jan  1 09:30:00 web nginx: ::1", "::1"),
+            ("<190>1 2026-01-01T09:30:00Z web nginx - - - ::1", "::1"),
+            ("2026-01-01T09:30:00Z stdout F ::1, ::2", "::1, ::2"),
+            ("web-1  | a.org", "a.org"),
+            ("10.0.0.1, 10.0.0.2", "10.0.0.1, 10.0.0.2"),
+        ] {
             let fields =
                 json("combined", &format!(r#"{names} - - [01/Feb/2026:09:30:00 +0000] "-" 400 0"#)).unwrap();
             assert!(

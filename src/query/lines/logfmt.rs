@@ -1,31 +1,77 @@
 //! Pairs such as `level=info msg="two words" ms=12`.
 
+use std::collections::HashSet;
+
 use klamm_json::scan;
 
-use super::{Object, quoted, word, write_text, write_value};
+use super::{Object, quoted, write_text, write_value};
 
-/// A line fits if it has a pair. A word by itself is true.
+/// A pair, or a word by itself.
+struct Item<'a> {
+    key: &'a [u8],
+    value: Option<&'a [u8]>,
+    is_quoted: bool,
+    is_in_first_line: bool,
+}
+
+/// A line fits if it has a pair. A word by itself is true. It may be part of a message without quotes, and further lines may be a
+/// stack trace, so neither replaces the value of a pair of the first line.
 pub(super) fn parse(line: &[u8], object: &mut Object<'_>) -> Option<()> {
     let mut has_pair = false;
+    let mut keys = None;
+    for_each_item(line, |Item { key, value, is_quoted, is_in_first_line }| {
+        has_pair |= value.is_some();
+        let is_written = object.wants(key)
+            && match (value, is_in_first_line) {
+                (Some(_), true) => true,
+                (None, false) => false,
+                _ => !keys.get_or_insert_with(|| keys_of_first_line(line)).contains(key),
+            };
+        match value.unwrap_or(b"true") {
+            _ if !is_written => {}
+            value if is_quoted => write_escaped(value, object.begin(key)),
+            value @ (b"true" | b"false" | b"null") => object.begin(key).extend_from_slice(value),
+            value => write_value(Some(value), object.begin(key)),
+        }
+    })?;
+    has_pair.then_some(())
+}
+
+fn keys_of_first_line(line: &[u8]) -> HashSet<&[u8]> {
+    let mut keys = HashSet::new();
+    for_each_item(line, |item| {
+        keys.extend((item.is_in_first_line && item.value.is_some()).then_some(item.key))
+    });
+    keys
+}
+
+/// Returns `None` at a quote that is not closed.
+#[inline]
+fn for_each_item<'a>(line: &'a [u8], mut each: impl FnMut(Item<'a>)) -> Option<()> {
+    let mut is_in_first_line = true;
     let mut rest = line.trim_ascii();
     while !rest.is_empty() {
-        let (key, after) =
-            rest.split_at(rest.iter().position(|byte| b"= \t".contains(byte)).unwrap_or(rest.len()));
+        let (key, after) = split_before(rest, |byte| matches!(byte, b'=' | b' ' | b'\t' | b'\r' | b'\n'));
         let (value, is_quoted, after) = match after {
-            [b'=', b'"', ..] => quoted(&after[1..]).map(|(value, after)| (value, true, after))?,
-            [b'=', after @ ..] => (word(after).0, false, word(after).1),
-            _ => (&b"true"[..], false, after),
+            [b'=', b'"', ..] => quoted(&after[1..]).map(|(value, after)| (Some(value), true, after))?,
+            [b'=', after @ ..] => {
+                let (value, after) = split_before(after, |byte| matches!(byte, b' ' | b'\r' | b'\n'));
+                (Some(value), false, after)
+            }
+            _ => (None, false, after),
         };
-        has_pair |= !key.is_empty() && rest.get(key.len()) == Some(&b'=');
-        match Some(key).filter(|key| !key.is_empty()).and_then(|key| object.member(key)) {
-            Some(out) if is_quoted => write_escaped(value, out),
-            Some(out) if matches!(value, b"true" | b"false" | b"null") => out.extend_from_slice(value),
-            Some(out) => write_value(Some(value), out),
-            None => {}
+        if !key.is_empty() {
+            each(Item { key, value, is_quoted, is_in_first_line });
         }
         rest = after.trim_ascii_start();
+        is_in_first_line &= after[..after.len() - rest.len()].iter().all(|byte| *byte != b'\n');
     }
-    has_pair.then_some(())
+    Some(())
+}
+
+#[inline]
+fn split_before(text: &[u8], is_end: impl Fn(&u8) -> bool) -> (&[u8], &[u8]) {
+    text.split_at(text.iter().position(is_end).unwrap_or(text.len()))
 }
 
 /// The escapes are those of JSON. Text with others stays as it is.
@@ -51,6 +97,10 @@ mod tests {
             )
             .unwrap(),
             r#"{"at":"info","msg":"a \"b\"\n","n":-1.5,"id":"007","q":"7","ok":false,"flag":true,"none":"","url":"/?a=b","dir":"c:\\q"}"#
+        );
+        assert_eq!(
+            json("logfmt", "level=error msg=cannot set level").unwrap(),
+            r#"{"level":"error","msg":"cannot","set":true}"#
         );
         for line in ["", "plain words", "== title ==", r#"msg="open"#] {
             assert_eq!(json("logfmt", line), None, "{line}");

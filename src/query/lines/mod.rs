@@ -6,21 +6,25 @@ mod syslog;
 
 use std::fmt;
 
-use jiff::tz::TimeZone;
-use klamm_json::{is_plain_number, write_string};
+use klamm_json::{is_plain_number, scan, write_string};
 use regex::bytes::Regex;
+
+use crate::DEPTH_MAX;
+use crate::times::{LocalZone, TimeContext};
 
 const MONTHS: [&[u8; 3]; 12] =
     [b"Jan", b"Feb", b"Mar", b"Apr", b"May", b"Jun", b"Jul", b"Aug", b"Sep", b"Oct", b"Nov", b"Dec"];
 
-/// How a value that is not JSON is read.
+/// How a line of a log is read.
 #[derive(Debug, Clone)]
 pub enum LineFormat {
     /// As one string.
     Raw,
+    /// JSON objects or arrays, between which other lines are expected.
+    Json,
     Combined,
     /// With the zone of times that name none.
-    Syslog(TimeZone),
+    Syslog(LocalZone),
     Logfmt,
     /// Its named groups are the fields.
     Pattern(Regex),
@@ -28,11 +32,12 @@ pub enum LineFormat {
 
 impl LineFormat {
     /// The argument of `--parse`.
-    pub fn parse(text: &str, zone: impl FnOnce() -> TimeZone) -> Result<Self, String> {
-        const EXPECTED: &str = r"expected combined, syslog, logfmt, or a regular expression with named groups, such as '(?<ms>\d+) ms'";
+    pub fn parse(text: &str, zone: LocalZone) -> Result<Self, String> {
+        const EXPECTED: &str = r"expected json, combined, syslog, logfmt, or a regular expression with named groups, such as '(?<ms>\d+) ms'";
         match text {
+            "json" => Ok(Self::Json),
             "combined" | "common" => Ok(Self::Combined),
-            "syslog" => Ok(Self::Syslog(zone())),
+            "syslog" => Ok(Self::Syslog(zone)),
             "logfmt" => Ok(Self::Logfmt),
             _ => {
                 let pattern = Regex::new(text).map_err(|error| error.to_string())?;
@@ -48,19 +53,44 @@ impl LineFormat {
             Self::Combined => Some(combined::FIELDS.to_vec()),
             Self::Syslog(_) => Some(syslog::FIELDS.to_vec()),
             Self::Pattern(pattern) => Some(pattern.capture_names().flatten().collect()),
-            Self::Raw | Self::Logfmt => None,
+            Self::Raw | Self::Json | Self::Logfmt => None,
         }
     }
 
-    /// Appends `line` as JSON, with at least the `wanted` fields; by default, with all. Returns false if it does not fit. A
-    /// time without a year is taken to be from the year before `now_ms`.
-    pub fn write_json(&self, line: &[u8], now_ms: i64, wanted: Option<&[String]>, out: &mut Vec<u8>) -> bool {
+    /// Appends `value` as JSON, with at least the `wanted` fields; by default, with all. Returns false if it does not fit. A
+    /// record of several lines, such as one with a stack trace, also fits if its first line does.
+    pub fn write_json(
+        &self,
+        value: &[u8],
+        context: TimeContext,
+        wanted: Option<&[String]>,
+        out: &mut Vec<u8>,
+    ) -> bool {
+        let start = out.len();
+        let mut write = |text| {
+            out.truncate(start);
+            self.write_whole(text, context, wanted, out)
+        };
+        write(value) || memchr::memchr(b'\n', value).is_some_and(|end| write(&value[..end]))
+    }
+
+    fn write_whole(
+        &self,
+        line: &[u8],
+        context: TimeContext,
+        wanted: Option<&[String]>,
+        out: &mut Vec<u8>,
+    ) -> bool {
         if matches!(self, Self::Raw) {
             write_text(line, out);
             return true;
         }
+        if matches!(self, Self::Json) {
+            out.extend_from_slice(line);
+            return matches!(line.trim_ascii_start(), [b'{' | b'[', ..]) && scan::is_valid(line, DEPTH_MAX);
+        }
         let start = out.len();
-        let fits = self.write_members(line, now_ms, &mut Object { wanted, only: None, out });
+        let fits = self.write_members(line, context, &mut Object { wanted, only: None, out });
         // Each member has begun with a comma.
         match out.get_mut(start) {
             Some(first) => *first = b'{',
@@ -72,19 +102,25 @@ impl LineFormat {
 
     /// Replaces `out` by the JSON of one field. Returns false if the line does not fit, or lacks the field.
     #[inline]
-    pub(crate) fn write_field(&self, line: &[u8], now_ms: i64, name: &str, out: &mut Vec<u8>) -> bool {
+    pub(crate) fn write_field(
+        &self,
+        line: &[u8],
+        context: TimeContext,
+        name: &str,
+        out: &mut Vec<u8>,
+    ) -> bool {
         out.clear();
-        self.write_members(line, now_ms, &mut Object { wanted: None, only: Some(name.as_bytes()), out })
+        self.write_members(line, context, &mut Object { wanted: None, only: Some(name.as_bytes()), out })
             && !out.is_empty()
     }
 
-    fn write_members(&self, line: &[u8], now_ms: i64, object: &mut Object<'_>) -> bool {
+    fn write_members(&self, line: &[u8], context: TimeContext, object: &mut Object<'_>) -> bool {
         let line = line.strip_suffix(b"\n").unwrap_or(line);
         let line = line.strip_suffix(b"\r").unwrap_or(line);
         match self {
-            Self::Raw => None,
+            Self::Raw | Self::Json => None,
             Self::Combined => combined::parse(line, object),
-            Self::Syslog(zone) => syslog::parse(line, zone, now_ms, object),
+            Self::Syslog(zone) => syslog::parse(line, *zone, context, object),
             Self::Logfmt => logfmt::parse(line, object),
             Self::Pattern(pattern) => parse_groups(line, pattern, object),
         }
@@ -96,6 +132,7 @@ impl fmt::Display for LineFormat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Raw => "-R",
+            Self::Json => "--parse json",
             Self::Combined => "--parse combined",
             Self::Syslog(_) => "--parse syslog",
             Self::Logfmt => "--parse logfmt",
@@ -223,15 +260,20 @@ fn month(name: &[u8]) -> Option<i8> {
 
 #[cfg(test)]
 mod tests {
+    use jiff::tz::{TimeZone, offset};
+
     use super::*;
 
+    static ZONE: TimeZone = TimeZone::fixed(offset(1));
     /// 2026-01-02T00:00:00Z.
     const NOW_MS: i64 = 1_767_312_000_000;
 
     pub(super) fn json(format: &str, line: &str) -> Option<String> {
-        let format = LineFormat::parse(format, || TimeZone::fixed(jiff::tz::offset(1))).unwrap();
+        let format = LineFormat::parse(format, || &ZONE).unwrap();
         let mut out = Vec::new();
-        format.write_json(line.as_bytes(), NOW_MS, None, &mut out).then(|| String::from_utf8(out).unwrap())
+        format
+            .write_json(line.as_bytes(), NOW_MS.into(), None, &mut out)
+            .then(|| String::from_utf8(out).unwrap())
     }
 
     #[test]
@@ -239,7 +281,22 @@ mod tests {
         let pattern = r"^(?<id>\w+) (took )?(?P<ms>[\d.]+)(?<unit>ms)?$";
         assert_eq!(json(pattern, "007 took 1.50\r").unwrap(), r#"{"id":"007","ms":1.50,"unit":null}"#);
         assert_eq!(json(pattern, "other text"), None);
-        assert!(LineFormat::parse("nginx", || TimeZone::UTC).unwrap_err().contains("combined"));
+        assert!(LineFormat::parse("nginx", || &ZONE).unwrap_err().contains("combined"));
+    }
+
+    #[test]
+    fn a_record_with_a_stack_trace_fits_by_its_first_line() {
+        for (format, line, fields) in [
+            (r"^(?<level>\w+) (?<msg>.*)$", "ERROR failed", r#"{"level":"ERROR","msg":"failed"}"#),
+            (r"(?s)^\w+ (?<msg>.*)$", "ERROR failed", r#"{"msg":"failed\n\tat Main.run"}"#),
+            ("logfmt", "at=error msg=failed", r#"{"at":"error","msg":"failed"}"#),
+            ("json", r#"{"a":1}"#, r#"{"a":1}"#),
+        ] {
+            assert_eq!(json(format, &format!("{line}\n\tat Main.run")).unwrap(), fields);
+        }
+        for line in ["panic: nil map", "", "42", "[signal SIGSEGV]", r#"{"a":"#] {
+            assert_eq!(json("json", line), None, "{line}");
+        }
     }
 
     #[test]
@@ -254,7 +311,7 @@ mod tests {
             ("logfmt", r#"a=1 b="x \"y\" \u00e4" c d= "#),
         ] {
             for text in (0..=line.len()).filter_map(|length| json(format, &line[..length])) {
-                assert!(klamm_json::scan::is_valid(text.as_bytes(), 3), "{text}");
+                assert!(scan::is_valid(text.as_bytes(), 3), "{text}");
             }
         }
     }

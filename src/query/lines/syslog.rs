@@ -4,22 +4,31 @@
 //! <PRIORITY>1 TIME HOST APP PID MSGID [ID NAME="VALUE"] MESSAGE     RFC 5424
 //! <PRIORITY>Mon DD HH:MM:SS HOST APP[PID]: MESSAGE                  RFC 3164; a file has no priority
 //! YYYY-MM-DDTHH:MM:SS.FFFFFF+ZZ:ZZ HOST APP[PID]: MESSAGE           rsyslog's file format
+//! Mon DD HH:MM:SS HOST FACILITY.SEVERITY APP[PID]: MESSAGE          BusyBox
 //! ```
 
-use jiff::Timestamp;
-use jiff::civil::{Date, Time};
-use jiff::tz::TimeZone;
+use jiff::civil::Time;
 
 use super::{Object, is_digits, known, month, quoted, word, write_text};
+use crate::times::{LocalZone, TimeContext, TimeParser, Written, WrittenZone};
 
 pub(super) const FIELDS: [&str; 9] =
     ["time", "host", "app", "pid", "msgid", "data", "message", "facility", "severity"];
 const PRIORITY_MAX: u8 = 191;
-/// A time without a year may be this far ahead, for a clock or a zone that is wrong.
-const AHEAD_MS_MAX: i64 = 86_400_000;
+/// The names by their numbers. Alternatives are separated by `|`.
+const FACILITIES: &str = "kern user mail daemon auth syslog lpr news uucp cron authpriv ftp ntp security console clock \
+    local0 local1 local2 local3 local4 local5 local6 local7";
+const SEVERITIES: &str = "emerg|panic alert crit err|error warn|warning notice info debug";
+/// The most words in the name of a program, as in `Google Chrome Helper[12]:`.
+const APP_WORDS_MAX: usize = 4;
 
-pub(super) fn parse(line: &[u8], zone: &TimeZone, now_ms: i64, object: &mut Object<'_>) -> Option<()> {
-    let (priority, rest) = match line.strip_prefix(b"<") {
+pub(super) fn parse(
+    line: &[u8],
+    zone: LocalZone,
+    context: TimeContext,
+    object: &mut Object<'_>,
+) -> Option<()> {
+    let (mut priority, rest) = match line.strip_prefix(b"<") {
         Some(rest) => {
             let (digits, rest) = rest.split_at(rest.iter().position(|byte| *byte == b'>')?);
             (Some(number::<u8>(digits).filter(|it| *it <= PRIORITY_MAX)?), &rest[1..])
@@ -29,8 +38,8 @@ pub(super) fn parse(line: &[u8], zone: &TimeZone, now_ms: i64, object: &mut Obje
     match rest.strip_prefix(b"1 ") {
         Some(rest) => parse_structured(rest, object)?,
         None => {
-            let rest = parse_time(rest, zone, now_ms, object)?;
-            parse_tagged(rest, object);
+            let rest = parse_time(rest, zone, context, object)?;
+            priority = priority.or(parse_tagged(rest, object));
         }
     }
     for (name, part) in [("facility", priority.map(|it| it / 8)), ("severity", priority.map(|it| it % 8))] {
@@ -48,7 +57,12 @@ fn is_iso_time(text: &[u8]) -> bool {
 }
 
 /// Returns what follows the time.
-fn parse_time<'a>(text: &'a [u8], zone: &TimeZone, now_ms: i64, object: &mut Object<'_>) -> Option<&'a [u8]> {
+fn parse_time<'a>(
+    text: &'a [u8],
+    zone: LocalZone,
+    context: TimeContext,
+    object: &mut Object<'_>,
+) -> Option<&'a [u8]> {
     let (first, rest) = word(text);
     if is_iso_time(first) {
         object.text("time", Some(first));
@@ -59,22 +73,23 @@ fn parse_time<'a>(text: &'a [u8], zone: &TimeZone, now_ms: i64, object: &mut Obj
     let (month, day) = (month(first)?, number(day).filter(|day| (1..=31).contains(day))?);
     let time: Time = str::from_utf8(time).ok().filter(|time| time.contains(':'))?.parse().ok()?;
     if let Some(out) = object.member(b"time") {
-        let latest = Timestamp::from_millisecond(now_ms.saturating_add(AHEAD_MS_MAX)).ok()?;
-        let year = zone.to_datetime(latest).year();
-        let in_year = |year| Date::new(year, month, day).ok()?.to_datetime(time).to_zoned(zone.clone()).ok();
-        // Leap years are up to eight years apart.
-        let time = (year - 8..=year).rev().filter_map(in_year).find(|time| time.timestamp() <= latest)?;
+        let written = Written { year: None, month, day, time: Some(time), zone: WrittenZone::None };
+        let time =
+            TimeParser { local: zone, is_local: true }.resolve(&written, context)?.to_zoned(zone().clone());
         write_text(time.strftime("%FT%T%.f%:z").to_string().as_bytes(), out);
     }
     Some(rest)
 }
 
-/// `HOST APP[PID]: MESSAGE`. A local message has no host, and some have no tag.
-fn parse_tagged(text: &[u8], object: &mut Object<'_>) {
+/// `HOST APP[PID]: MESSAGE`. A local message has no host, and some have no tag. Returns the priority, if the line
+/// names it.
+fn parse_tagged(text: &[u8], object: &mut Object<'_>) -> Option<u8> {
     let (first, rest) = word(text);
     let is_tag = first.ends_with(b":") && !first.ends_with(b"::");
     let (host, rest) = if is_tag { (None, text) } else { (Some(first), rest) };
-    let (tag, message) = match word(rest) {
+    let priority = named_priority(word(rest).0);
+    let rest = if priority.is_some() { word(rest).1 } else { rest };
+    let (tag, message) = match tag_with_spaces(rest).unwrap_or_else(|| word(rest)) {
         ([tag @ .., b':'], message) => (Some(tag), message),
         // rsyslog writes no colon for a message that has arrived as RFC 5424.
         (tag @ [b'a'..=b'z' | b'A'..=b'Z' | b'/', ..], message) => (Some(tag), message),
@@ -90,6 +105,26 @@ fn parse_tagged(text: &[u8], object: &mut Object<'_>) {
     object.text("msgid", None);
     object.text("data", None);
     object.text("message", Some(message));
+    priority
+}
+
+/// `daemon.info`.
+fn named_priority(text: &[u8]) -> Option<u8> {
+    let number = |names: &str, name: &[u8]| {
+        let at = names.split(' ').position(|names| names.split('|').any(|it| it.as_bytes() == name))?;
+        u8::try_from(at).ok()
+    };
+    let dot = text.iter().position(|byte| *byte == b'.')?;
+    Some(number(SEVERITIES, &text[dot + 1..])? + 8 * number(FACILITIES, &text[..dot])?)
+}
+
+/// Splits `Microsoft Word[12]: MESSAGE` after its colon. Without a process ID, such a tag looks like the start of a message.
+fn tag_with_spaces(text: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (app, rest) = text.split_at(memchr::memchr2(b'[', b':', text)?);
+    let (end, message) = word(rest);
+    let pid = end.strip_prefix(b"[")?.strip_suffix(b"]:")?;
+    let is_name = !app.ends_with(b" ") && app.split(|byte| *byte == b' ').count() <= APP_WORDS_MAX;
+    (is_name && is_digits(pid)).then(|| (&text[..app.len() + end.len()], message))
 }
 
 fn parse_structured(text: &[u8], object: &mut Object<'_>) -> Option<()> {
@@ -170,6 +205,9 @@ mod tests {
                 r#"2026-01-01T09:30:00+01:00","host":"h","app":"sshd","pid":7,"#,
             ),
             ("Dec 31 23:59:59 cron: a", r#"2025-12-31T23:59:59+01:00","host":null,"app":"cron","pid":null,"#),
+            ("Jan  1 09:30:00 h Microsoft Word[12]: a", r#""app":"Microsoft Word","pid":12,"#),
+            ("Jan  1 09:30:00 h daemon.info ntpd[7]: a", r#""app":"ntpd","pid":7,"#),
+            ("Jan  1 09:30:00 h local7.warn ntpd: a", r#""message":"a","facility":23,"severity":4"#),
             ("Feb 29 00:00:00 h -- MARK --", r#"2024-02-29T00:00:00+01:00","host":"h","app":null,"#),
             (
                 "2026-01-01T09:30:00.000001+00:00 h kernel: [1.5] up",

@@ -11,6 +11,7 @@ mod exporter;
 mod groups;
 mod inspection;
 mod managed;
+mod open_files;
 mod pipes;
 mod produce;
 mod reading;

@@ -4,14 +4,17 @@
 //! The loop that feeds a [`Sender`] commits whenever [`Sender::is_due`], so that it knows what each commit covers.
 
 mod delay;
+mod dropped;
 mod extent;
 mod fields;
 mod oversize;
 mod rate;
 mod record;
 mod report;
+mod rules;
 mod topics;
 mod transaction;
+mod waiting;
 
 use std::collections::BTreeMap;
 use std::io::Write as _;
@@ -20,13 +23,15 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 pub(super) use delay::Due;
-use fields::FieldError;
-pub(super) use fields::Fields;
+pub(super) use fields::{FieldError, Fields, Lines};
 use klamm_cli_base::format::input::Delimited;
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::format::{InputRecord, seconds_warning};
 use klamm_cli_base::output::{Output, warn_directly};
-use klamm_client::{AppendError, Delivery, Mark, NewRecord, Producer, ProducerOptions, TopicHandle};
+use klamm_client::{
+    AppendError, Delivery, DeliveryCause, InvalidRecords, Mark, NewRecord, Producer, ProducerOptions,
+    TopicHandle,
+};
 use klamm_record::BatchHeader;
 pub(super) use oversize::{INPUT_BYTES_MAX, SizeLimit};
 use parking_lot::Mutex;
@@ -34,14 +39,15 @@ use rate::Pace;
 pub(super) use rate::Rate;
 pub(super) use record::{Encoders, Fixed};
 use report::Reporter;
-use tokio::sync::mpsc;
+use rules::KnownRules;
+pub(super) use rules::TopicRules;
 use transaction::Transaction;
-pub(super) use transaction::{CommitInterval, TransactionOptions};
+pub(super) use transaction::{CommitInterval, TransactionOptions, is_disk_full};
+use waiting::{Event, Waiting};
 
 use super::error::{SendError, is_transient};
 use super::parser::{Place, Receiver};
 use super::session::Session;
-use super::waker::Waker;
 use crate::audit_tally::Tally;
 use crate::retention::{Retentions, age_ms};
 
@@ -57,6 +63,11 @@ pub(super) struct SendOptions {
     pub(super) encoders: Encoders,
     pub(super) rate: Option<Rate>,
     pub(super) count_max: u64,
+    /// How long a pipe is read after a signal.
+    pub(super) drain: Duration,
+    /// `--wait`.
+    pub(super) waits: bool,
+    pub(super) invalid_records: InvalidRecords,
     pub(super) transaction: Option<TransactionOptions>,
     pub(super) is_report: bool,
     pub(super) is_json: bool,
@@ -79,6 +90,7 @@ impl SendOptions {
             && self.encoders.value.is_none()
             && self.rate.is_none()
             && self.fixed.headers.is_empty()
+            && self.fixed.file_header.is_none()
             && self.fixed.due.is_none()
     }
 }
@@ -88,7 +100,8 @@ pub(super) struct Sender<'a> {
     options: &'a SendOptions,
     output: &'a mut Output,
     producer: Producer,
-    deliveries: std::sync::mpsc::Receiver<Delivery>,
+    events: std::sync::mpsc::Receiver<Event>,
+    waiting: Waiting,
     reporter: Reporter,
     transaction: Option<Transaction<'a>>,
     /// Why a repeatable transaction cannot be committed.
@@ -104,7 +117,10 @@ pub(super) struct Sender<'a> {
     now_ms: i64,
     /// Whether what has been read of the current input cannot be read again.
     is_pipe: bool,
-    lines: fields::Lines,
+    /// For `--file-header`.
+    file_name: String,
+    rules: KnownRules,
+    lines: Lines,
     warnings: Warnings,
 }
 
@@ -127,17 +143,23 @@ impl<'a> Sender<'a> {
         tally: Option<Arc<Mutex<Tally>>>,
         output: &'a mut Output,
     ) -> anyhow::Result<Self> {
-        let linger = producer_options.linger;
+        let ProducerOptions { linger, delivery_timeout, .. } = producer_options;
         let (mut producer, delivered) = Producer::start(session.cluster.clone(), producer_options)?;
         configure(&mut producer, options, limit);
-        let (forward, deliveries) = std::sync::mpsc::channel();
-        session.runtime.spawn(forward_deliveries(delivered, forward, Arc::clone(&session.waker)));
+        let (forward, events) = std::sync::mpsc::channel();
+        session.runtime.spawn(waiting::forward(
+            delivered,
+            producer.notices(),
+            forward,
+            Arc::clone(&session.waker),
+        ));
         Ok(Self {
             session,
             options,
             output,
             producer,
-            deliveries,
+            events,
+            waiting: Waiting::new(delivery_timeout),
             reporter: Reporter::new(options, session.cluster.options().clone(), tally),
             transaction: options.transaction.as_ref().map(|options| Transaction::new(session, options)),
             failure: None,
@@ -148,7 +170,9 @@ impl<'a> Sender<'a> {
             pace: options.rate.map(Pace::new),
             now_ms: 0,
             is_pipe: false,
-            lines: fields::Lines::default(),
+            file_name: String::new(),
+            rules: KnownRules::default(),
+            lines: Lines::default(),
             warnings: Warnings::default(),
         })
     }
@@ -160,21 +184,39 @@ impl<'a> Sender<'a> {
     /// Opens the topic given on the command line, if any.
     pub(super) fn open_topic(&mut self) -> Result<Option<TopicHandle>, SendError> {
         let (None, Some(name)) = (self.topic, &self.options.topic) else { return Ok(self.topic) };
-        let topic =
-            topics::open(self.session, &mut self.producer, name, self.options.fixed.due, self.output)?;
+        let topic = self.open_named(name)?;
         let count = self.producer.partition_count(topic);
         if let Some(partition) = self.options.fixed.partition.filter(|it| *it as usize >= count) {
             return Err(anyhow!("topic {name} has no partition {partition}: it has {count}").into());
         }
+        if self.options.fields.keeps_lines() {
+            self.rules = KnownRules::request(self.session, name);
+        }
         self.topic = Some(topic);
         Ok(self.topic)
+    }
+
+    fn open_named(&mut self, name: &str) -> Result<TopicHandle, SendError> {
+        if let Some(topic) = self.producer.opened(name) {
+            return Ok(topic);
+        }
+        if self.options.waits && self.transaction.is_none() {
+            topics::wait_for_broker(self.session, name, self.waiting.delivery_timeout)?;
+        }
+        topics::open(self.session, &mut self.producer, name, self.options.fixed.due, self.output)
     }
 
     /// The next records are those of `name`, from after line `skipped`.
     pub(super) fn begin_input(&mut self, name: &str, skipped: u64, is_pipe: bool) {
         self.reporter.begin_input(name, skipped);
         self.is_pipe = is_pipe;
+        self.update_policy();
         self.warnings.counts_returns = self.options.strips_returns.is_some();
+    }
+
+    /// Sets the value of `--file-header` for the next records.
+    pub(super) fn set_file_name(&mut self, name: &str) {
+        name.clone_into(&mut self.file_name);
     }
 
     /// The time for lines that have none, until one has. A shipper stores it with its position.
@@ -213,15 +255,18 @@ impl<'a> Sender<'a> {
 
     /// Whether to stop reading.
     pub(super) fn is_over(&self) -> bool {
-        self.session.interrupt.ends_input() || self.cannot_send()
+        self.session.interrupt.stops_reading() || self.cannot_send()
     }
 
-    fn cannot_send(&self) -> bool {
-        let is_aborting = self.transaction.as_ref().is_some_and(|transaction| {
+    pub(super) fn cannot_send(&self) -> bool {
+        self.reporter.sent() >= self.options.count_max || self.is_aborting() || self.reporter.has_halted()
+    }
+
+    fn is_aborting(&self) -> bool {
+        self.transaction.as_ref().is_some_and(|transaction| {
             let has_bad_record = !transaction.is_repeatable() && self.reporter.has_failures();
             has_bad_record || self.failure.is_some() || self.session.interrupt.is_set()
-        });
-        self.reporter.sent() >= self.options.count_max || is_aborting || self.reporter.has_halted()
+        })
     }
 
     /// The maximum input size of one record.
@@ -257,13 +302,6 @@ impl<'a> Sender<'a> {
         self.transaction.as_mut().map_or(Ok(()), Transaction::check_time)
     }
 
-    pub(super) fn report_deliveries(&mut self) -> Result<(), SendError> {
-        while let Ok(delivery) = self.deliveries.try_recv() {
-            self.report_delivery(&delivery)?;
-        }
-        Ok(())
-    }
-
     fn report_delivery(&mut self, delivery: &Delivery) -> Result<(), SendError> {
         if delivery.tags.iter().next() == Some(UNTAGGED) {
             return Ok(());
@@ -275,33 +313,12 @@ impl<'a> Sender<'a> {
                     self.reporter.add_repeated(delivery);
                     return Ok(());
                 }
+                Err(error) if matches!(error.cause, DeliveryCause::Invalid { .. }) => {}
                 Err(_) => self.failure = Some(SendError::Rejected),
                 Ok(_) => drop(self.last_batches.insert(delivery.partition, delivery.clone())),
             }
         }
         Ok(self.reporter.delivery(delivery, self.session.clock.now_ms(), self.output)?)
-    }
-
-    /// Waits for all acknowledgements. A second signal ends the wait; in a transaction, which can be aborted, the first
-    /// does.
-    pub(super) fn flush(&mut self) -> Result<(), SendError> {
-        let Session { runtime, clock, interrupt, .. } = self.session;
-        let is_transaction = self.transaction.is_some();
-        let is_abandoned = runtime.block_on(async {
-            tokio::select! {
-                biased;
-                () = self.producer.flush() => false,
-                () = interrupt.reached(1), if is_transaction => true,
-                () = interrupt.repeated(&**clock, self.output), if !is_transaction => true,
-            }
-        });
-        // After a flush, every delivery report has been sent, but some may still be in the forwarding task.
-        while !is_abandoned && self.reporter.unacknowledged() > 0 {
-            let Ok(delivery) = self.deliveries.recv() else { break };
-            self.report_delivery(&delivery)?;
-        }
-        self.report_deliveries()?;
-        Ok(self.output.flush_all()?)
     }
 
     /// Prints what has gone wrong with the records.
@@ -326,8 +343,9 @@ impl<'a> Sender<'a> {
         self.reporter.report_interrupt(self.output);
     }
 
-    /// Begins a transaction, if the producer is transactional.
+    /// Precedes the first record, and follows each commit. Begins a transaction, if the producer is transactional.
     pub(super) fn begin(&mut self) -> Result<(), SendError> {
+        self.producer.handle_invalid_records(self.options.invalid_records);
         self.transaction.as_mut().map_or(Ok(()), |transaction| transaction.begin(&mut self.producer))
     }
 
@@ -363,6 +381,8 @@ impl<'a> Sender<'a> {
     /// The producer, for [`UNTAGGED`] records in the transaction.
     pub(super) fn producer(&mut self) -> Result<&mut Producer, SendError> {
         self.renew_if_idle()?;
+        // Until the next transaction: a position must never be skipped.
+        self.producer.handle_invalid_records(InvalidRecords::default());
         Ok(&mut self.producer)
     }
 
@@ -371,6 +391,16 @@ impl<'a> Sender<'a> {
         let Some(transaction) = &mut self.transaction else { return Ok(()) };
         transaction.commit(&mut self.producer)?;
         Ok(self.reporter.commit(self.output)?)
+    }
+
+    /// Begins the transaction again if the broker has rejected all of its records.
+    pub(super) fn discard_rejected(&mut self) -> Result<(), SendError> {
+        let Some(transaction) = self.transaction.as_mut().filter(|it| it.has_records()) else {
+            return Ok(());
+        };
+        transaction.abort(&mut self.producer, false);
+        transaction.reset(&mut self.producer);
+        transaction.begin(&mut self.producer)
     }
 
     /// Aborts the open transaction, and says what is not committed.
@@ -431,35 +461,51 @@ impl<'a> Sender<'a> {
         let Some(name) = &record.topic else {
             return Ok(Err("the record has no topic, and none was given on the command line".to_owned()));
         };
-        match topics::open(self.session, &mut self.producer, name, self.options.fixed.due, self.output) {
+        match self.open_named(name) {
             Err(SendError::Client(error)) if error.is_fatal() => Err(error.into()),
             opened => Ok(opened.map_err(|error| anyhow::Error::from(error).to_string())),
         }
     }
 
-    /// Appends the record, or returns why that is impossible.
-    fn append(&mut self, record: &mut InputRecord<'_>) -> Result<Result<(), String>, SendError> {
-        let SendOptions { fields, fixed, encoders, .. } = self.options;
-        match fields.fill(record, fixed, self.now_ms, &mut self.lines) {
-            Ok(()) if fields.is_empty() => {}
-            Ok(()) => {
-                let is_due = !self.warnings.has_told_of_seconds;
-                let of_time =
-                    record.timestamp_ms.filter(|_| is_due).and_then(|time_ms| fields.time_warning(time_ms));
-                self.warnings.has_told_of_seconds |= of_time.is_some();
-                self.lines.take_warning().or(of_time).inspect(|warning| self.warn(Place::NextLine, warning));
-            }
+    /// Takes the record's key and time from its value, or returns why that is impossible.
+    fn fill_fields(&mut self, record: &mut InputRecord<'_>) -> Result<Result<(), String>, SendError> {
+        let Self { session, options, now_ms, .. } = *self;
+        let may_ask = !self.waiting.is_in_outage;
+        let check_time =
+            |time_ms| self.rules.check(session, may_ask, |rules| rules.check_time(time_ms, now_ms));
+        match options.fields.fill(record, &options.fixed, now_ms, &mut self.lines, check_time) {
+            Ok(()) => {}
             Err(FieldError::OfRecord(why)) => return Ok(Err(why)),
             Err(FieldError::OfQuery(why)) => {
                 return Err(anyhow!("{}: {why}", self.name(Place::NextLine)).into());
             }
+        }
+        let is_due = !self.warnings.has_told_of_seconds;
+        let of_time =
+            record.timestamp_ms.filter(|_| is_due).and_then(|time_ms| options.fields.time_warning(time_ms));
+        self.warnings.has_told_of_seconds |= of_time.is_some();
+        self.lines.take_warning().or(of_time).inspect(|warning| self.warn(Place::NextLine, warning));
+        Ok(Ok(()))
+    }
+
+    /// Appends the record, or returns why that is impossible.
+    fn append(&mut self, record: &mut InputRecord<'_>) -> Result<Result<(), String>, SendError> {
+        let SendOptions { fields, fixed, encoders, .. } = self.options;
+        if self.rules.latest.requires_key && fields.is_keyless_blank(record, fixed) {
+            self.reporter.skip(1);
+            return Ok(Ok(()));
+        }
+        if !fields.is_empty()
+            && let Err(why) = self.fill_fields(record)?
+        {
+            return Ok(Err(why));
         }
         let topic = match self.topic_of(record)? {
             Ok(topic) => topic,
             Err(why) => return Ok(Err(why)),
         };
         let tag = self.reporter.tag() + 1;
-        let appended = fixed.complete(record, encoders, self.now_ms, |new, headers| {
+        let appended = fixed.complete(record, encoders, &self.file_name, self.now_ms, |new, headers| {
             self.producer.append(topic, new, headers, tag).map(|()| new.timestamp_ms)
         });
         Ok(match appended {
@@ -492,16 +538,6 @@ impl<'a> Sender<'a> {
         }
         self.reporter.add_sent(count);
         self.transaction.iter_mut().for_each(|transaction| transaction.add(count));
-    }
-
-    fn wait_for_capacity(&mut self) -> Result<(), SendError> {
-        self.session.runtime.block_on(async {
-            tokio::select! {
-                () = self.producer.wait_for_capacity() => {}
-                () = self.session.interrupt.reached(1) => {}
-            }
-        });
-        self.report_deliveries()
     }
 
     #[inline]
@@ -616,7 +652,6 @@ impl Receiver for Sender<'_> {
 
 fn configure(producer: &mut Producer, options: &SendOptions, limit: SizeLimit) {
     producer.halt_on_fatal_error();
-    producer.report_waits(|why| warn_directly(format_args!("{why}; waiting for a leader")));
     producer.report_throttling(|broker| {
         warn_directly(format_args!(
             "broker {broker} is throttling this client because of a quota; sending more slowly"
@@ -632,19 +667,5 @@ fn configure(producer: &mut Producer, options: &SendOptions, limit: SizeLimit) {
     }
     if limit.follows_topic {
         producer.send_any_size();
-    }
-}
-
-/// Forwards delivery reports to the input thread, which may be blocked in `poll`.
-async fn forward_deliveries(
-    mut delivered: mpsc::UnboundedReceiver<Delivery>,
-    deliveries: std::sync::mpsc::Sender<Delivery>,
-    waker: Arc<Waker>,
-) {
-    while let Some(delivery) = delivered.recv().await {
-        if deliveries.send(delivery).is_err() {
-            return;
-        }
-        waker.wake();
     }
 }

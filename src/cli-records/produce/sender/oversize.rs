@@ -46,6 +46,11 @@ impl SizeLimit {
         self.record_bytes.saturating_mul(self.expansion).saturating_add(OVERHEAD_BYTES).min(INPUT_BYTES_MAX)
     }
 
+    /// The size above which the producer itself rejects a record.
+    pub(in crate::produce) fn appended_bytes_max(self) -> usize {
+        if self.follows_topic { INPUT_BYTES_MAX } else { self.record_bytes }
+    }
+
     /// Returns whether the topic allows more.
     pub(super) fn raise(&mut self, session: &Session<'_>, topic: &str) -> bool {
         let allowed = self.follows_topic.then(|| topic_limit(session, topic)).flatten();
@@ -55,7 +60,7 @@ impl SizeLimit {
     }
 
     /// The error for a record whose input has `length` bytes, or more unless that `is_whole`.
-    pub(super) fn error(self, length: usize, is_whole: bool) -> String {
+    pub(in crate::produce) fn error(self, length: usize, is_whole: bool) -> String {
         format!(
             "the record is too large: {}{length} bytes, and the limit is {} ({}){}",
             if is_whole { "" } else { "more than " },

@@ -16,6 +16,8 @@ pub(in crate::produce) struct Fixed {
     pub(in crate::produce) has_key: bool,
     pub(in crate::produce) partition: Option<i32>,
     pub(in crate::produce) headers: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// The header for the name of the file.
+    pub(in crate::produce) file_header: Option<String>,
     pub(in crate::produce) timestamp_ms: Option<i64>,
     pub(in crate::produce) due: Option<Due>,
     pub(in crate::produce) keeps_partition: bool,
@@ -39,10 +41,11 @@ pub(in crate::produce) struct Encoders {
 impl Fixed {
     /// Calls `append` with the record as it is to be sent. Fails if that does not fit its schemas.
     #[inline]
-    pub(super) fn complete<T>(
+    pub(in crate::produce) fn complete<T>(
         &self,
         record: &InputRecord<'_>,
         encoders: &Encoders,
+        file_name: &str,
         now_ms: i64,
         append: impl FnOnce(NewRecord<'_>, &[HeaderRef<'_>]) -> T,
     ) -> Result<T, String> {
@@ -62,6 +65,9 @@ impl Fixed {
                 .extend(record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }));
             headers
                 .extend(self.headers.iter().map(|(key, value)| HeaderRef { key, value: value.as_deref() }));
+        }
+        if let Some(key) = &self.file_header {
+            headers.push(HeaderRef { key: key.as_bytes(), value: Some(file_name.as_bytes()) });
         }
         let due = self.due.map(|due| due.at_ms(now_ms).to_string());
         if let Some(due) = &due {

@@ -1,28 +1,31 @@
 //! Reports the outcome of each record: `--report` lines on stdout, errors on stderr, and the counts that determine the
 //! exit code.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::io::{self, Write as _};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_cli_base::format::json::write_string;
 use klamm_cli_base::format::output::write_decimal;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, message_time};
 use klamm_client::denial::not_authorized_message;
-use klamm_client::{ClientOptions, Delivery, DeliveryCause, DeliveryError};
+use klamm_client::{ClientOptions, Delivery, DeliveryCause, DeliveryError, is_about_missing_key};
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchRef, DecompressionLimits, Scratch};
-use klamm_types::plural;
+use klamm_types::{MessageLimit, plural, print_duration};
 use parking_lot::Mutex;
 
 use super::SendOptions;
+use super::dropped::Dropped;
 use super::extent::Extent;
 use crate::audit_tally::Tally;
 use crate::produce::parser::Place;
 
-/// Further errors are only counted.
+/// Further errors within the period are only counted.
 const PRINTED_ERRORS_MAX: u64 = 20;
+const ERROR_PERIOD: Duration = Duration::from_secs(10);
 
 /// Maps record tags to input names and line numbers.
 #[derive(Debug, Default)]
@@ -77,6 +80,8 @@ struct Counts {
     tag: u64,
     sent: u64,
     not_sent: u64,
+    /// Those of `not_sent` that the broker has found invalid.
+    invalid: u64,
 }
 
 #[derive(Debug, Default)]
@@ -94,6 +99,11 @@ pub(super) struct Reporter {
     /// The tags and the error of blank lines that are no records. They are errors only if another line follows.
     blank_lines: Option<(Range<u64>, String)>,
     error_count: u64,
+    error_limit: MessageLimit,
+    dropped: Dropped,
+    /// What follows the error for a timestamp, and for a missing key.
+    time_remedy: String,
+    key_remedy: &'static str,
     /// Whether no JSON line has been valid so far. Until one is, the errors probably have a single cause.
     awaits_record: bool,
     /// The number of invalid lines after the first, and the errors of some. They are printed only if a valid record
@@ -101,7 +111,7 @@ pub(super) struct Reporter {
     withheld: (u64, Vec<String>),
     /// The principal for authorization errors, and the topics for which one has been printed.
     client: ClientOptions,
-    denied: HashSet<Arc<str>>,
+    denied: HashMap<Arc<str>, MessageLimit>,
     /// The topic and size of the largest record that was too large.
     oversize: Option<(String, usize)>,
     /// The fatal error that halted the producer.
@@ -128,6 +138,9 @@ impl Reporter {
             is_holding: options.transaction.is_some(),
             awaits_record: options.is_json,
             unit: options.unit,
+            error_limit: MessageLimit::new(PRINTED_ERRORS_MAX, ERROR_PERIOD),
+            time_remedy: options.fields.time_remedy(),
+            key_remedy: if options.is_json { "" } else { "; -K or -k gives records a key" },
             client,
             tally,
             ..Self::default()
@@ -146,7 +159,7 @@ impl Reporter {
     }
 
     pub(super) fn sent(&self) -> u64 {
-        self.counts.sent
+        self.counts.sent + self.counts.invalid
     }
 
     /// The number of lines that were rejected before they were sent.
@@ -206,6 +219,7 @@ impl Reporter {
         let sent = self.committed.sent;
         self.delivered = self.delivered.saturating_sub(self.counts.sent - sent).max(sent);
         self.counts.sent = sent;
+        self.counts.invalid = self.committed.invalid;
         self.committed = self.counts;
     }
 
@@ -267,10 +281,12 @@ impl Reporter {
     pub(super) fn found_record(&mut self, output: &mut Output) {
         if std::mem::take(&mut self.awaits_record) {
             let (count, errors) = std::mem::take(&mut self.withheld);
-            for error in &errors {
-                self.report_error(error, output);
+            errors.iter().for_each(|error| self.report_error(error, output));
+            let unnamed = count - errors.len() as u64;
+            self.error_count += unnamed;
+            if unnamed > 0 {
+                report_more(unnamed, output);
             }
-            self.error_count += count - errors.len() as u64;
         }
     }
 
@@ -336,11 +352,40 @@ impl Reporter {
         }
     }
 
+    /// The time until [`Self::report_due`] has something to print.
+    pub(super) fn due_in(&self) -> Option<Duration> {
+        let due_at = self.error_limit.due_at().into_iter().chain(self.dropped.due_at()).min()?;
+        Some(due_at.saturating_sub(message_time()))
+    }
+
+    /// Prints the numbers of failures that have been held back for long enough.
+    pub(super) fn report_due(&mut self, output: &mut Output) {
+        self.report_due_at(message_time(), output);
+    }
+
+    fn report_due_at(&mut self, now: Duration, output: &mut Output) {
+        if let Some(count) = self.error_limit.take_suppressed(now) {
+            report_more(count, output);
+        }
+        if let Some(message) = self.dropped.take_message(now, &self.inputs, self.unit) {
+            self.error_count += 1;
+            output.error(message);
+        }
+    }
+
+    /// Says that an outage is over, and what it has cost.
+    pub(super) fn report_resumed(&mut self, after: Duration, output: &mut Output) {
+        self.report_due_at(Duration::MAX, output);
+        let cost = match self.dropped.end_outage() {
+            0 => String::new(),
+            count => format!("; this outage has cost {}", plural(count, self.unit)),
+        };
+        output.info(format_args!("continuing after {}{cost}", print_duration(after)));
+    }
+
     /// Prints a summary of the failures, if any.
     pub(super) fn conclude(&mut self, output: &mut Output) {
-        if self.error_count > PRINTED_ERRORS_MAX {
-            output.error(format_args!("… and {} more errors", self.error_count - PRINTED_ERRORS_MAX));
-        }
+        self.report_due_at(Duration::MAX, output);
         let is_all_reported = self.error_count == 1
             && self.delivered == 0
             && self.withheld.0 == 0
@@ -367,6 +412,10 @@ impl Reporter {
                 "{unacknowledged} more records were not acknowledged, and some may have been written"
             ));
         }
+    }
+
+    pub(super) fn name_of(&self, tag: u64) -> String {
+        self.inputs.name(tag)
     }
 
     /// `a.gz`, `a.gz, after line 7` or `a.gz:8`, in the current input.
@@ -396,7 +445,9 @@ impl Reporter {
 
     fn report_error(&mut self, message: &str, output: &mut Output) {
         self.error_count += 1;
-        if self.error_count <= PRINTED_ERRORS_MAX {
+        let now = message_time();
+        self.report_due_at(now, output);
+        if self.error_limit.admit(now) {
             output.error(message);
         }
     }
@@ -411,8 +462,10 @@ impl Reporter {
         match (&error.cause, error.code()) {
             // The abort is reported once, when the transaction ends.
             (DeliveryCause::TransactionAborted, _) => {}
+            (DeliveryCause::TimedOut { .. }, _) => self.dropped.add(delivery, error, message_time()),
+            (DeliveryCause::Invalid { code, why }, _) => self.invalid(delivery, *code, why, output),
             (_, Some(code @ ErrorCode::TopicAuthorizationFailed)) => {
-                if self.denied.insert(Arc::clone(topic)) {
+                if self.denied.entry(Arc::clone(topic)).or_default().admit(message_time()) {
                     let denial = not_authorized_message(&self.client, "write", &format!("topic:{topic}"));
                     self.report_error(&format!("{denial} ({})", code.name()), output);
                 }
@@ -432,16 +485,35 @@ impl Reporter {
         }
     }
 
+    /// Reports records that the broker has rejected by themselves. They count like lines that were never sent.
+    fn invalid(&mut self, delivery: &Delivery, code: ErrorCode, why: &str, output: &mut Output) {
+        let tags: Vec<u64> = delivery.tags.iter().collect();
+        let count = tags.len() as u64;
+        self.counts.sent = self.counts.sent.saturating_sub(count);
+        self.counts.not_sent += count;
+        self.counts.invalid += count;
+        if code == ErrorCode::MessageTooLarge {
+            self.note_oversize(&delivery.topic, delivery.batch.len());
+        }
+        self.report_error(&format!("{} ({})", self.record_error(delivery, &tags, why), code.name()), output);
+    }
+
+    fn record_error(&self, delivery: &Delivery, tags: &[u64], why: &str) -> String {
+        let remedy = match why {
+            _ if is_about_missing_key(why) => self.key_remedy,
+            _ if why.contains("timestamp") => &self.time_remedy,
+            _ => "",
+        };
+        let (which, why) = (self.inputs.records(tags), why.trim_end_matches('.'));
+        format!("{which} to {}-{}: {why}{remedy}", delivery.topic, delivery.partition)
+    }
+
     /// One message for each of the broker's per-record errors. Such an error fails the whole batch.
     fn record_errors(&self, delivery: &Delivery, records: &[(usize, String)]) -> Vec<String> {
         let tags: Vec<u64> = delivery.tags.iter().collect();
         let message = |alike: &[(usize, String)]| {
             let blamed: Vec<u64> = alike.iter().filter_map(|(index, _)| tags.get(*index).copied()).collect();
-            let why = alike[0].1.trim_end_matches('.');
-            let lacks_key = why.contains("without a key") || why.contains("without key");
-            let hint = if lacks_key && !self.is_json { "; -K or -k gives records a key" } else { "" };
-            let which = self.inputs.records(&blamed);
-            format!("{which} to {}-{}: {why}{hint}", delivery.topic, delivery.partition)
+            self.record_error(delivery, &blamed, &alike[0].1)
         };
         let mut messages: Vec<String> = records.chunk_by(|a, b| a.1 == b.1).map(message).collect();
         if records.len() < tags.len()
@@ -506,6 +578,10 @@ impl Reporter {
         }
         found
     }
+}
+
+fn report_more(count: u64, output: &mut Output) {
+    output.error(format_args!("… and {}", plural(count, "more error")));
 }
 
 #[cfg(test)]

@@ -1,16 +1,18 @@
 //! Opens the destination topics, creating those that are missing.
 
+use std::time::Duration;
+
 use anyhow::anyhow;
 use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial::explain;
 use klamm_cli_base::output::{Output, hint, takes_hints};
 use klamm_cli_base::topics::{did_you_mean, names_in, single_replica_warning};
 use klamm_client::denial::is_denial;
-use klamm_client::{Producer, TopicHandle};
+use klamm_client::{Producer, TopicHandle, Topics};
 
 use super::delay::{Due, prepare_topic};
 use crate::produce::error::SendError;
-use crate::produce::session::Session;
+use crate::produce::session::{Session, outlast_outage, start_or_give_up};
 
 /// With `due`, the topic must delay its records.
 pub(super) fn open(
@@ -20,9 +22,6 @@ pub(super) fn open(
     due: Option<Due>,
     output: &mut Output,
 ) -> Result<TopicHandle, SendError> {
-    if let Some(topic) = producer.opened(name) {
-        return Ok(topic);
-    }
     let resource = format!("topic:{name}");
     let not_created = |error| SendError::of_request(error, cluster.options(), "create", &resource);
     let exists = runtime.block_on(has_topic(cluster, name)).map_err(|error| {
@@ -48,4 +47,10 @@ pub(super) fn open(
         output.warn(warning);
     }
     Ok(topic)
+}
+
+/// With `--wait`, returns once a broker answers about the topic. After a signal, it waits only for `patience`.
+pub(super) fn wait_for_broker(session: &Session<'_>, name: &str, patience: Duration) -> anyhow::Result<()> {
+    let ask = async || Ok(session.cluster.metadata(Topics::Named { names: &[name], create: false }).await?);
+    session.runtime.block_on(start_or_give_up(outlast_outage(ask), &session.interrupt, patience)).map(drop)
 }

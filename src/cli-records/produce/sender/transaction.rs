@@ -82,6 +82,7 @@ pub(super) struct Transaction<'a> {
     options: &'a TransactionOptions,
     is_open: bool,
     is_due: bool,
+    is_hurried: bool,
     has_committed: bool,
     /// When its first record was appended.
     since: Option<Duration>,
@@ -97,6 +98,7 @@ impl<'a> Transaction<'a> {
             options,
             is_open: false,
             is_due: false,
+            is_hurried: false,
             has_committed: false,
             since: None,
             records: 0,
@@ -150,7 +152,7 @@ impl<'a> Transaction<'a> {
         let Session { runtime, cluster, clock, interrupt, .. } = self.session;
         if self.since.is_some()
             || clock.now_ms().abs_diff(self.begun_ms) < RENEW_AFTER_MS
-            || interrupt.ends_input()
+            || interrupt.stops_reading()
         {
             return Ok(());
         }
@@ -191,9 +193,19 @@ impl<'a> Transaction<'a> {
         self.is_due |= self.room() == 0;
     }
 
+    pub(super) fn has_records(&self) -> bool {
+        self.records > 0
+    }
+
+    /// Makes the records so far due at the next check of the time.
+    pub(super) fn commit_soon(&mut self) {
+        self.is_hurried = self.has_records() && self.options.every.is_some();
+    }
+
     /// The time until it must be ended.
     pub(super) fn due_in(&self) -> Option<Duration> {
         let timeout = match self.options.every {
+            _ if self.is_hurried => Duration::ZERO,
             None => self.options.timeout,
             // If the input stalls, commit an incomplete part before the coordinator aborts it.
             Some(CommitInterval::Records(_)) => self.options.timeout / 2,
@@ -264,20 +276,25 @@ impl<'a> Transaction<'a> {
 /// Resolves once the disk of the embedded broker is full. A coordinator that cannot write only returns NOT_COORDINATOR,
 /// which would be retried for a minute.
 async fn full_disk(cluster: &Cluster) {
+    loop {
+        cluster.clock().wait(DISK_CHECK_INTERVAL).await;
+        if is_disk_full(cluster).await {
+            return;
+        }
+    }
+}
+
+/// Whether the first broker, which for a log directory is the only one, says that it has no space.
+pub(in crate::produce) async fn is_disk_full(cluster: &Cluster) -> bool {
     let is_full = |dir: &LogDir| match (dir.total_bytes, dir.usable_bytes) {
         (Some(total), Some(usable)) => {
             DiskSpace { total_bytes: total.unsigned_abs(), usable_bytes: usable.unsigned_abs() }.is_full()
         }
         _ => false,
     };
-    loop {
-        cluster.clock().wait(DISK_CHECK_INTERVAL).await;
-        let Some(broker) = cluster.latest().brokers.keys().next().copied() else { continue };
-        let dirs = cluster.log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
-        if !dirs.is_empty() && dirs.iter().all(is_full) {
-            return;
-        }
-    }
+    let Some(broker) = cluster.latest().brokers.keys().next().copied() else { return false };
+    let dirs = cluster.log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
+    !dirs.is_empty() && dirs.iter().all(is_full)
 }
 
 fn timed_out(timeout: Duration) -> SendError {

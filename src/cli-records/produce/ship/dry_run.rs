@@ -1,13 +1,10 @@
 //! `--dry-run`: shows what a run would do with each file. It reads the positions and the files, and writes nothing.
 
-use std::path::Path;
-
 use anyhow::anyhow;
 use klamm_cli_base::args::Target;
+use klamm_cli_base::configs::configs_in;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::format::InputRecord;
-use klamm_cli_base::format::input::Delimited;
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientConfig, IsolationLevel};
@@ -15,6 +12,7 @@ use klamm_types::{Clock as _, SystemClock};
 use serde::Serialize;
 
 use super::content::FileError;
+use super::counter::Counter;
 use super::ending::Ending;
 use super::held::HeldFiles;
 use super::look::{self, FamilyLook, Look};
@@ -23,11 +21,10 @@ use super::notice::Notices;
 use super::position::Position;
 use super::preview::Preview;
 use super::reading::{Format, ReadError, Reading, give_up};
-use super::{LOOKS_MAX, Shipping};
+use super::{LOOKS_MAX, Shipping, name_of};
 use crate::produce::Args;
-use crate::produce::error::SendError;
-use crate::produce::parser::{Place, Receiver, Syntax};
-use crate::produce::sender::SizeLimit;
+use crate::produce::parser::{Receiver as _, Syntax};
+use crate::produce::sender::{SendOptions, SizeLimit, TopicRules};
 use crate::read::source::Source;
 
 #[derive(Debug, Default, Serialize)]
@@ -39,7 +36,7 @@ struct Row {
     sent_bytes: u64,
     records_to_send: u64,
     bytes_to_send: u64,
-    /// The lines that cannot be parsed.
+    /// The lines that cannot be parsed, or that the topic or a schema forbids.
     bad_lines: u64,
     /// At the end of the file, for the end of their record.
     waiting_bytes: u64,
@@ -50,12 +47,15 @@ pub(in crate::produce) fn run(
     args: &Args,
     shipping: &Shipping,
     syntax: &Syntax,
+    options: &SendOptions,
     limit: SizeLimit,
     config: ClientConfig,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let mut notices = Notices::default();
-    let Preview { stored, notices: found, .. } = Runtime::new(2)?.block_on(load(args, shipping, config))?;
+    let producer = config.producer.clone();
+    let (Preview { stored, notices: found, .. }, rules) =
+        Runtime::new(2)?.block_on(load(args, shipping, config))?;
     found.into_iter().for_each(|notice| notices.report(notice, output));
     shipping.check_patterns(&stored, output)?;
     let now_ms = SystemClock::new().now_ms();
@@ -63,11 +63,14 @@ pub(in crate::produce) fn run(
     let Look { families, passed_over, notices: found, .. } =
         looks.find_map(Result::transpose).unwrap_or_else(|| Err(FileError::Changed.into()))?;
     found.into_iter().for_each(|notice| notices.report(notice, output));
-    let format = Format { syntax, schema: None, input_bytes_max: limit.input_bytes() };
+    let format =
+        Format { syntax, schema: options.encoders.value.as_ref(), input_bytes_max: limit.input_bytes() };
+    let mut counter =
+        Counter::new(options, rules.unwrap_or_else(TopicRules::of_new_topic), limit, &producer, now_ms)?;
     let mut rows = Vec::new();
     for family in &families {
         for index in 0..family.entries.len() {
-            rows.push(row_of(family, index, shipping, format, &mut notices, output)?);
+            rows.push(row_of(family, index, shipping, format, &mut counter, &mut notices, output)?);
         }
     }
     let row = |(path, why): (std::path::PathBuf, String)| Row {
@@ -76,12 +79,17 @@ pub(in crate::produce) fn run(
         ..Row::default()
     };
     rows.extend(passed_over.into_iter().map(row));
+    counter.print_summary();
     print(&rows, args.json, output)?;
     output.info("nothing was sent (--dry-run)");
     Ok(notices.exit(false))
 }
 
-async fn load(args: &Args, shipping: &Shipping, mut config: ClientConfig) -> anyhow::Result<Preview> {
+async fn load(
+    args: &Args,
+    shipping: &Shipping,
+    mut config: ClientConfig,
+) -> anyhow::Result<(Preview, Option<TopicRules>)> {
     let id = config.producer.transactional_id.take().unwrap_or_default();
     config.consumer.retries_forever = false;
     let source = match args.connection.target()? {
@@ -89,9 +97,20 @@ async fn load(args: &Args, shipping: &Shipping, mut config: ClientConfig) -> any
         Target::Dir(dir) if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) => {
             Source::directory(open_directory(&dir)?, IsolationLevel::ReadCommitted, SystemClock::new())
         }
-        Target::Dir(_) => return Ok(Preview::default()),
+        Target::Dir(_) => return Ok(Default::default()),
     };
-    Preview::load(source, shipping, &id).await
+    let rules = rules_of(&source, &shipping.topic).await;
+    Ok((Preview::load(source, shipping, &id).await?, rules))
+}
+
+async fn rules_of(source: &Source, topic: &str) -> Option<TopicRules> {
+    match source {
+        Source::Cluster { cluster, .. } => TopicRules::request(cluster, topic).await,
+        Source::Directory { directory, .. } => {
+            let settings = configs_in(directory, &format!("topic:{topic}").parse().ok()?).ok()?;
+            Some(TopicRules::of(|key| settings.iter().find(|setting| setting.key == key)?.value.as_deref()))
+        }
+    }
 }
 
 fn row_of(
@@ -99,6 +118,7 @@ fn row_of(
     index: usize,
     shipping: &Shipping,
     format: Format<'_>,
+    counter: &mut Counter<'_>,
     notices: &mut Notices,
     output: &mut Output,
 ) -> anyhow::Result<Row> {
@@ -106,11 +126,11 @@ fn row_of(
     let before = &family.family.positions[&entry.id];
     let mut position = before.clone();
     let ending = Ending::of(family, index, before, shipping, SystemClock::new().now_ms());
-    let mut counter = Counter::default();
+    counter.begin_file(name_of(&entry.file.path), before);
     let mut passed_over = passed_over(before);
     let mut read = || {
         let mut reading = Reading::open(&entry.file, &position, ending, format)?;
-        while reading.step(&mut position, &mut counter)? {}
+        while !counter.is_stopped() && reading.step(&mut position, counter)? {}
         reading.content_warning.iter().for_each(|warning| output.warn(warning));
         reading.notices.into_iter().for_each(|notice| notices.report(notice, output));
         Ok(())
@@ -136,9 +156,9 @@ fn row_of(
         }),
         sent_lines: before.sent_lines,
         sent_bytes: if before.has_sent() { before.sent_bytes } else { 0 },
-        records_to_send: counter.records,
+        records_to_send: counter.file.records,
         bytes_to_send: position.sent_bytes - before.sent_bytes,
-        bad_lines: counter.bad_lines,
+        bad_lines: counter.file.bad_lines,
         waiting_bytes: position.unsent_bytes(),
         passed_over,
     })
@@ -153,12 +173,6 @@ fn passed_over(position: &Position) -> Option<String> {
         None => (position.sent_bytes > 0 && !position.has_sent())
             .then(|| "a copy of lines that were sent".to_owned()),
     }
-}
-
-/// Relative to the working directory, if it is in that.
-fn name_of(path: &Path) -> String {
-    let home = std::env::current_dir().unwrap_or_default();
-    path.strip_prefix(home).unwrap_or(path).display().to_string()
 }
 
 fn print(rows: &[Row], json: bool, output: &mut Output) -> std::io::Result<()> {
@@ -178,46 +192,4 @@ fn print(rows: &[Row], json: bool, output: &mut Output) -> std::io::Result<()> {
         ]);
     }
     output.table(&table)
-}
-
-/// Counts records in place of sending them.
-#[derive(Default)]
-struct Counter {
-    records: u64,
-    bad_lines: u64,
-}
-
-impl Receiver for Counter {
-    fn is_stopped(&self) -> bool {
-        false
-    }
-
-    fn admit(&mut self, _: usize) -> Result<bool, SendError> {
-        Ok(true)
-    }
-
-    fn record(&mut self, _: &mut InputRecord<'_>, _: &[u8]) -> Result<(), SendError> {
-        self.records += 1;
-        Ok(())
-    }
-
-    fn records(&mut self, _: &Delimited, _: &[u8]) -> Result<usize, SendError> {
-        Ok(0)
-    }
-
-    fn header(&mut self, _: &[u8]) -> Result<(), SendError> {
-        Ok(())
-    }
-
-    fn skip(&mut self, _: u64) {}
-
-    fn reject(&mut self, _: String, is_blank: bool) {
-        self.bad_lines += u64::from(!is_blank);
-    }
-
-    fn reject_too_large(&mut self, _: usize) {
-        self.bad_lines += 1;
-    }
-
-    fn warn(&mut self, _: Place, _: &str) {}
 }

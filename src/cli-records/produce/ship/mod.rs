@@ -6,6 +6,7 @@
 
 mod agreement;
 mod content;
+mod counter;
 mod dry_run;
 mod ending;
 mod held;
@@ -36,6 +37,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::shipping::History;
 use klamm_types::shipping::{POSITIONS_TOPIC, TRANSACTIONAL_ID_PREFIX};
 use listing::{Listing, Pattern};
+use look::FamilyLook;
 pub(super) use preview::is_needless;
 pub(super) use shipper::run;
 use store::Stored;
@@ -114,6 +116,18 @@ impl Shipping {
         Ok((stored, listing))
     }
 
+    /// The name of a log for `--file-header`, also in its rotated files. It is the link that an argument names, if there is one, and
+    /// it is relative if that argument is.
+    fn log_name(&self, FamilyLook { root, family, .. }: &FamilyLook) -> String {
+        let path = family.links.first().unwrap_or(root);
+        let pattern = self.patterns.iter().find(|pattern| family.patterns.contains(&pattern.absolute));
+        if pattern.is_some_and(|pattern| pattern.text.starts_with('/')) {
+            path.display().to_string()
+        } else {
+            name_of(path)
+        }
+    }
+
     /// Before its first run, an argument that names no file is probably a mistake.
     fn check_patterns(&self, stored: &Stored, output: &mut Output) -> anyhow::Result<()> {
         for pattern in self.patterns.iter().filter(|pattern| !stored.has_pattern(&pattern.absolute)) {
@@ -122,7 +136,7 @@ impl Shipping {
             let waiting = if self.follows { "; waiting for it" } else { "" };
             if is_missing && !self.follows {
                 let error = anyhow!("{text}: no such file; '--follow' waits for it");
-                return Err(super::feed::with_order_hint(error, Some(&self.topic)));
+                return Err(super::inputs::with_order_hint(error, Some(&self.topic)));
             } else if is_missing {
                 output.warn(format_args!("{text} does not exist yet{waiting}"));
             } else if listing::list(std::slice::from_ref(pattern), &BTreeMap::new(), self.is_text)?.is_empty()
@@ -132,4 +146,10 @@ impl Shipping {
         }
         Ok(())
     }
+}
+
+/// Relative to the working directory, if it is in that.
+fn name_of(path: &Path) -> String {
+    let home = std::env::current_dir().unwrap_or_default();
+    path.strip_prefix(home).unwrap_or(path).display().to_string()
 }

@@ -13,7 +13,7 @@ use klamm_client::denial::is_denial;
 use klamm_client::shipping::{Evidence, History};
 use klamm_client::{ConsumerOptions, IsolationLevel, Mark};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, TopicName, TopicPartition, random};
+use klamm_types::{Order as _, TopicName, TopicPartition, print_duration, random};
 
 use super::agreement::Destination;
 use super::content::FileError;
@@ -28,7 +28,7 @@ use super::topic::PositionsTopic;
 use super::{LOOKS_MAX, Shipping};
 use crate::produce::error::SendError;
 use crate::produce::parser::Syntax;
-use crate::produce::sender::{SendOptions, Sender};
+use crate::produce::sender::{SendOptions, Sender, is_disk_full};
 use crate::produce::session::Session;
 use crate::read::cursor_file::id_text;
 use crate::read::source::Source;
@@ -102,14 +102,14 @@ pub(in crate::produce) fn run<'a>(
 
 impl<'a> Shipper<'a> {
     fn attempt_until_done(&mut self) -> anyhow::Result<()> {
-        let follows = self.shipping.follows;
+        let waits = self.shipping.follows || self.options.waits;
         let mut attempts = 0;
         loop {
             let commits = self.commits;
             let Err(error) = self.attempt() else { return Ok(()) };
             self.sender.roll_back();
             attempts = if self.commits > commits { 1 } else { attempts + 1 };
-            let is_repeated = error.may_pass(follows) && (follows || attempts < ATTEMPTS_MAX);
+            let is_repeated = error.may_pass(waits) && (waits || attempts < ATTEMPTS_MAX);
             let error = match error {
                 SendError::Interrupted => return Ok(()),
                 error => anyhow::Error::from(error),
@@ -117,6 +117,12 @@ impl<'a> Shipper<'a> {
             // That error alone would end the command quietly, with exit code 0.
             if StdoutClosed::is_in(&error) {
                 bail!("standard output was closed; the next run sends the lines that were not committed");
+            }
+            if self.options.waits && self.wait_for_space()? {
+                if self.sender.is_over() {
+                    return Ok(());
+                }
+                continue;
             }
             if !is_repeated {
                 return Err(error);
@@ -130,6 +136,26 @@ impl<'a> Shipper<'a> {
                 return Ok(());
             }
         }
+    }
+
+    /// Returns whether the disk was full. A coordinator cannot say so, and fails the transaction with another error.
+    fn wait_for_space(&mut self) -> Result<bool, SendError> {
+        let Session { runtime, cluster, clock, .. } = self.session;
+        let is_full = || runtime.block_on(is_disk_full(cluster));
+        if self.sender.is_over() || !is_full() {
+            return Ok(false);
+        }
+        let began = clock.elapsed();
+        self.sender.output().warn("the disk is full; waiting for space without a limit");
+        while !self.sender.is_over() {
+            if !is_full() {
+                let waited = print_duration(clock.elapsed() - began);
+                self.sender.output().info(format_args!("continuing after {waited}"));
+                break;
+            }
+            self.pause(POLL_INTERVAL)?;
+        }
+        Ok(true)
     }
 
     fn attempt(&mut self) -> Result<(), SendError> {
@@ -399,6 +425,7 @@ impl<'a> Shipper<'a> {
         let Some(position) = positions.stored.position(root, entry.id) else { return Ok(()) };
         let mut reading = Reading::open(&entry.file, position, ending, self.format)?;
         self.sender.begin_input(&entry.file.path.display().to_string(), position.sent_lines, false);
+        self.sender.set_file_name(&self.shipping.log_name(family));
         if let Some(warning) = reading.content_warning.take() {
             self.sender.warn_of_content(warning);
         }
@@ -437,7 +464,7 @@ impl<'a> Shipper<'a> {
         let (marks, producer_id) = self.sender.prepare_commit()?;
         // If every line fails, a flag is probably wrong, and the next run should get the same lines.
         if self.sender.has_only_failures() {
-            return Ok(());
+            return self.sender.discard_rejected();
         }
         self.check_log(&marks, positions)?;
         let Positions { topic, stored, topic_id, .. } = positions;

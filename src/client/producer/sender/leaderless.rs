@@ -1,4 +1,4 @@
-//! Reports and times out records that are waiting for a leaderless partition.
+//! Times out records that are waiting for a leaderless partition.
 
 use std::time::Duration;
 
@@ -7,13 +7,9 @@ use super::Sender;
 use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
 
-/// A normal leader election completes within this time.
-const REPORT_AFTER: Duration = Duration::from_secs(5);
-
 pub(super) struct Leaderless {
     pub(super) why: ClientError,
     since: Duration,
-    is_reported: bool,
 }
 
 impl Sender {
@@ -32,19 +28,12 @@ impl Sender {
 
     fn wait_for_leader(&mut self, queue: usize, why: ClientError) {
         let now = self.now();
-        let wait = self.routes[queue].leaderless.get_or_insert_with(|| Leaderless {
-            why: why.clone(),
-            since: now,
-            is_reported: false,
-        });
+        let wait =
+            self.routes[queue].leaderless.get_or_insert_with(|| Leaderless { why: why.clone(), since: now });
         wait.why = why.clone();
         let waited = now.saturating_sub(wait.since);
         if !why.is_retriable() || self.options.leader_timeout.is_some_and(|timeout| waited >= timeout) {
-            return self.fail_queue(queue, &DeliveryCause::Unavailable(why));
-        }
-        let is_due = waited >= REPORT_AFTER || matches!(why, ClientError::Offline { .. });
-        if is_due && !std::mem::replace(&mut wait.is_reported, true) {
-            (self.report_wait)(&why);
+            self.fail_queue(queue, &DeliveryCause::Unavailable(why));
         }
     }
 }

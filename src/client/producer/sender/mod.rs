@@ -5,7 +5,9 @@
 
 mod deleted;
 mod halt;
+mod invalid;
 mod leaderless;
+mod outage;
 mod producer_id;
 mod request_limit;
 mod responses;
@@ -24,6 +26,8 @@ use klamm_protocol::messages::produce_response::ProduceResponse;
 use klamm_protocol::{ErrorCode, Records};
 use klamm_types::{BrokerId, Uuid, duration_of_ms, task};
 use leaderless::Leaderless;
+use outage::Outage;
+pub use outage::WaitPolicy;
 pub use producer_id::init_producer_id;
 use request_limit::RequestLimit;
 use throttle::{ResumesAt, Throttling, resumed};
@@ -32,9 +36,10 @@ pub(super) use transaction::FlushResult;
 use transaction::Transaction;
 
 use super::budget::Budget;
-use super::delivery::{Delivery, DeliveryCause};
+use super::delivery::{Delivery, DeliveryCause, ProducerNotice};
 use super::pool::Pool;
 use super::queue::{Batch, Outcome, ProducerIdAndEpoch, Queue, Rules};
+use super::revision::InvalidRecords;
 use super::transactions::PartitionAdder;
 use crate::cluster::{Channel, Cluster};
 use crate::config::{Acks, ProducerOptions};
@@ -95,7 +100,9 @@ pub(super) enum Event {
     },
     HaltOnFatalError,
     RecreateTopics(fn(&str)),
-    ReportWaits(fn(&ClientError)),
+    SendNotices(mpsc::UnboundedSender<ProducerNotice>),
+    SetWaitPolicy(WaitPolicy),
+    HandleInvalidRecords(InvalidRecords),
     ReportThrottling(fn(BrokerId)),
 }
 
@@ -117,8 +124,9 @@ pub(super) struct Sender {
     /// Set once a transactional producer has begun its first transaction.
     transaction: Option<Transaction>,
     halt: Halt,
-    /// Called when records have to wait for a leader.
-    report_wait: fn(&ClientError),
+    notices: Option<mpsc::UnboundedSender<ProducerNotice>>,
+    outage: Outage,
+    invalid_records: InvalidRecords,
     /// Set if deleted topics are created again.
     report_recreated: Option<fn(&str)>,
     throttling: Throttling,
@@ -153,6 +161,10 @@ struct Route {
     leader: Option<BrokerId>,
     /// Set while records wait and the metadata names no leader.
     leaderless: Option<Leaderless>,
+    /// The broker's message, while it rejects the first batch for lack of space.
+    disk_full: Option<String>,
+    /// When the queue last got a batch while it was empty, or had one acknowledged.
+    progress_at: Duration,
     queue: Queue,
 }
 
@@ -204,7 +216,9 @@ impl Sender {
             identity: ProducerIdState::Idle { request_at: Duration::ZERO, failures: 0 },
             transaction: None,
             halt: Halt::Never,
-            report_wait: |_| (),
+            notices: None,
+            outage: Outage::default(),
+            invalid_records: InvalidRecords::default(),
             report_recreated: None,
             throttling: Throttling::default(),
             flushes: Vec::new(),
@@ -231,6 +245,7 @@ impl Sender {
                     self.handle_event(event);
                 }
             }
+            self.report_wait();
             self.expire();
             self.refresh_stale();
             self.send_ready();
@@ -250,12 +265,17 @@ impl Sender {
                 let throttled_until = self.throttled_until(queue);
                 self.routes[queue].queue.restart_timeout(throttled_until);
                 self.routes[queue].queue.push(batch);
-                self.active.insert(queue);
+                if self.active.insert(queue) {
+                    self.routes[queue].progress_at = self.now();
+                }
             }
             Event::Begin { identity, adder } => self.begin(identity, adder),
             Event::Added { queues, outcome } => self.added(queues, outcome),
             Event::AbortTransaction => self.abandon(),
-            Event::Flush(done) => self.flushes.push(done),
+            Event::Flush(done) => {
+                self.flushes.retain(|earlier| !earlier.is_closed());
+                self.flushes.push(done);
+            }
             Event::Response { broker, sent, response } => self.on_response(broker, &sent, response),
             Event::Connected { broker, connection } => self.connected(broker, connection),
             Event::Refreshed { topic, metadata } => self.refreshed(topic, metadata),
@@ -263,7 +283,9 @@ impl Sender {
             Event::LimitReceived { broker, limit } => self.brokers.entry(broker).or_default().limit = limit,
             Event::HaltOnFatalError => self.halt = Halt::OnFatalError,
             Event::RecreateTopics(report) => self.report_recreated = Some(report),
-            Event::ReportWaits(report) => self.report_wait = report,
+            Event::SendNotices(notices) => self.notices = Some(notices),
+            Event::SetWaitPolicy(policy) => self.set_wait_policy(policy),
+            Event::HandleInvalidRecords(policy) => self.invalid_records = policy,
             Event::ReportThrottling(report) => self.throttling.report = Some(report),
         }
     }
@@ -305,6 +327,8 @@ impl Sender {
                 partition: partition.partition,
                 leader: partition.leader,
                 leaderless: None,
+                disk_full: None,
+                progress_at: Duration::ZERO,
                 queue: Queue::new(),
             });
         }
@@ -489,28 +513,13 @@ impl Sender {
         }
     }
 
-    fn expire(&mut self) {
-        let now = self.now();
-        let timeout = self.options.delivery_timeout;
-        let active: Vec<usize> = self.active.iter().copied().collect();
-        for queue in active {
-            while let Some(batch) = self.routes[queue].queue.expire(now, timeout) {
-                self.report_delivery(
-                    queue,
-                    batch,
-                    Err(DeliveryCause::TimedOut { after: timeout, last: None }),
-                );
-            }
-        }
-    }
-
     /// The next timer deadline.
     fn wake_at(&self) -> Option<Duration> {
         let now = self.checked_at;
-        let mut wakes: Vec<Duration> = Vec::new();
+        let mut wakes: Vec<Duration> = Vec::from_iter(self.next_wait_report().map(|(at, _)| at));
         for &queue in &self.active {
             let route = &self.routes[queue];
-            wakes.extend(route.queue.expires_at(self.options.delivery_timeout));
+            wakes.extend(self.delivery_timeout().and_then(|timeout| route.queue.expires_at(timeout)));
             let send_at = route.queue.send_at(&self.rules).map(|at| at.max(self.throttled_until(queue)));
             match route.leader {
                 // A batch that is already due is waiting for a response or a connection, which are events.

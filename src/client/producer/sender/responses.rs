@@ -58,6 +58,7 @@ impl Sender {
                         batch.disconnects += u32::from(is_dropped);
                     }
                     self.routes[queue].leader = None;
+                    self.routes[queue].disk_full = None;
                     self.retry(queue, id, Outcome::Retry { maybe_written, why: error.to_string() });
                 }
                 self.forget(sent);
@@ -110,22 +111,14 @@ impl Sender {
     ) {
         let code = ErrorCode::from_wire(response.error_code);
         let message = response.error_message.as_ref().map(ToString::to_string);
-        if self.halt != Halt::Never
-            && let Some(words) = message.as_ref().filter(|words| is_disk_full(code, words))
-            // A write that failed has taken the directory offline, so another replica will lead.
-            && (words.contains(DISK_FULL) || !self.is_replicated(queue))
-        {
-            return self.fail(queue, id, DeliveryCause::DiskFull(words.clone()), !words.contains(DISK_FULL));
+        if self.routes[queue].queue.is_first(id) {
+            self.routes[queue].disk_full = None;
         }
-        // A log directory has no other replica to fail over to.
         if self.halt != Halt::Never
             && code == ErrorCode::KafkaStorageError
-            && matches!(self.cluster.bootstrap(), Bootstrap::Dial(dial) if dial.has_successors())
+            && self.on_storage_error(queue, id, message.as_deref())
         {
-            let route = &self.routes[queue];
-            let about = format!("{}-{}", self.topics[route.topic].name, route.partition);
-            let cause = DeliveryCause::Unavailable(BrokerError { code, about, message }.into());
-            return self.fail(queue, id, cause, true);
+            return;
         }
         if is_stale_metadata(code) {
             self.routes[queue].leader = None;
@@ -152,11 +145,49 @@ impl Sender {
                     let words = error.batch_index_error_message.as_ref().map(ToString::to_string);
                     (usize::try_from(error.batch_index).unwrap_or(0), words.unwrap_or_default())
                 });
-                let rejected = DeliveryCause::Rejected { code, message, records: records.collect() };
-                self.finish_attempt(queue, id, outcome, Err(rejected));
+                let records: Vec<_> = records.collect();
+                if !self.revise(queue, id, code, message.as_deref(), &records) {
+                    self.finish_attempt(
+                        queue,
+                        id,
+                        outcome,
+                        Err(DeliveryCause::Rejected { code, message, records }),
+                    );
+                }
             }
             outcome => self.retry(queue, id, outcome),
         }
+    }
+
+    /// Handles KAFKA_STORAGE_ERROR. Returns false if another replica may take over.
+    fn on_storage_error(&mut self, queue: usize, id: u64, message: Option<&str>) -> bool {
+        let code = ErrorCode::KafkaStorageError;
+        match message.map(str::to_owned) {
+            // The broker has refused the batch before writing any of it.
+            Some(why) if why.contains(DISK_FULL) => {
+                let cause = DeliveryCause::DiskFull(why.clone());
+                self.routes[queue].disk_full = Some(why.clone());
+                let outcome = if self.waits_for_space() {
+                    Outcome::Retry { maybe_written: false, why }
+                } else {
+                    Outcome::Rejected
+                };
+                self.finish_attempt(queue, id, outcome, Err(cause));
+            }
+            // A failed write or sync has taken the directory offline.
+            Some(why) if is_disk_full(code, &why) && !self.is_replicated(queue) => {
+                self.fail(queue, id, DeliveryCause::DiskFull(why), true);
+            }
+            // A log directory has no other replica to fail over to.
+            message if matches!(self.cluster.bootstrap(), Bootstrap::Dial(dial) if dial.has_successors()) => {
+                let route = &self.routes[queue];
+                let about = format!("{}-{}", self.topics[route.topic].name, route.partition);
+                let cause = DeliveryCause::Unavailable(BrokerError { code, about, message }.into());
+                self.fail(queue, id, cause, true);
+            }
+            _ => return false,
+        }
+        true
     }
 
     /// Retries a batch, or fails it if it has no retries left.
@@ -172,10 +203,17 @@ impl Sender {
         outcome: Outcome,
         end: Result<Delivered, DeliveryCause>,
     ) {
+        match &outcome {
+            Outcome::Written => self.note_progress(queue),
+            Outcome::Retry { why, .. } => self.outage.last_failure = Some(why.clone()),
+            _ => {}
+        }
         let now = self.now();
         if let Verdict::Completed(batch) = self.routes[queue].queue.on_response(id, outcome, &self.rules, now)
         {
             self.report_delivery(queue, batch, end);
+        } else if self.routes[queue].queue.is_empty() {
+            self.active.remove(&queue);
         }
     }
 
@@ -191,8 +229,9 @@ impl Sender {
         let outcome = end.map_err(|cause| match cause {
             DeliveryCause::TimedOut { .. } => {
                 let leaderless = self.routes[queue].leaderless.as_ref().map(|wait| wait.why.to_string());
-                let cause =
-                    DeliveryCause::TimedOut { after, last: batch.last_failure.clone().or(leaderless) };
+                let last =
+                    batch.last_failure.clone().or(leaderless).or_else(|| self.outage.last_failure.clone());
+                let cause = DeliveryCause::TimedOut { after, last };
                 DeliveryError { cause, maybe_written }
             }
             cause => DeliveryError { cause, maybe_written },

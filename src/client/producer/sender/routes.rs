@@ -72,7 +72,7 @@ impl Sender {
                 topic.newest.send_replace(Arc::clone(&metadata));
                 self.check_leaders(index, &metadata);
             }
-            Err(error) if error.is_retriable() => {}
+            Err(error) if error.is_retriable() => self.outage.last_failure = Some(error.to_string()),
             Err(error) => self.fail_waiting(|topic| topic == index, &DeliveryCause::Client(error)),
         }
     }
@@ -86,11 +86,13 @@ impl Sender {
             Err(error) if error.is_fatal() && matches!(self.cluster.bootstrap(), Bootstrap::Dial(_)) => {
                 self.fail_waiting(|_| true, &DeliveryCause::Client(error));
             }
-            Err(_) => {
+            Err(error) => {
+                self.outage.last_failure = Some(error.to_string());
                 // The broker may be gone permanently: look up the leader again after a backoff.
                 let now = self.now();
                 for route in self.routes.iter_mut().filter(|route| route.leader == Some(broker)) {
                     route.leader = None;
+                    route.disk_full = None;
                     let topic = &mut self.topics[route.topic];
                     if topic.refresh_at <= now {
                         topic.failures += 1;

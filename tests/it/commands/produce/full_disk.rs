@@ -1,5 +1,5 @@
-//! On a full disk `produce` ends without waiting for more input, and says how far it got, unless another replica
-//! takes over.
+//! On a full disk, `produce` ends when it can wait no longer, and says how far it got, unless another replica takes over.
+//! `model::programs` has the disk that gets space again.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -18,7 +18,7 @@ fn keyed_lines(numbers: RangeInclusive<u64>) -> Vec<u8> {
 }
 
 /// Produces until the disk is full; returns what was said, and the numbers of the lines that are in the topic.
-async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
+async fn fill(partitions: i32, limit: Option<&'static str>) -> (String, BTreeSet<u64>) {
     // 64 MiB of a large disk are kept for the node's own files.
     let space = |free_bytes: u64| DiskSpace { total_bytes: 1 << 40, usable_bytes: (64 << 20) + free_bytes };
     let disk = FaultyDisk::new();
@@ -29,13 +29,15 @@ async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
     let address = broker.node().ready().listeners[0].to_string();
     let commands = tokio::task::spawn_blocking(move || {
         let mut command = klamm();
-        command.args(["produce", "t", "-K", ":", "--report", "-X", "batch.size=20000", "-b", &address]);
+        command
+            .args(["produce", "t", "-K", ":", "--report", "-X", "batch.size=20000", "-b", &address])
+            .args(limit);
         let mut producer = Process::with_input(&mut command, str::from_utf8(&keyed_lines(1..=100)).unwrap());
         producer.lines(100);
         disk.set_space(space(0));
-        // The command may end before it has read everything; the input stays open.
+        // The command may end before it has read everything. With a limit, the input stays open.
         producer.write(str::from_utf8(&keyed_lines(101..=5_000)).unwrap());
-        let ended = producer.wait();
+        let ended = if limit.is_some() { producer.wait() } else { producer.finish() };
         let reported = 100 + ended.out.lines().count();
         let keys = run(klamm().args(["consume", "t", "-e", "-f", "%k\\n", "-b", &address])).succeeded();
         assert_eq!(keys.lines().count(), reported);
@@ -46,8 +48,10 @@ async fn fill(partitions: i32) -> (String, BTreeSet<u64>) {
 
 #[tokio::test]
 async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
-    for partitions in [1, 5] {
-        let (message, written) = fill(partitions).await;
+    for (partitions, limit) in
+        [(1, None), (5, Some("-Xbuffer.memory=100000")), (1, Some("-Xdelivery.timeout.ms=3000"))]
+    {
+        let (message, written) = fill(partitions, limit).await;
         let complete = (1..=5_000).take_while(|number| written.contains(number)).count();
         assert!(message.contains("the disk is full") && message.matches("error").count() == 1, "{message}");
         assert!(
@@ -57,7 +61,11 @@ async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
         if written.len() > complete {
             assert!(message.contains(&format!("stdin:{}", written.last().unwrap())), "{message}");
         } else {
-            assert_eq!(message.lines().count(), 1, "{message}");
+            assert_eq!(
+                message.lines().filter(|line| !line.contains("waiting for space")).count(),
+                1,
+                "{message}"
+            );
         }
     }
 }

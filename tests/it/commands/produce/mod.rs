@@ -5,12 +5,16 @@ mod encodings;
 mod fast_path;
 mod fields;
 mod full_disk;
+mod invalid_lines;
 mod messages;
+mod outages;
 mod pace;
 mod shipping;
+mod signals;
 mod sizes;
 mod table_flags;
 mod tables;
+mod zones;
 
 use std::io::{Seek as _, Write as _};
 use std::process::Command;
@@ -36,7 +40,13 @@ impl LogDir {
     }
 
     fn klamm(&self, arguments: &[&str], input: &[u8]) -> CommandOutput {
-        run_with(klamm().args(arguments).arg("-d").arg(self.0.path()), input)
+        run_with(&mut self.command(arguments), input)
+    }
+
+    fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = klamm();
+        command.args(arguments).arg("-d").arg(self.0.path());
+        command
     }
 
     /// Produces `input`, which must succeed; returns what was said.
@@ -59,4 +69,8 @@ fn suggested<'a>(message: &'a str, command: &str) -> Vec<&'a str> {
     let start =
         message.find(&format!("klamm {command}")).unwrap_or_else(|| panic!("no {command} in {message}"));
     message[start..].split(['\'', '\n']).next().unwrap().split(' ').skip(1).collect()
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
 }

@@ -1,0 +1,88 @@
+//! Opens and checks the inputs on the command line, so that a mistake is found before a topic is created or anything is sent.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, anyhow};
+use klamm_cli_base::exit::in_one_line;
+use klamm_cli_base::output::Output;
+use klamm_cli_base::text_file::ByteOrderMark;
+use klamm_storage::disk::descriptor_budget;
+
+use super::args::Args;
+use super::decompress::check_format;
+use super::encoding::reject_utf16;
+use super::parser::Syntax;
+use super::source::Source;
+
+/// The inputs may keep this fraction of the limit of open files.
+const KEPT_DIVISOR: usize = 8;
+
+/// An input that has been checked.
+pub(super) enum CheckedInput {
+    /// It stays the same file, even if it is rotated before its turn.
+    Open(Box<Source>),
+    /// A regular file that is opened again in its turn, because there are many.
+    Closed(PathBuf),
+}
+
+impl CheckedInput {
+    pub(super) fn is_pipe(&self) -> bool {
+        matches!(self, Self::Open(source) if source.is_pipe)
+    }
+
+    pub(super) fn open(self) -> anyhow::Result<Source> {
+        match self {
+            Self::Open(source) => Ok(*source),
+            Self::Closed(path) => Source::open(&path),
+        }
+    }
+}
+
+/// Opening a named pipe waits for its writer. A `topic` that is the name of a file is probably a slip.
+pub(super) fn check_all(
+    topic: Option<&str>,
+    args: &Args,
+    syntax: &Syntax,
+    output: &mut Output,
+) -> anyhow::Result<Vec<CheckedInput>> {
+    let kept_max = descriptor_budget().limit / KEPT_DIVISOR;
+    let stdin = args.files.is_empty().then(|| PathBuf::from("-"));
+    let mut inputs = Vec::new();
+    for path in args.files.iter().chain(&stdin) {
+        let source = Source::open(path).map_err(|error| with_order_hint(error, topic))?;
+        if let (Some(file), Some(_)) = (topic, &stdin)
+            && file.contains('.')
+            && Path::new(file).is_file()
+            && !source.is_file(Path::new(file))
+        {
+            output.warn(format_args!(
+                "{file} is taken as the topic, and standard input is read; to send that file, name a topic before it"
+            ));
+        }
+        check_head(&source, syntax, args.decompress)?;
+        let is_kept = inputs.len() < kept_max || source.size.is_none();
+        inputs.push(if is_kept {
+            CheckedInput::Open(source.into())
+        } else {
+            CheckedInput::Closed(path.clone())
+        });
+    }
+    Ok(inputs)
+}
+
+fn check_head(source: &Source, syntax: &Syntax, decompresses: bool) -> anyhow::Result<()> {
+    let head = source.peek()?;
+    if decompresses {
+        check_format(&head).with_context(|| source.name.clone())?;
+    }
+    let is_decoded = syntax.structure.is_some() && ByteOrderMark::of(&head).is_some();
+    if syntax.splitter.reads_text() && !is_decoded { reject_utf16(&source.name, &head) } else { Ok(()) }
+}
+
+/// For a file that cannot be opened.
+pub(super) fn with_order_hint(error: anyhow::Error, topic: Option<&str>) -> anyhow::Error {
+    match topic.filter(|topic| Path::new(topic).is_file()) {
+        Some(file) => anyhow!("{}; the topic comes first: klamm produce TOPIC {file}", in_one_line(&error)),
+        None => error,
+    }
+}

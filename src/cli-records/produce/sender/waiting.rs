@@ -1,0 +1,194 @@
+//! Waits for acknowledgements and for room in the buffer, and meanwhile reports what becomes of the records.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use klamm_client::{Delivery, Producer, ProducerNotice, WaitCause, WaitPolicy};
+use klamm_types::print_duration;
+use tokio::sync::mpsc::UnboundedReceiver;
+
+use super::Sender;
+use crate::produce::error::SendError;
+use crate::produce::interrupt::SILENT_WAIT;
+use crate::produce::session::Session;
+use crate::produce::waker::Waker;
+
+/// How often a wait is interrupted for reports.
+const REPORT_INTERVAL: Duration = Duration::from_millis(200);
+
+pub(super) enum Event {
+    Delivery(Delivery),
+    Notice(ProducerNotice),
+}
+
+#[derive(Default)]
+pub(super) struct Waiting {
+    pub(super) delivery_timeout: Duration,
+    policy: WaitPolicy,
+    /// Whether a running program or a person may still write to the input.
+    is_input_open: bool,
+    has_seen_signal: bool,
+    pub(super) is_in_outage: bool,
+}
+
+impl Waiting {
+    pub(super) fn new(delivery_timeout: Duration) -> Self {
+        Self { delivery_timeout, ..Self::default() }
+    }
+}
+
+impl Sender<'_> {
+    /// While the input is open, records wait for disk space. An import can be repeated, so it fails at once.
+    pub(in crate::produce) fn set_input_open(&mut self, is_open: bool) {
+        self.waiting.is_input_open = is_open;
+        self.update_policy();
+    }
+
+    pub(super) fn update_policy(&mut self) {
+        let policy = match self.options.waits {
+            true if self.waiting.has_seen_signal => WaitPolicy::BrokerAndSpace,
+            true => WaitPolicy::Unlimited,
+            false if self.waiting.is_input_open => WaitPolicy::SpaceWhileBuffered,
+            false => WaitPolicy::Broker,
+        };
+        if std::mem::replace(&mut self.waiting.policy, policy) != policy {
+            self.producer.set_wait_policy(policy);
+        }
+    }
+
+    /// The time until [`Self::report_deliveries`] has something to say, even if nothing happens.
+    pub(in crate::produce) fn report_in(&self) -> Option<Duration> {
+        self.reporter.due_in()
+    }
+
+    pub(in crate::produce) fn report_deliveries(&mut self) -> Result<(), SendError> {
+        // SIGKILL may follow before the drain is over.
+        if self.session.interrupt.ends_input()
+            && !std::mem::replace(&mut self.waiting.has_seen_signal, true)
+            && !self.is_aborting()
+        {
+            self.update_policy();
+            self.producer.send_open();
+            self.transaction.iter_mut().for_each(super::Transaction::commit_soon);
+        }
+        while let Ok(event) = self.events.try_recv() {
+            self.report_event(event)?;
+        }
+        self.reporter.report_due(self.output);
+        Ok(())
+    }
+
+    fn report_event(&mut self, event: Event) -> Result<(), SendError> {
+        match event {
+            Event::Delivery(delivery) => return self.report_delivery(&delivery),
+            Event::Notice(ProducerNotice::Waiting(cause)) => self.report_wait(cause),
+            Event::Notice(ProducerNotice::Resumed { after }) => {
+                self.waiting.is_in_outage = false;
+                self.reporter.report_resumed(after, self.output);
+            }
+            Event::Notice(ProducerNotice::TimestampsReplaced { tags, why }) => {
+                self.lines.add_rejected_times(tags.len() as u64, &why);
+                if let Some((warning, tag)) = self.lines.take_warning().zip(tags.iter().next()) {
+                    self.output.warn(format_args!("{}: {warning}", self.reporter.name_of(tag)));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn report_wait(&mut self, cause: WaitCause) {
+        self.waiting.is_in_outage = true;
+        let (why, awaited) = match cause {
+            WaitCause::Broker(why) => {
+                (why.unwrap_or_else(|| "no acknowledgement has come".to_owned()), "the broker")
+            }
+            WaitCause::Leader(error) => (error.to_string(), "a leader"),
+            WaitCause::Space(why) => (why, "space"),
+        };
+        let timeout = print_duration(self.waiting.delivery_timeout);
+        let limit = match self.waiting.policy {
+            WaitPolicy::Unlimited => " without a limit".to_owned(),
+            _ if self.transaction.is_some() => String::new(),
+            WaitPolicy::BrokerAndSpace => format!(" for up to {timeout}"),
+            _ => format!(" for up to {timeout} ('--wait' lifts that limit)"),
+        };
+        self.output.warn(format_args!("{why}; waiting for {awaited}{limit}"));
+    }
+
+    /// Waits for all acknowledgements. A second signal ends the wait; in a transaction, which can be aborted, the first
+    /// does.
+    pub(in crate::produce) fn flush(&mut self) -> Result<(), SendError> {
+        let Session { clock, interrupt, .. } = self.session;
+        let mut explain_at = None;
+        // An error of stdout must not end the wait.
+        let mut reported = Ok(());
+        while !self.wait_briefly(Producer::flush) {
+            reported = reported.and(self.report_deliveries());
+            if interrupt.is_repeated() || (interrupt.is_set() && self.transaction.is_some()) {
+                return reported;
+            }
+            if interrupt.is_set()
+                && clock.elapsed() >= *explain_at.get_or_insert(clock.elapsed() + SILENT_WAIT)
+            {
+                explain_at = Some(Duration::MAX);
+                self.output
+                    .info("sending the records that were already read; press Ctrl-C again to stop now");
+            }
+        }
+        reported?;
+        // After a flush, every delivery report has been sent, but some may still be in the forwarding task.
+        while self.reporter.unacknowledged() > 0 {
+            let Ok(event) = self.events.recv() else { break };
+            self.report_event(event)?;
+        }
+        self.report_deliveries()?;
+        Ok(self.output.flush_all()?)
+    }
+
+    /// Blocks the input while the buffer is full. In an outage, that must not keep a program from shutting down, so the buffer then
+    /// grows by what the drain reads.
+    pub(super) fn wait_for_capacity(&mut self) -> Result<(), SendError> {
+        let interrupt = &self.session.interrupt;
+        let mut has_capacity = false;
+        while !(has_capacity || (interrupt.is_set() && (self.is_over() || self.waiting.is_in_outage))) {
+            has_capacity = self.wait_briefly(Producer::wait_for_capacity);
+            self.report_deliveries()?;
+        }
+        Ok(())
+    }
+
+    /// Returns whether `wait` has ended before it was time to look at signals and reports.
+    fn wait_briefly(&mut self, wait: impl AsyncFnOnce(&mut Producer)) -> bool {
+        let Session { runtime, clock, interrupt, .. } = self.session;
+        runtime.block_on(async {
+            tokio::select! {
+                biased;
+                () = wait(&mut self.producer) => true,
+                () = interrupt.changed() => false,
+                () = clock.wait(REPORT_INTERVAL) => false,
+            }
+        })
+    }
+}
+
+/// Forwards the producer's reports to the input thread, which may be blocked in `poll`.
+pub(super) async fn forward(
+    mut deliveries: UnboundedReceiver<Delivery>,
+    mut notices: UnboundedReceiver<ProducerNotice>,
+    events: std::sync::mpsc::Sender<Event>,
+    waker: Arc<Waker>,
+) {
+    loop {
+        let event = tokio::select! {
+            biased;
+            // The input thread stops listening after the last delivery.
+            Some(notice) = notices.recv() => Event::Notice(notice),
+            Some(delivery) = deliveries.recv() => Event::Delivery(delivery),
+            else => return,
+        };
+        if events.send(event).is_err() {
+            return;
+        }
+        waker.wake();
+    }
+}

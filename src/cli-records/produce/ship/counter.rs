@@ -1,0 +1,159 @@
+//! Judges the records of a dry run as the sender and the broker would, and counts them in place of sending them.
+
+use anyhow::anyhow;
+use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::format::input::Delimited;
+use klamm_cli_base::output::warn_directly;
+use klamm_client::{NewRecord, ProducerOptions};
+use klamm_record::{BatchBuilder, Compression, HeaderRef};
+
+use super::position::Position;
+use crate::produce::error::SendError;
+use crate::produce::parser::{Place, Receiver};
+use crate::produce::sender::{FieldError, Lines, SendOptions, SizeLimit, TopicRules};
+
+/// Further bad lines of a file are only counted.
+const NAMED_LINES_MAX: u64 = 10;
+
+pub(super) struct Counter<'a> {
+    options: &'a SendOptions,
+    rules: TopicRules,
+    limit: SizeLimit,
+    compression: Compression,
+    now_ms: i64,
+    lines: Lines,
+    /// How many more records `-c` allows.
+    remaining: u64,
+    pub(super) file: FileCounts,
+}
+
+#[derive(Default)]
+pub(super) struct FileCounts {
+    name: String,
+    /// The number of the last line.
+    line: u64,
+    /// Blank lines that are bad if another line follows.
+    blank_lines: u64,
+    pub(super) records: u64,
+    pub(super) bad_lines: u64,
+}
+
+impl<'a> Counter<'a> {
+    pub(super) fn new(
+        options: &'a SendOptions,
+        rules: TopicRules,
+        limit: SizeLimit,
+        producer: &ProducerOptions,
+        now_ms: i64,
+    ) -> anyhow::Result<Self> {
+        Ok(Self {
+            options,
+            rules,
+            limit,
+            compression: producer.compression()?,
+            now_ms,
+            lines: Lines::default(),
+            remaining: options.count_max,
+            file: FileCounts::default(),
+        })
+    }
+
+    pub(super) fn begin_file(&mut self, name: String, position: &Position) {
+        self.file = FileCounts { name, line: position.sent_lines, ..FileCounts::default() };
+        self.lines.previous_ms = position.line_time_ms.or(self.lines.previous_ms);
+    }
+
+    pub(super) fn print_summary(&self) {
+        self.lines.summary(&self.options.fields).for_each(warn_directly);
+    }
+
+    /// Fails with the reason for which the producer or the broker would reject the record.
+    fn check(&self, record: NewRecord<'_>, headers: &[HeaderRef<'_>]) -> Result<(), String> {
+        record.size_within(headers, self.limit.appended_bytes_max()).map_err(|error| error.to_string())?;
+        if let Some(max) = self.rules.batch_bytes_max
+            && record.size_within(headers, max).is_err()
+        {
+            let mut batch = BatchBuilder::new(self.compression);
+            batch.append(record.timestamp_ms, record.key, record.value, headers.iter().copied());
+            if batch.build().is_ok_and(|bytes| bytes.len() > max) {
+                return Err(format!("the record is too large: the limit is {max} bytes (max.message.bytes)"));
+            }
+        }
+        if self.rules.requires_key && record.key.is_none() {
+            return Err("a compacted topic cannot accept a record without a key".to_owned());
+        }
+        self.rules.check_time(record.timestamp_ms, self.now_ms)
+    }
+}
+
+impl Receiver for Counter<'_> {
+    fn is_stopped(&self) -> bool {
+        self.remaining == 0
+    }
+
+    fn admit(&mut self, _: usize) -> Result<bool, SendError> {
+        Ok(!self.is_stopped())
+    }
+
+    fn record(&mut self, record: &mut InputRecord<'_>, _: &[u8]) -> Result<(), SendError> {
+        let Self { options: SendOptions { fields, fixed, encoders, .. }, rules, now_ms, .. } = *self;
+        self.file.bad_lines += std::mem::take(&mut self.file.blank_lines);
+        if rules.requires_key && fields.is_keyless_blank(record, fixed) {
+            self.skip(1);
+            return Ok(());
+        }
+        let checked = match fields
+            .fill(record, fixed, now_ms, &mut self.lines, |time_ms| rules.check_time(time_ms, now_ms))
+        {
+            Ok(()) => fixed.complete(record, encoders, &self.file.name, now_ms, |record, headers| {
+                self.check(record, headers)
+            }),
+            Err(FieldError::OfRecord(why)) => Err(why),
+            Err(FieldError::OfQuery(why)) => return Err(anyhow!("{}: {why}", self.file.name).into()),
+        };
+        if let Some(warning) = self.lines.take_warning() {
+            self.warn(Place::NextLine, &warning);
+        }
+        if let Err(why) | Ok(Err(why)) = checked {
+            self.reject(why, false);
+        } else {
+            self.skip(1);
+            self.file.records += 1;
+            self.remaining -= 1;
+        }
+        Ok(())
+    }
+
+    fn records(&mut self, _: &Delimited, _: &[u8]) -> Result<usize, SendError> {
+        Ok(0)
+    }
+
+    fn header(&mut self, _: &[u8]) -> Result<(), SendError> {
+        Ok(())
+    }
+
+    fn skip(&mut self, lines: u64) {
+        self.file.line += lines;
+    }
+
+    fn reject(&mut self, why: String, is_blank: bool) {
+        if is_blank {
+            self.file.blank_lines += 1;
+        } else {
+            if self.file.bad_lines < NAMED_LINES_MAX {
+                self.warn(Place::NextLine, &why);
+            }
+            self.file.bad_lines += 1 + std::mem::take(&mut self.file.blank_lines);
+        }
+        self.skip(1);
+    }
+
+    fn reject_too_large(&mut self, input_bytes: usize) {
+        self.reject(self.limit.error(input_bytes, true), false);
+    }
+
+    fn warn(&mut self, place: Place, warning: &str) {
+        let line = if place == Place::NextLine { format!(":{}", self.file.line + 1) } else { String::new() };
+        warn_directly(format_args!("{}{line}: {warning}", self.file.name));
+    }
+}

@@ -1,0 +1,62 @@
+//! Reports the invalid records of a rejected batch, and sends the others again.
+
+use std::sync::Arc;
+
+use klamm_protocol::ErrorCode;
+
+use super::super::delivery::{Delivery, DeliveryCause, DeliveryError, ProducerNotice};
+use super::super::queue::{Content, Outcome};
+use super::super::revision::Revision;
+use super::Sender;
+
+impl Sender {
+    /// Returns false if the rejection concerns the whole batch. `errors` has the broker's reason for each invalid record.
+    pub(super) fn revise(
+        &mut self,
+        queue: usize,
+        id: u64,
+        code: ErrorCode,
+        message: Option<&str>,
+        errors: &[(usize, String)],
+    ) -> bool {
+        let route = &mut self.routes[queue];
+        let keeps_order = route.queue.can_resend_in_order(&self.rules);
+        let (true, Some(batch)) = (keeps_order, route.queue.in_flight_batch(id)) else { return false };
+        let now_ms = *batch.rejected_ms.get_or_insert(self.cluster.clock().now_ms());
+        let revision = match code {
+            ErrorCode::MessageTooLarge if batch.records == 1 && self.invalid_records.skips_too_large => {
+                Some(Revision::empty(batch, message.unwrap_or(code.message()).to_owned()))
+            }
+            ErrorCode::InvalidRecord | ErrorCode::InvalidTimestamp => {
+                Revision::of(batch, errors, self.invalid_records, self.rules.compression, now_ms)
+            }
+            _ => None,
+        };
+        let Some(Revision { bytes, tags, skipped, retimed }) = revision else { return false };
+        let is_shorter = !skipped.is_empty();
+        for (tags, why) in skipped {
+            let error = DeliveryError { cause: DeliveryCause::Invalid { code, why }, maybe_written: false };
+            let topic = Arc::clone(&self.topics[route.topic].name);
+            // The caller may have dropped the receiver.
+            let _ = self.deliveries.send(Delivery {
+                topic,
+                partition: route.partition,
+                batch: batch.bytes(),
+                tags,
+                outcome: Err(error),
+            });
+        }
+        if tags.is_empty() {
+            self.budget.release(std::mem::take(&mut batch.weight));
+        }
+        batch.records = tags.len() as i32;
+        batch.tags = tags;
+        batch.content = Content::Built(bytes);
+        if let Some((tags, why)) = retimed {
+            self.notify(ProducerNotice::TimestampsReplaced { tags, why });
+        }
+        self.note_progress(queue);
+        self.retry(queue, id, Outcome::Revised { is_shorter });
+        true
+    }
+}

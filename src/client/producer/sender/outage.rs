@@ -1,0 +1,123 @@
+//! Decides how long records wait for a broker or for disk space, and reports when a wait begins and ends.
+
+use std::time::Duration;
+
+use super::super::delivery::{DeliveryCause, ProducerNotice, WaitCause};
+use super::Sender;
+use crate::error::ClientError;
+
+/// How long records wait before that is reported: on a full disk, after a failed attempt, and otherwise.
+/// A normal election or a slow response takes less.
+const REPORT_FULL_DISK_AFTER: Duration = Duration::from_secs(1);
+const REPORT_FAILURE_AFTER: Duration = Duration::from_secs(3);
+const REPORT_AFTER: Duration = Duration::from_secs(5);
+
+/// What the records of a producer that halts on fatal errors wait for.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum WaitPolicy {
+    /// For a broker, until the delivery timeout. A full disk is fatal at once.
+    #[default]
+    Broker,
+    /// Also for disk space, as long as `buffer.memory` has room.
+    SpaceWhileBuffered,
+    /// For both, until the delivery timeout.
+    BrokerAndSpace,
+    /// For both, without a limit.
+    Unlimited,
+}
+
+#[derive(Default)]
+pub(super) struct Outage {
+    policy: WaitPolicy,
+    /// The start of the wait that has been reported, until it ends.
+    reported_since: Option<Duration>,
+    /// The last error since a batch was acknowledged.
+    pub(super) last_failure: Option<String>,
+}
+
+impl Sender {
+    /// After an unlimited wait, the delivery timeout begins anew.
+    pub(super) fn set_wait_policy(&mut self, policy: WaitPolicy) {
+        if std::mem::replace(&mut self.outage.policy, policy) == WaitPolicy::Unlimited {
+            let now = self.now();
+            self.routes.iter_mut().for_each(|route| route.queue.time_from(now));
+        }
+    }
+
+    pub(super) fn delivery_timeout(&self) -> Option<Duration> {
+        (self.outage.policy != WaitPolicy::Unlimited).then_some(self.options.delivery_timeout)
+    }
+
+    pub(super) fn waits_for_space(&self) -> bool {
+        match self.outage.policy {
+            WaitPolicy::Broker => false,
+            WaitPolicy::SpaceWhileBuffered => self.budget.has_capacity(0),
+            WaitPolicy::BrokerAndSpace | WaitPolicy::Unlimited => true,
+        }
+    }
+
+    /// Fails the batches whose delivery timeout has passed.
+    pub(super) fn expire(&mut self) {
+        let Some(timeout) = self.delivery_timeout() else { return };
+        let now = self.now();
+        let active: Vec<usize> = self.active.iter().copied().collect();
+        for queue in active {
+            while let Some(batch) = self.routes[queue].queue.expire(now, timeout) {
+                let timed_out = DeliveryCause::TimedOut { after: timeout, last: None };
+                let cause = self.routes[queue].disk_full.clone().map_or(timed_out, DeliveryCause::DiskFull);
+                self.report_delivery(queue, batch, Err(cause));
+            }
+        }
+    }
+
+    /// When a wait is to be reported next, and the queue that waits.
+    pub(super) fn next_wait_report(&self) -> Option<(Duration, usize)> {
+        if self.notices.is_none() || self.outage.reported_since.is_some() {
+            return None;
+        }
+        self.active.iter().map(|&queue| (self.stalled_at(queue), queue)).min()
+    }
+
+    /// The time from which a queue without progress counts as waiting.
+    fn stalled_at(&self, queue: usize) -> Duration {
+        let route = &self.routes[queue];
+        let delay = match route.leaderless.as_ref().map(|wait| &wait.why) {
+            Some(ClientError::Offline { .. }) => Duration::ZERO,
+            None if route.disk_full.is_some() => REPORT_FULL_DISK_AFTER,
+            None if self.outage.last_failure.is_some() => REPORT_FAILURE_AFTER,
+            _ => REPORT_AFTER,
+        };
+        route.progress_at.max(self.throttled_until(queue)) + delay
+    }
+
+    pub(super) fn report_wait(&mut self) {
+        let Some((_, queue)) = self.next_wait_report().filter(|(at, _)| *at <= self.now()) else { return };
+        let route = &self.routes[queue];
+        let cause = match (&route.leaderless, &route.disk_full) {
+            (Some(wait), _) => WaitCause::Leader(wait.why.clone()),
+            (None, Some(message)) => WaitCause::Space(message.clone()),
+            (None, None) => WaitCause::Broker(self.outage.last_failure.clone()),
+        };
+        self.outage.reported_since = Some(route.progress_at);
+        self.notify(ProducerNotice::Waiting(cause));
+    }
+
+    /// Notes that the broker has accepted a batch of `queue`, or has judged its records.
+    pub(super) fn note_progress(&mut self, queue: usize) {
+        let now = self.now();
+        self.routes[queue].progress_at = now;
+        if let Some(since) = self.outage.reported_since {
+            if self.active.iter().any(|&other| other != queue && self.stalled_at(other) <= now) {
+                return;
+            }
+            self.outage.reported_since = None;
+            self.notify(ProducerNotice::Resumed { after: now.saturating_sub(since) });
+        }
+        self.outage.last_failure = None;
+    }
+
+    pub(super) fn notify(&self, notice: ProducerNotice) {
+        // The caller may have dropped the receiver.
+        let _ = self.notices.as_ref().map(|notices| notices.send(notice));
+    }
+}
