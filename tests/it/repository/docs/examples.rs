@@ -52,6 +52,7 @@ pages! {
     mirror: "docs/mirror.md",
     monitoring: "docs/monitoring.md",
     producing: "docs/producing.md",
+    program_log: "docs/program-log.md",
     querying: "docs/querying.md",
     queues: "docs/queues.md",
     reference_kafka: "docs/reference/kafka.md",
