@@ -8,6 +8,7 @@ mod disasters;
 mod erasing;
 mod log_files;
 mod positions;
+mod programs;
 mod readers;
 mod segments;
 mod shell;
@@ -236,4 +237,15 @@ fn positions_survive_restores_and_failovers_in_a_sample_of_histories() {
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn positions_survive_restores_and_failovers_in_a_long_run() {
     run_long::<positions::Plan>(positions::run);
+}
+
+#[test]
+fn pipes_keep_what_a_file_keeps_in_a_sample_of_histories() {
+    run_sample::<programs::Plan>(programs::run, &Vec::from_iter(1..=20), 3);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn pipes_keep_what_a_file_keeps_in_a_long_run() {
+    run_long::<programs::Plan>(programs::run);
 }

@@ -40,6 +40,18 @@ pub struct Shell {
 
 impl Shell {
     pub fn start(binary: &Path) -> Self {
+        Self::start_as(&["bash"], binary)
+    }
+
+    /// A shell whose directory `disk` is a small file system. `None` if this machine allows no mount namespace.
+    pub fn with_small_disk(binary: &Path) -> Option<Self> {
+        Command::new("unshare").args(["-rm", "true"]).output().ok().filter(|it| it.status.success())?;
+        let mut shell = Self::start_as(&["unshare", "-rm", "bash"], binary);
+        shell.must("mkdir disk && mount -t tmpfs -o size=32m disk disk # in 'unshare -rm'").ok()?;
+        Some(shell)
+    }
+
+    fn start_as(bash: &[&str], binary: &Path) -> Self {
         crate::support::give_children_default_signals();
         let home = tempfile::tempdir().unwrap();
         fs::create_dir(home.path().join("bin")).unwrap();
@@ -50,9 +62,11 @@ impl Shell {
             .stdin(Stdio::piped())
             .spawn()
             .unwrap();
-        let mut bash = Command::new("bash")
+        let mut bash = Command::new(bash[0])
+            .args(&bash[1..])
             .current_dir(home.path())
             .env_clear()
+            .envs(crate::support::time_zone())
             .env("PATH", format!("{}/bin:{}", home.path().display(), std::env::var("PATH").unwrap()))
             .env("HOME", home.path())
             .process_group(guard.id() as i32)

@@ -100,7 +100,7 @@ impl Bucket {
     /// A command whose words have no spaces, with none of the developer's profiles and proxies.
     pub fn command(&self, line: &str) -> Command {
         let mut command = klamm();
-        command.env_clear().envs(self.variables()).args(line.split_whitespace());
+        command.env_clear().envs(super::time_zone()).envs(self.variables()).args(line.split_whitespace());
         command
     }
 

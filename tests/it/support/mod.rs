@@ -15,7 +15,7 @@ mod wait;
 
 pub use process::{
     CommandOutput, KLAMM, NO_CLIENT_TIMEOUTS, Process, give_children_default_signals, klamm, raw_output, run,
-    run_with_input, send_signal,
+    run_with_input, send_signal, time_zone,
 };
 pub use server::Server;
 pub use wait::{Deadline, PATIENCE, eventually, eventually_blocking};

@@ -143,7 +143,7 @@ impl Nodes {
         let node = &self.nodes[index];
         let mut command = klamm();
         if !self.environment.is_empty() {
-            command.env_clear().envs(self.environment.clone());
+            command.env_clear().envs(super::time_zone()).envs(self.environment.clone());
         }
         command.arg("serve").args(&node.arguments);
         if node.arguments.first().is_none_or(|first| first != "--config") {

@@ -36,6 +36,11 @@ pub fn klamm() -> Command {
     command
 }
 
+/// The zone that `.cargo/runner` has set, for a command that inherits no other variable.
+pub fn time_zone() -> Option<(&'static str, String)> {
+    Some(("TZ", std::env::var("TZ").ok()?))
+}
+
 /// `nohup` and the `&` of a script start a process with signals ignored, and its children inherit that. They do not inherit a
 /// handler, and this one does nothing.
 pub fn give_children_default_signals() {

@@ -50,7 +50,7 @@ async fn the_registry_reads_bodies_under_one_budget_and_none_before_authenticati
 
 #[tokio::test]
 async fn idle_connections_with_different_software_names_cost_little() {
-    let (_, files_max) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
+    let (soft, files_max) = getrlimit(Resource::RLIMIT_NOFILE).unwrap();
     setrlimit(Resource::RLIMIT_NOFILE, files_max, files_max).unwrap();
     let broker = Broker::start(&[]);
     let mut clients = Vec::new();
@@ -64,4 +64,6 @@ async fn idle_connections_with_different_software_names_cost_little() {
         clients.push(client);
     }
     broker.memory.never_grew_by(48);
+    drop(clients);
+    setrlimit(Resource::RLIMIT_NOFILE, soft, files_max).unwrap();
 }

@@ -36,6 +36,7 @@ impl Shell {
             .args(["-o", "pipefail"])
             .current_dir(directory.path())
             .env_clear()
+            .envs(crate::support::time_zone())
             .env("PATH", format!("{}:{}", binaries.display(), env::var("PATH").unwrap()))
             .env("KLAMM_BOOTSTRAP", bootstrap)
             .stdin(Stdio::piped())
