@@ -5,8 +5,7 @@
 //! | used                                             | free: for records | reserved for the node's own files |
 //! ```
 //! Other programs can fill the disk too. Part of the reserve is therefore preallocated beyond the end of the lock file,
-//! which still reads as empty. A startup that finds the disk full releases it first, and a write that finds the disk full
-//! takes from it what it needs.
+//! which still reads as empty. A write that finds the disk full takes from it what it needs.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -87,13 +86,15 @@ pub(super) struct SpaceBudget {
 }
 
 impl SpaceBudget {
-    /// Preallocates part of the reserve. If space is too short, releases it for the startup instead, and returns `false`.
+    /// Preallocates part of the reserve. If space is too short, keeps what an earlier run has left, and returns `false`.
     pub(super) fn preallocate(&self, lock: &Arc<dyn DiskLock>, space: DiskSpace) -> bool {
         let bytes = preallocated_bytes(space);
         // Leave the same amount again for what the startup writes.
         let has_space = space.usable_bytes > 2 * bytes;
         let preallocation = Preallocation { lock: Arc::downgrade(lock), bytes, is_whole: has_space };
-        preallocation.set(if has_space { bytes } else { 0 });
+        if has_space {
+            preallocation.set(bytes);
+        }
         *self.preallocation.lock() = Some(preallocation);
         has_space
     }
