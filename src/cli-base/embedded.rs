@@ -23,6 +23,11 @@ pub fn install(start: Start) {
     START.get_or_init(|| start);
 }
 
+/// Why a log directory cannot be used for the time being.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Unavailable(pub String);
+
 pub struct StartOptions {
     pub dir: PathBuf,
     /// How long to wait for a response from the process that holds the directory lock.

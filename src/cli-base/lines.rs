@@ -11,8 +11,9 @@ pub struct LineFlags {
     #[arg(short = 'R', long, hide_short_help = true)]
     raw_input: bool,
 
-    /// Read lines as json, combined, syslog, logfmt or a regex. jq expressions then see the line's fields; the record stays
-    /// the line. json is for a log with other lines, such as a panic, between its JSON objects.
+    /// Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see
+    /// the line's fields; the record stays the line.
+    /// json is for a log with other lines, such as a panic, between its JSON objects.
     /// combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path,
     /// protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and
     /// severity. A regular expression has its named groups: (?<ms>\d+)

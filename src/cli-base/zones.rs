@@ -22,7 +22,7 @@ static REPLACED: OnceLock<&str> = OnceLock::new();
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ZoneFlag {
     /// The zone of times that have none, in lines and in flags. It is a name such as Europe/Berlin, an offset such as +01:00, or
-    /// local. Local times are then printed in it too
+    /// local. Local times are then printed in it too; jq's localtime follows only TZ
     #[arg(long, value_name = "NAME|local", allow_hyphen_values = true, value_parser = parse_choice, hide_short_help = true,
           help_heading = None::<&str>)]
     time_zone: Option<Choice>,

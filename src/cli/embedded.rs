@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use klamm_cli_base::embedded::{Embedded, StartOptions};
+use klamm_cli_base::embedded::{Embedded, StartOptions, Unavailable};
 use klamm_cli_base::output::{hint, warn_directly};
 use klamm_directory::reject_partition_directory;
-use klamm_node::embedded::{EmbeddedBroker, release_directories_on_suspension};
+use klamm_node::embedded::{EmbeddedBroker, EmbeddedError, release_directories_on_suspension};
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, SOCKET_FILE};
 use klamm_types::Boxed;
 
@@ -25,7 +25,10 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
             (broker, Some(address))
         } else {
             release_directories_on_suspension().context("cannot handle SIGTSTP")?;
-            let broker = EmbeddedBroker::start(&dir, timeout).await?;
+            let broker = EmbeddedBroker::start(&dir, timeout).await.map_err(|error| match error {
+                EmbeddedError::Unresponsive { .. } => Unavailable(error.to_string()).into(),
+                error => anyhow::Error::from(error),
+            })?;
             broker.keep_waiting_while(keeps_waiting);
             (broker, None)
         };

@@ -30,7 +30,7 @@ impl Target {
             return parse_utc(time, now_ms).map(Self::TimeMs).map_err(|error| error.to_string());
         }
         let offset = text.parse().ok().filter(|&offset: &i64| offset >= 0);
-        let time = || parse_utc(text, now_ms).ok().filter(|_| text.parse::<i64>().is_err()).map(Self::TimeMs);
+        let time = || parse_utc(text, now_ms).ok().filter(|_| text.parse::<f64>().is_err()).map(Self::TimeMs);
         offset.map(Self::Offset).or_else(time).ok_or_else(|| {
             "earliest, latest, current, an offset, or @TIME (@2026-01-01T00:00:00Z, @-15m) is expected"
                 .to_owned()

@@ -187,8 +187,8 @@ fn fields_of(value: &[u8]) -> Result<Vec<(Cow<'_, str>, &str)>, FormatError> {
     let scanned = str::from_utf8(value).ok().and_then(|_| {
         scan::members(value, CELL_DEPTH_MAX, |key, json| fields.push((unquoted(text(key.text)), text(json))))
     });
-    let why = "its value is not a JSON object; '--parse' reads lines of text, and --columns '$key,$offset' or --jq can \
-               print other records";
+    let why = "its value is not a JSON object; '--parse json' skips such lines, '--parse' also reads lines of text, and \
+               --columns '$key,$offset' or --jq can print other records";
     scanned.map(|()| fields).ok_or_else(|| FormatError::Record(why.to_owned()))
 }
 

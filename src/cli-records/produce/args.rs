@@ -100,7 +100,7 @@ pub struct Args {
 
     /// With --csv, the columns' types: auto,zip=text. A type is auto, text, number or boolean; one without a name is
     /// for all other columns. An empty cell among numbers is null. auto reads 1,250.50 and 1.250,50, and keeps 007 as text
-    #[arg(long, value_name = "LIST", requires = "csv", conflicts_with = "schema", help_heading = INPUT)]
+    #[arg(long, value_name = "LIST", requires = "csv", conflicts_with = "schema", hide_short_help = true, help_heading = INPUT)]
     pub(super) types: Vec<String>,
 
     /// With --csv, the names of the columns: id,name. The first row is then data; --skip-lines 1 leaves out a header

@@ -318,7 +318,10 @@ impl<'a> Feed<'a> {
 
     /// Leaves the transaction open after a failure or a signal, which can abort it until EndTxn is sent.
     fn commit(&mut self) -> anyhow::Result<()> {
-        self.sender.flush()?;
+        self.session.interrupt.set_blocked(true);
+        let flushed = self.sender.flush();
+        self.session.interrupt.set_blocked(false);
+        flushed?;
         if !self.session.interrupt.is_set() && !self.sender.has_failures() {
             self.sender.commit()?;
         }

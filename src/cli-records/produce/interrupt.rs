@@ -12,6 +12,7 @@ use klamm_cli_base::exit::{Exit, Signals, is_signalled};
 use klamm_cli_base::output::hint;
 use klamm_cli_base::runtime::Runtime;
 use klamm_types::{Clock, SystemClock, print_duration};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::waker::Waker;
@@ -24,6 +25,8 @@ const SAME_TERMINATION: Duration = Duration::from_secs(1);
 const SAME_INTERRUPT: Duration = Duration::from_millis(20);
 /// After a signal has ended the drain, the last lines get this long to be acknowledged.
 const LAST_LINES_WAIT: Duration = Duration::from_secs(1);
+/// The unit in which the time of the drain is counted.
+const DRAIN_STEP: Duration = Duration::from_millis(250);
 
 /// The signals after which what has been read is committed, and not aborted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,6 +48,8 @@ pub(super) struct Interrupt {
     /// Whether the current input is one that is drained.
     drains: AtomicBool,
     is_drain_over: AtomicBool,
+    /// For how many steps of the drain the input has waited for a transaction, if it does.
+    blocked_steps: Mutex<Option<u32>>,
     notify: Notify,
     pub(super) waker: Arc<Waker>,
 }
@@ -65,6 +70,7 @@ impl Interrupt {
             is_termination: false.into(),
             drains: false.into(),
             is_drain_over: drain.is_zero().into(),
+            blocked_steps: Mutex::default(),
             notify: Notify::new(),
             waker: Arc::new(Waker::new()?),
         });
@@ -98,7 +104,19 @@ impl Interrupt {
                 "reading until the input ends, for at most {drain}; press Ctrl-C again to stop now"
             ));
         }
-        clock.wait_until(drain).await;
+        let mut end = drain;
+        while clock.elapsed() < end {
+            clock.wait_until(end.min(clock.elapsed() + DRAIN_STEP)).await;
+            if let Some(steps) = &mut *self.blocked_steps.lock() {
+                *steps += 1;
+                end = end.saturating_add(if *steps > 1 { DRAIN_STEP } else { Duration::ZERO });
+            }
+        }
+    }
+
+    /// No input is read while a transaction begins or ends. If an outage makes that long, the time is added to the drain.
+    pub(super) fn set_blocked(&self, is_blocked: bool) {
+        *self.blocked_steps.lock() = is_blocked.then_some(0);
     }
 
     fn count(&self, signal: Exit) {

@@ -50,7 +50,7 @@ use regex::bytes::Regex;
 use sender::{
     CommitInterval, Due, Encoders, Fields, Fixed, SendOptions, Sender, SizeLimit, TransactionOptions,
 };
-use session::{Session, outlast_outage, start_or_give_up};
+use session::{Session, connect_patiently, start_or_give_up};
 use ship::Shipping;
 
 use crate::audit::Auditor;
@@ -102,20 +102,25 @@ fn send(
 ) -> anyhow::Result<Exit> {
     let inputs =
         if args.ships() { Vec::new() } else { inputs::check_all(topic(args), args, syntax, output)? };
-    let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
-    let tally = auditor.as_ref().map(Auditor::tally);
     let runtime = Runtime::new(2)?;
-    options.encoders = encoders(args, &config, &runtime, output)?;
     let signals =
         options.transaction.as_ref().map_or(CommittingSignals::None, TransactionOptions::committing_signals);
     let listen = || Interrupt::listen(&runtime, signals, options.drain);
     // A program may be writing already. For other input, a signal ends the process until it has a broker.
     let drains = !options.drain.is_zero() && inputs.iter().any(CheckedInput::is_pipe);
-    let interrupt = drains.then(listen).transpose()?;
     if drains {
         output.ignore_errors_after_signal();
     }
-    let (cluster, embedded) = runtime.block_on(connect(args, &config, interrupt.as_deref()))?;
+    let start = || {
+        let interrupt = drains.then(listen).transpose()?;
+        anyhow::Ok((runtime.block_on(connect(args, &config, interrupt.as_deref()))?, interrupt))
+    };
+    // The audit and the schemas do not wait for a broker. Otherwise they come first, so that a wrong one creates nothing.
+    let started = args.wait.then(start).transpose()?;
+    let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
+    let tally = auditor.as_ref().map(Auditor::tally);
+    options.encoders = encoders(args, &config, &runtime, output)?;
+    let ((cluster, embedded), interrupt) = started.map_or_else(start, Ok)?;
     let _announced = match (args.connection.target()?, &config.producer.transactional_id) {
         (Target::Dir(dir), Some(id)) if shipping.is_some() => RunningWriter::announce(&dir, id),
         _ => None,
@@ -148,8 +153,13 @@ async fn connect(
     config: &ClientConfig,
     interrupt: Option<&Interrupt>,
 ) -> anyhow::Result<(Cluster, Option<Embedded>)> {
-    let attempt = async || args.connection.connect(config.client.clone()).await;
-    let connected = async { if args.wait { outlast_outage(attempt).await } else { attempt().await } };
+    let connected = async {
+        if args.wait {
+            connect_patiently(&args.connection, &config.client).await
+        } else {
+            args.connection.connect(config.client.clone()).await
+        }
+    };
     let patience = if args.wait { config.producer.delivery_timeout } else { args.drain };
     match interrupt {
         Some(interrupt) => start_or_give_up(connected, interrupt, patience).await,

@@ -1,13 +1,19 @@
 //! What the input thread of `produce` waits on: the runtime, the cluster, and signals.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::ensure;
+use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::embedded::{Embedded, Unavailable};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
-use klamm_client::{ClientError, Cluster};
+use klamm_client::{ClientError, ClientOptions, Cluster};
 use klamm_protocol::ErrorCode;
+use klamm_storage::checkpoint::META_PROPERTIES_FILE;
+use klamm_storage::disk::{Disk as _, DiskSpace, RealDisk};
 use klamm_types::{Clock, SystemClock, print_duration};
 
 use super::interrupt::Interrupt;
@@ -38,22 +44,53 @@ pub(super) async fn outlast_outage<T>(
     let mut has_waited = false;
     loop {
         match attempt().await {
-            Err(error) if error.downcast_ref().is_some_and(is_outage) => {
+            Err(error) if error.downcast_ref().is_some_and(is_outage) || error.is::<Unavailable>() => {
                 if !std::mem::replace(&mut has_waited, true) {
-                    warn_directly(format_args!(
-                        "{}; waiting for the broker without a limit",
-                        in_one_line(&error)
-                    ));
+                    warn_directly(format_args!("{}; waiting without a limit", in_one_line(&error)));
                 }
                 clock.wait(RETRY_PAUSE).await;
             }
             Ok(done) if has_waited => {
-                Output::new().info(format_args!("continuing after {}", print_duration(clock.elapsed())));
+                report_continuing(clock.elapsed());
                 return Ok(done);
             }
             outcome => return outcome,
         }
     }
+}
+
+pub(super) fn report_continuing(waited: Duration) {
+    Output::new().info(format_args!("continuing after {}", print_duration(waited)));
+}
+
+/// Connects for `--wait`. A start on a full disk uses up the directory's reserve, so it is tried only once.
+pub(super) async fn connect_patiently(
+    connection: &Connection,
+    options: &ClientOptions,
+) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+    let Target::Dir(dir) = connection.target()? else {
+        return outlast_outage(async || connection.connect(options.clone()).await).await;
+    };
+    let mut connection = connection.clone();
+    connection.timeout.is_given = false;
+    let mut has_reserve = dir.join(META_PROPERTIES_FILE).exists();
+    outlast_outage(async || {
+        if !std::mem::take(&mut has_reserve) {
+            check_space(&dir)?;
+        }
+        connection.connect(options.clone()).await.or_else(|error| check_space(&dir).and(Err(error)))
+    })
+    .await
+}
+
+/// `dir` need not exist yet.
+fn check_space(dir: &Path) -> anyhow::Result<()> {
+    let space = std::path::absolute(dir)?.ancestors().find_map(|path| RealDisk::new().space(path).ok());
+    ensure!(
+        !space.is_some_and(DiskSpace::is_full),
+        Unavailable(format!("{}: the disk is full", dir.display()))
+    );
+    Ok(())
 }
 
 /// A topic that is missing is no outage, although that error is retriable.

@@ -29,6 +29,9 @@ pub(crate) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::R
                     "; a pattern is a regular expression that begins with ^, such as '^orders-'"
                 }
                 name if name.contains(',') => "; separate topics with a space",
+                name if std::path::Path::new(name).is_file() => {
+                    "; that file is not a segment: 'klamm produce' sends it to a topic"
+                }
                 name if name.contains('/') => "; there is no such file either",
                 _ => "",
             };

@@ -123,7 +123,9 @@ fn tag_with_spaces(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let (app, rest) = text.split_at(memchr::memchr2(b'[', b':', text)?);
     let (end, message) = word(rest);
     let pid = end.strip_prefix(b"[")?.strip_suffix(b"]:")?;
-    let is_name = !app.ends_with(b" ") && app.split(|byte| *byte == b' ').count() <= APP_WORDS_MAX;
+    let mut words = app.rsplit(|byte| *byte == b' ');
+    // Not `app error in items[3]:`.
+    let is_name = !words.next()?.first()?.is_ascii_lowercase() && words.count() < APP_WORDS_MAX;
     (is_name && is_digits(pid)).then(|| (&text[..app.len() + end.len()], message))
 }
 
@@ -206,6 +208,7 @@ mod tests {
             ),
             ("Dec 31 23:59:59 cron: a", r#"2025-12-31T23:59:59+01:00","host":null,"app":"cron","pid":null,"#),
             ("Jan  1 09:30:00 h Microsoft Word[12]: a", r#""app":"Microsoft Word","pid":12,"#),
+            ("Jan  1 09:30:00 h app error in items[3]: a", r#""app":"app","pid":null,"#),
             ("Jan  1 09:30:00 h daemon.info ntpd[7]: a", r#""app":"ntpd","pid":7,"#),
             ("Jan  1 09:30:00 h local7.warn ntpd: a", r#""message":"a","facility":23,"severity":4"#),
             ("Feb 29 00:00:00 h -- MARK --", r#"2024-02-29T00:00:00+01:00","host":"h","app":null,"#),

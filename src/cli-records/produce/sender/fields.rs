@@ -69,8 +69,9 @@ impl Lines {
     }
 
     pub(in crate::produce) fn summary(&self, fields: &Fields) -> impl Iterator<Item = String> + use<> {
+        let lacking = if fields.timestamp.is_some() { "time" } else { "key" };
         let misfits = (self.misfits > 1)
-            .then(|| format!("{} did not fit, or had no time", plural(self.misfits, "line")));
+            .then(|| format!("{} did not fit, or had no {lacking}", plural(self.misfits, "line")));
         let key = fields.key.as_ref().filter(|_| fields.has_format && self.fitting > 0 && self.keyed == 0);
         misfits.into_iter().chain(key.map(|field| format!("'{}' is null for every line", field.given)))
     }
@@ -192,7 +193,7 @@ impl Fields {
             (None, None, None) => lines.fitting += 1,
             _ if !self.has_format && is_blank(record) => {}
             (_, Some(why), _) => lines.add_misfit(&why, PREVIOUS_TIME),
-            (.., Some(why)) => lines.add_misfit(&why, "without a key of their own"),
+            (.., Some(why)) => lines.add_misfit(&why, "without a key of their own, if the topic allows that"),
         }
         lines.keyed += u64::from(record.key.is_some());
         lines.previous_ms = record.timestamp_ms.or(lines.previous_ms);

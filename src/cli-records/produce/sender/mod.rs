@@ -41,6 +41,7 @@ pub(super) use record::{Encoders, Fixed};
 use report::Reporter;
 use rules::KnownRules;
 pub(super) use rules::TopicRules;
+pub(super) use topics::check_partition;
 use transaction::Transaction;
 pub(super) use transaction::{CommitInterval, TransactionOptions, is_disk_full};
 use waiting::{Event, Waiting};
@@ -185,10 +186,7 @@ impl<'a> Sender<'a> {
     pub(super) fn open_topic(&mut self) -> Result<Option<TopicHandle>, SendError> {
         let (None, Some(name)) = (self.topic, &self.options.topic) else { return Ok(self.topic) };
         let topic = self.open_named(name)?;
-        let count = self.producer.partition_count(topic);
-        if let Some(partition) = self.options.fixed.partition.filter(|it| *it as usize >= count) {
-            return Err(anyhow!("topic {name} has no partition {partition}: it has {count}").into());
-        }
+        check_partition(name, self.options.fixed.partition, self.producer.partition_count(topic))?;
         if self.options.fields.keeps_lines() {
             self.rules = KnownRules::request(self.session, name);
         }

@@ -54,3 +54,14 @@ pub(super) fn wait_for_broker(session: &Session<'_>, name: &str, patience: Durat
     let ask = async || Ok(session.cluster.metadata(Topics::Named { names: &[name], create: false }).await?);
     session.runtime.block_on(start_or_give_up(outlast_outage(ask), &session.interrupt, patience)).map(drop)
 }
+
+/// Checks `-p` against a topic of `count` partitions.
+pub(in crate::produce) fn check_partition(
+    name: &str,
+    partition: Option<i32>,
+    count: usize,
+) -> anyhow::Result<()> {
+    let missing = partition.filter(|it| *it as usize >= count);
+    missing
+        .map_or(Ok(()), |partition| Err(anyhow!("topic {name} has no partition {partition}: it has {count}")))
+}

@@ -1,11 +1,13 @@
 //! The open transaction of `produce`: how it begins and ends, and when it is due to be committed.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::anyhow;
 use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
+use klamm_cli_base::output::warn_directly;
 use klamm_client::admin::LogDir;
 use klamm_client::{Bootstrap, Cluster, Producer, TransactionError};
 use klamm_protocol::ErrorCode;
@@ -14,10 +16,13 @@ use klamm_types::{parse_duration, print_duration};
 
 use crate::produce::error::SendError;
 use crate::produce::interrupt::CommittingSignals;
-use crate::produce::session::Session;
+use crate::produce::session::{Session, report_continuing};
 
 /// How long to wait for an abort after a fatal error, which probably affects the coordinator too.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A normal election takes less.
+const REPORT_AFTER: Duration = Duration::from_secs(3);
 
 /// How often free disk space is checked while waiting for a transaction to begin.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -89,6 +94,7 @@ pub(super) struct Transaction<'a> {
     records: u64,
     /// When it was begun, by the wall clock, which also runs while the machine is suspended.
     begun_ms: i64,
+    pub(super) waits_for_space: bool,
 }
 
 impl<'a> Transaction<'a> {
@@ -103,6 +109,7 @@ impl<'a> Transaction<'a> {
             since: None,
             records: 0,
             begun_ms: 0,
+            waits_for_space: false,
         }
     }
 
@@ -128,7 +135,7 @@ impl<'a> Transaction<'a> {
         let begun = runtime.block_on(async {
             tokio::select! {
                 biased;
-                begun = producer.begin() => Ok(begun),
+                begun = self.reporting(producer.begin()) => Ok(begun),
                 () = full_disk(cluster), if is_directory => Err(SendError::Permanent(anyhow!(DISK_FULL))),
                 () = interrupt.reached(1), if !self.has_committed && !self.is_repeatable() => Err(SendError::Interrupted),
                 () = interrupt.ended(), if self.is_repeatable() => Err(SendError::Interrupted),
@@ -156,6 +163,7 @@ impl<'a> Transaction<'a> {
         {
             return Ok(());
         }
+        self.wait_for_space();
         let deadline = clock.elapsed() + self.options.delivery_timeout;
         let renew = async {
             loop {
@@ -169,14 +177,59 @@ impl<'a> Transaction<'a> {
                 }
             }
         };
+        // Nothing has been read for this transaction, and a shipper's lines stay in their files.
+        let stopped = async {
+            clock.wait(REPORT_AFTER).await;
+            interrupt.ended().await;
+        };
         let renewed = runtime.block_on(async {
             tokio::select! {
-                renewed = renew => renewed,
-                () = interrupt.reached(1) => Ok(()),
+                renewed = self.reporting(renew) => Ok(renewed),
+                () = interrupt.reached(1), if !self.is_repeatable() => Ok(Ok(())),
+                () = stopped, if self.is_repeatable() => Err(SendError::Interrupted),
             }
-        });
+        })?;
         self.begun_ms = clock.now_ms();
         renewed.map_err(|error| self.explain(error))
+    }
+
+    /// Awaits a request to the coordinator, and says so if that takes long.
+    async fn reporting(
+        &self,
+        request: impl Future<Output = Result<(), TransactionError>>,
+    ) -> Result<(), TransactionError> {
+        let Session { clock, interrupt, .. } = self.session;
+        let began = clock.elapsed();
+        let mut request = pin!(request);
+        interrupt.set_blocked(true);
+        let outcome = tokio::select! {
+            biased;
+            outcome = &mut request => outcome,
+            () = clock.wait(REPORT_AFTER) => {
+                warn_directly("the transaction coordinator is unavailable; waiting for the broker");
+                request.await.inspect(|()| report_continuing(clock.elapsed() - began))
+            }
+        };
+        interrupt.set_blocked(false);
+        outcome
+    }
+
+    /// In a log directory, a request to the coordinator fails at once on a full disk.
+    fn wait_for_space(&self) {
+        let Session { runtime, cluster, clock, interrupt, .. } = self.session;
+        let Bootstrap::Dial(dial) = cluster.bootstrap() else { return };
+        let Some(Err(why)) = self.waits_for_space.then(|| dial.check_room()) else { return };
+        let (began, limit) = (clock.elapsed(), self.options.delivery_timeout);
+        warn_directly(format_args!("{why}; waiting for space for up to {}", print_duration(limit)));
+        interrupt.set_blocked(true);
+        while clock.elapsed() < began + limit && !interrupt.is_set() {
+            runtime.block_on(clock.wait(DISK_CHECK_INTERVAL));
+            if dial.check_room().is_ok() {
+                report_continuing(clock.elapsed() - began);
+                break;
+            }
+        }
+        interrupt.set_blocked(false);
     }
 
     /// The number of records until it is due.
@@ -224,8 +277,16 @@ impl<'a> Transaction<'a> {
     }
 
     pub(super) fn commit(&mut self, producer: &mut Producer) -> Result<(), SendError> {
-        self.session.runtime.block_on(producer.commit()).map_err(|error| self.explain(error))?;
-        *self = Self { has_committed: true, ..Self::new(self.session, self.options) };
+        self.wait_for_space();
+        self.session
+            .runtime
+            .block_on(self.reporting(producer.commit()))
+            .map_err(|error| self.explain(error))?;
+        *self = Self {
+            has_committed: true,
+            waits_for_space: self.waits_for_space,
+            ..Self::new(self.session, self.options)
+        };
         Ok(())
     }
 

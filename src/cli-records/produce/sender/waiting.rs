@@ -41,6 +41,7 @@ impl Sender<'_> {
     /// While the input is open, records wait for disk space. An import can be repeated, so it fails at once.
     pub(in crate::produce) fn set_input_open(&mut self, is_open: bool) {
         self.waiting.is_input_open = is_open;
+        self.transaction.iter_mut().for_each(|transaction| transaction.waits_for_space = is_open);
         self.update_policy();
     }
 
@@ -150,7 +151,7 @@ impl Sender<'_> {
     pub(super) fn wait_for_capacity(&mut self) -> Result<(), SendError> {
         let interrupt = &self.session.interrupt;
         let mut has_capacity = false;
-        while !(has_capacity || (interrupt.is_set() && (self.is_over() || self.waiting.is_in_outage))) {
+        while !(has_capacity || (interrupt.ends_input() && (self.is_over() || self.waiting.is_in_outage))) {
             has_capacity = self.wait_briefly(Producer::wait_for_capacity);
             self.report_deliveries()?;
         }

@@ -58,6 +58,10 @@ impl<'a> Counter<'a> {
         })
     }
 
+    pub(super) fn begin_log(&mut self) {
+        self.lines.previous_ms = None;
+    }
+
     pub(super) fn begin_file(&mut self, name: String, position: &Position) {
         self.file = FileCounts { name, line: position.sent_lines, ..FileCounts::default() };
         self.lines.previous_ms = position.line_time_ms.or(self.lines.previous_ms);

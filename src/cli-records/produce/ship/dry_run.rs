@@ -5,7 +5,7 @@ use klamm_cli_base::args::Target;
 use klamm_cli_base::configs::configs_in;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::output::{Output, Table, warn_directly};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientConfig, IsolationLevel};
 use klamm_types::{Clock as _, SystemClock};
@@ -24,7 +24,7 @@ use super::reading::{Format, ReadError, Reading, give_up};
 use super::{LOOKS_MAX, Shipping, name_of};
 use crate::produce::Args;
 use crate::produce::parser::{Receiver as _, Syntax};
-use crate::produce::sender::{SendOptions, SizeLimit, TopicRules};
+use crate::produce::sender::{SendOptions, SizeLimit, TopicRules, check_partition};
 use crate::read::source::Source;
 
 #[derive(Debug, Default, Serialize)]
@@ -69,6 +69,7 @@ pub(in crate::produce) fn run(
         Counter::new(options, rules.unwrap_or_else(TopicRules::of_new_topic), limit, &producer, now_ms)?;
     let mut rows = Vec::new();
     for family in &families {
+        counter.begin_log();
         for index in 0..family.entries.len() {
             rows.push(row_of(family, index, shipping, format, &mut counter, &mut notices, output)?);
         }
@@ -100,7 +101,26 @@ async fn load(
         Target::Dir(_) => return Ok(Default::default()),
     };
     let rules = rules_of(&source, &shipping.topic).await;
+    if let Some(count) = partition_count(&source, &shipping.topic).await {
+        check_partition(&shipping.topic, args.partition, count)?;
+        if rules.is_none() {
+            warn_directly(format_args!(
+                "the configuration of topic {} cannot be read, so the real run may reject more lines",
+                shipping.topic
+            ));
+        }
+    }
     Ok((Preview::load(source, shipping, &id).await?, rules))
+}
+
+/// `None` if the topic does not exist yet.
+async fn partition_count(source: &Source, topic: &str) -> Option<usize> {
+    match source {
+        Source::Cluster { cluster, .. } => Some(cluster.topic(topic, false).await.ok()?.partitions.len()),
+        Source::Directory { directory, .. } => {
+            Some(directory.own_partitions(|name| name == topic).len()).filter(|count| *count > 0)
+        }
+    }
 }
 
 async fn rules_of(source: &Source, topic: &str) -> Option<TopicRules> {

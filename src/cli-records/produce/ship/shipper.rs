@@ -13,7 +13,7 @@ use klamm_client::denial::is_denial;
 use klamm_client::shipping::{Evidence, History};
 use klamm_client::{ConsumerOptions, IsolationLevel, Mark};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, TopicName, TopicPartition, print_duration, random};
+use klamm_types::{Order as _, TopicName, TopicPartition, random};
 
 use super::agreement::Destination;
 use super::content::FileError;
@@ -29,7 +29,7 @@ use super::{LOOKS_MAX, Shipping};
 use crate::produce::error::SendError;
 use crate::produce::parser::Syntax;
 use crate::produce::sender::{SendOptions, Sender, is_disk_full};
-use crate::produce::session::Session;
+use crate::produce::session::{Session, report_continuing};
 use crate::read::cursor_file::id_text;
 use crate::read::source::Source;
 
@@ -149,8 +149,7 @@ impl<'a> Shipper<'a> {
         self.sender.output().warn("the disk is full; waiting for space without a limit");
         while !self.sender.is_over() {
             if !is_full() {
-                let waited = print_duration(clock.elapsed() - began);
-                self.sender.output().info(format_args!("continuing after {waited}"));
+                report_continuing(clock.elapsed() - began);
                 break;
             }
             self.pause(POLL_INTERVAL)?;
@@ -381,12 +380,15 @@ impl<'a> Shipper<'a> {
     /// Returns false if a file has changed its name or was truncated meanwhile.
     fn send_family(&mut self, family: &FamilyLook, positions: &mut Positions<'_>) -> Result<bool, SendError> {
         let root = &family.root;
+        // A line without a time gets that of the line before it, also across a rotation, but never another log's.
+        *self.sender.line_time_ms() = None;
         for (index, entry) in family.entries.iter().enumerate() {
             let Some(position) = positions.stored.position(root, entry.id).filter(|_| !self.sender.is_over())
             else {
                 break;
             };
             let ending = Ending::of(family, index, position, self.shipping, self.session.clock.now_ms());
+            *self.sender.line_time_ms() = position.line_time_ms.or(*self.sender.line_time_ms());
             let was_unsent = position.sent_bytes == 0;
             if ending.has_work(position, self.format.syntax.splitter.joins_lines()) {
                 match self.send_file(family, index, ending, positions) {
@@ -433,7 +435,6 @@ impl<'a> Shipper<'a> {
         loop {
             self.sender.note_time();
             let step = |position: &mut Position| {
-                *self.sender.line_time_ms() = position.line_time_ms.or(*self.sender.line_time_ms());
                 let has_more = reading.step(position, &mut self.sender);
                 position.line_time_ms = self.sender.line_time_ms().filter(|_| position.sent_bytes > 0);
                 (has_more, position.sent_bytes)

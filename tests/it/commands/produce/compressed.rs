@@ -52,7 +52,7 @@ fn another_format_is_rejected_before_anything_is_sent() {
     let [gzip, xz] = files(&root, [GZIP, b"\xfd7zXZ\0..."]);
     let message = dir.klamm(&["produce", "t", "--decompress", &gzip, &xz], b"").failed(1);
     assert!(message.contains("log.1") && message.contains("xzcat"), "{message}");
-    assert_eq!(dir.klamm(&["topics", "list"], b"").succeeded(), "");
+    assert_eq!(dir.0.path().read_dir().unwrap().count(), 0);
 }
 
 #[test]

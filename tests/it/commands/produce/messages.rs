@@ -30,7 +30,7 @@ fn records_that_the_topic_rejects_for_one_reason_get_one_error() {
     for (arguments, input, words) in [
         (&["produce", "keyed"][..], "a\n", "without a key"),
         (&["produce", "keyed"], "a\nb\nc\n", "3 records, stdin:1 to stdin:3"),
-        (&["produce", "keyed", "-K", ":", "-Z"], "k:a\n:b\n", "stdin:2 to keyed-0"),
+        (&["produce", "keyed", "-K", ":", "-Z"], ":b\n", "stdin:1 to keyed-0"),
         (&["produce", "t", "--timestamp", "+2d"], "a\nb\n", "at most one hour ahead"),
     ] {
         let message = dir.klamm(arguments, input.as_bytes()).failed(1);

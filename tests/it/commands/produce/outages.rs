@@ -1,6 +1,8 @@
 //! What `produce` says and does while its broker is away.
 
-use nix::sys::signal::Signal::{SIGKILL, SIGTERM};
+use std::io::Write as _;
+
+use nix::sys::signal::Signal::{SIGCONT, SIGKILL, SIGSTOP, SIGTERM};
 
 use super::{LogDir, words};
 use crate::support::ports::free_port;
@@ -48,6 +50,50 @@ fn wait_outlasts_a_late_broker_and_the_delivery_timeout_until_a_signal() {
     producer.wait_for_log("without a limit");
     assert!(!producer.log().contains("dropped"));
     assert!(producer.stop_with(SIGTERM).failed(130).contains("500 of 1001 records"));
+}
+
+#[test]
+fn wait_comes_before_an_audit_and_outlasts_a_suspended_holder() {
+    let dir = LogDir::new();
+    let mut holder = Process::with_input(&mut dir.command(&words("produce t --report")), "first\n");
+    holder.line();
+    holder.suspend(SIGSTOP);
+    let mut producer =
+        Process::with_input(&mut dir.command(&words("produce t --wait --timeout 1s --audit a")), "second\n");
+    producer.wait_for_log("without a limit");
+    holder.signal(SIGCONT);
+    producer.finish().succeeded();
+    assert_eq!(dir.consume("t", "%v|"), "first|second|");
+}
+
+#[test]
+fn a_commit_that_waits_for_its_broker_does_not_use_up_the_drain() {
+    let (dir, address) = (LogDir::new(), format!("127.0.0.1:{}", free_port()));
+    let mut broker = Server::at(dir.0.path(), &["--listen", &address]);
+    let mut producer = produce(&address, "--transactional-id x --commit-every 1 --drain 2500ms");
+    producer.line();
+    broker.stop_with(SIGKILL);
+    producer.write("second\n");
+    producer.signal(SIGTERM);
+    producer.wait_for_log("waiting for the broker");
+    producer.write("last\n");
+    let _broker = Server::at(dir.0.path(), &["--listen", &address]);
+    assert!(producer.wait().err.contains("3 lines written"));
+}
+
+#[test]
+fn an_idle_shipper_reports_an_outage_and_can_be_stopped_in_it() {
+    let (dir, address) = (LogDir::new(), format!("127.0.0.1:{}", free_port()));
+    let mut broker = Server::at(dir.0.path(), &["--listen", &address]);
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(b"first\n").unwrap();
+    let mut shipper = produce(&address, &format!("--follow {} --flush=2s", file.path().display()));
+    shipper.line();
+    broker.stop_with(SIGKILL);
+    // The shipper is idle until it flushes this line.
+    file.write_all(b"second").unwrap();
+    shipper.wait_for_log("coordinator is unavailable; waiting");
+    shipper.stop_with(SIGTERM).succeeded();
 }
 
 #[test]

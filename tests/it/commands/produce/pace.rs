@@ -74,7 +74,7 @@ fn under_a_quota_it_takes_longer_than_its_timeouts_and_writes_everything() {
 fn a_second_ctrl_c_ends_the_wait_for_a_quota() {
     let broker = with_quota("100");
     let input = "a line that fills a batch of its own\n".repeat(500);
-    let arguments = ["produce", "t", "-X", "batch.size=5000", "-b", broker.address()];
+    let arguments = ["produce", "t", "-X", "batch.size=5000", "--drain", "0", "-b", broker.address()];
     let mut producer = Process::with_input(klamm().args(arguments), &input);
     for words in ["quota", "Ctrl-C again"] {
         let line = producer.log_line();

@@ -46,7 +46,7 @@ fn an_input_that_ends_with_the_signal_commits_no_transaction_and_sends_no_partia
 fn the_two_signals_of_a_supervisor_are_one_request_to_stop() {
     for flags in ["", " --transactional-id parts --commit-every 100"] {
         let dir = Dir::new();
-        let mut writer = dir.start(&format!("produce t --tee -X linger.ms=100000{flags}"));
+        let mut writer = dir.start(&format!("produce t --tee -X linger.ms=100000 --drain 0{flags}"));
         read_three(&mut writer);
         // Both are then pending when it continues.
         writer.suspend(Signal::SIGSTOP);

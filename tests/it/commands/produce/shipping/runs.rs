@@ -124,13 +124,23 @@ fn a_lost_position_is_refused_until_the_user_starts_over() {
 fn bad_lines_are_named_by_their_number_in_the_file_and_block_nothing() {
     let site = Site::new();
     site.append("app.log", "{\"k\":1}\n");
-    site.run("produce t --resume app.log --key-field .typo").failed(1);
+    site.run("produce t --resume app.log -K =").failed(1);
     site.run("produce t --resume app.log --key-field .k").succeeded();
     site.append("app.log", &format!("{}\ntext\n{{\"k\":2}}\n", "x".repeat(3 << 20)));
     let said = site.run("produce t --resume app.log --key-field .k").failed(1);
     assert!(said.contains("app.log:2: the record is too large") && said.contains("app.log:3: "), "{said}");
     site.resume();
     assert_eq!(site.run("consume t -e -f %k").succeeded(), "12");
+}
+
+#[test]
+fn a_line_without_a_time_never_gets_that_of_another_log() {
+    let site = Site::new();
+    site.append("a.log", "{\"t\":\"2020-01-01\"}\ntrace\n");
+    site.shell("touch -d '-1 minute' a.log");
+    site.append("b.log", "plain\n");
+    site.run("produce t --resume a.log b.log --timestamp-field .t").succeeded();
+    assert_eq!(site.run("consume t -e --since 1h").succeeded(), "plain\n");
 }
 
 #[test]
