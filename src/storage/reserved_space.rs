@@ -24,8 +24,7 @@ const RESERVED_DIVISOR: u64 = 16;
 const PREALLOCATED_BYTES_MAX: u64 = 8 << 20;
 /// The longest time for which a check of the free space is trusted.
 const CHECK_INTERVAL_MS: u64 = 20;
-/// After a write has taken a part, the rest is preallocated again in units of this fraction.
-const PREALLOCATION_STEPS: u64 = 32;
+const PAGE_BYTES: u64 = 4_096;
 
 const LOG_TARGET: &str = "klamm_storage::room";
 
@@ -37,7 +36,7 @@ impl DiskSpace {
     /// Whether only the reserve is left, so that records are rejected.
     pub fn is_full(self) -> bool {
         // Less than a page would fit one small record at best.
-        self.usable_bytes < reserved_bytes(self) + 4_096
+        self.usable_bytes < reserved_bytes(self) + PAGE_BYTES
     }
 
     /// Whether next to nothing is left of the reserve.
@@ -66,6 +65,17 @@ impl Preallocation {
         // Not every file system supports fallocate.
         tracing::debug!(target: LOG_TARGET, %error, bytes, "cannot preallocate reserved space in the lock file");
         !is_out_of_space(&error)
+    }
+
+    /// A binary search. What it leaves is lost to the next start, so it is exact to a page.
+    fn take_what_fits(&self) {
+        let (mut held, mut step) = (0, self.bytes.next_power_of_two());
+        while step >= PAGE_BYTES {
+            if held + step <= self.bytes && self.set(held + step) {
+                held += step;
+            }
+            step /= 2;
+        }
     }
 
     /// Takes back what has been released. Returns whether there was room for it.
@@ -112,8 +122,7 @@ impl SpaceBudget {
         preallocation.set(0);
         let outcome = write();
         // The program that has filled the disk would take the rest.
-        let step_bytes = preallocation.bytes / PREALLOCATION_STEPS;
-        (1..PREALLOCATION_STEPS).rev().any(|steps| preallocation.set(steps * step_bytes));
+        preallocation.take_what_fits();
         outcome
     }
 
@@ -223,7 +232,9 @@ mod tests {
             Ok(())
         };
         budget.with_reserve(write).unwrap();
-        assert!((3 * MIB..=4 * MIB).contains(&*lock.held.lock()));
+        assert_eq!(*lock.held.lock(), 4 * MIB);
+        assert!(!budget.preallocate(&(Arc::clone(&lock) as _), space(0).unwrap()));
+        assert_eq!(*lock.held.lock(), 4 * MIB, "a start on the full disk keeps it");
         assert!(!budget.has(1, Some(0), || space(100)), "statvfs does not show a quota");
         *lock.room.lock() = 50 * MIB;
         assert!(budget.has(1, Some(0), || space(100)));

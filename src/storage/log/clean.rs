@@ -172,7 +172,7 @@ impl Log {
         let checked_from =
             self.cleaner_point.filter(|_| !has_orphans).unwrap_or_default().max(self.log_start_offset);
         for pair in self.segments.windows(2).take(count).filter(|pair| pair[1].base > checked_from) {
-            let last = pair[0].last_batch(&self.location)?;
+            let last = pair[0].peek(|segment| segment.last_batch(&self.location))?;
             // The cleaner reports a segment that ends with invalid bytes when it reads them.
             let Some(end) =
                 last.map(|it| it.last_offset.next()).or((pair[0].size == 0).then_some(pair[0].base))

@@ -242,13 +242,25 @@ impl Segment {
         self.modified_ms
     }
 
+    /// Runs `read` without leaving the files of a sealed segment open, for a caller that goes through all segments.
+    pub(super) fn peek<T>(&self, read: impl FnOnce(&Self) -> T) -> T {
+        let is_closed =
+            self.log.get().is_none() && self.offset_index.get().is_none() && self.time_index.get().is_none();
+        if self.sealed && is_closed {
+            read(&Self::existing(self.base, self.size, true, self.modified_ms))
+        } else {
+            read(self)
+        }
+    }
+
     /// The max timestamp of the first batch.
     pub(super) fn first_timestamp_ms(&self, location: &LogLocation) -> Result<i64, StorageError> {
         if let Some(first) = self.first_timestamp_ms.get() {
             return Ok(first);
         }
         let mut window = [0; LOOKUP_WINDOW];
-        let first = self.scan(location, 0, &mut window)?.next().ok().flatten();
+        let first = self
+            .peek(|it| it.scan(location, 0, &mut window).map(|mut batches| batches.next().ok().flatten()))?;
         let first = first.map_or(NO_TIMESTAMP, |scanned| scanned.max_timestamp_ms);
         self.first_timestamp_ms.set(Some(first));
         Ok(first)

@@ -34,6 +34,21 @@ fn there_can_be_more_inputs_and_partitions_than_open_files() {
 }
 
 #[test]
+fn a_log_with_more_segments_than_open_files_is_compacted() {
+    let dir = tempfile::tempdir().unwrap();
+    let output = |limit, script| run(&mut limited(dir.path(), limit, script)).succeeded();
+    output("-Sn 256", "$0 topics create t --config segment.ms=1 -d d");
+    output(
+        "-Sn 256",
+        "seq 1700000001 1700000300 | $0 produce t -k k --timestamp-field . -X batch.num.messages=1 -d d",
+    );
+    output("-n 256", "$0 configs set topic:t cleanup.policy=compact max.compaction.lag.ms=1 -d d");
+    eventually_blocking("the log is compacted", || {
+        output("-n 256", "echo last | $0 produce t -k k -d d; $0 consume t -e -d d").lines().count() < 300
+    });
+}
+
+#[test]
 fn a_program_gets_the_original_limit() {
     let dir = tempfile::tempdir().unwrap();
     let script = "echo | $0 produce t -d d; $0 pipe t limits -e -g g -d d -- bash -c 'ulimit -Sn'; $0 consume limits -e -d d";
