@@ -1,6 +1,7 @@
 //! What the input thread of `produce` waits on: the runtime, the cluster, and signals.
 
 use std::path::Path;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,6 +21,8 @@ use super::interrupt::Interrupt;
 use super::waker::Waker;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// A normal election takes less.
+pub(super) const REPORT_AFTER: Duration = Duration::from_secs(3);
 
 pub(super) struct Session<'a> {
     pub(super) runtime: &'a Runtime,
@@ -33,6 +36,27 @@ impl<'a> Session<'a> {
     pub(super) fn new(runtime: &'a Runtime, cluster: Cluster, interrupt: Arc<Interrupt>) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
         Self { runtime, cluster, clock, waker: Arc::clone(&interrupt.waker), interrupt }
+    }
+
+    /// Awaits a request to `what`, and says so if that takes long.
+    pub(super) async fn reporting<E>(
+        &self,
+        what: &str,
+        request: impl Future<Output = Result<(), E>>,
+    ) -> Result<(), E> {
+        let began = self.clock.elapsed();
+        let mut request = pin!(request);
+        self.interrupt.set_blocked(true);
+        let outcome = tokio::select! {
+            biased;
+            outcome = &mut request => outcome,
+            () = self.clock.wait(REPORT_AFTER) => {
+                warn_directly(format_args!("{what} is unavailable; waiting for the broker"));
+                request.await.inspect(|()| report_continuing(self.clock.elapsed() - began))
+            }
+        };
+        self.interrupt.set_blocked(false);
+        outcome
     }
 }
 

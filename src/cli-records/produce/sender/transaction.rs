@@ -1,7 +1,6 @@
 //! The open transaction of `produce`: how it begins and ends, and when it is due to be committed.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -16,13 +15,12 @@ use klamm_types::{parse_duration, print_duration};
 
 use crate::produce::error::SendError;
 use crate::produce::interrupt::CommittingSignals;
-use crate::produce::session::{Session, report_continuing};
+use crate::produce::session::{REPORT_AFTER, Session, report_continuing};
 
 /// How long to wait for an abort after a fatal error, which probably affects the coordinator too.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A normal election takes less.
-const REPORT_AFTER: Duration = Duration::from_secs(3);
+const COORDINATOR: &str = "the transaction coordinator";
 
 /// How often free disk space is checked while waiting for a transaction to begin.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -135,7 +133,7 @@ impl<'a> Transaction<'a> {
         let begun = runtime.block_on(async {
             tokio::select! {
                 biased;
-                begun = self.reporting(producer.begin()) => Ok(begun),
+                begun = self.session.reporting(COORDINATOR, producer.begin()) => Ok(begun),
                 () = full_disk(cluster), if is_directory => Err(SendError::Permanent(anyhow!(DISK_FULL))),
                 () = interrupt.reached(1), if !self.has_committed && !self.is_repeatable() => Err(SendError::Interrupted),
                 () = interrupt.ended(), if self.is_repeatable() => Err(SendError::Interrupted),
@@ -184,34 +182,13 @@ impl<'a> Transaction<'a> {
         };
         let renewed = runtime.block_on(async {
             tokio::select! {
-                renewed = self.reporting(renew) => Ok(renewed),
+                renewed = self.session.reporting(COORDINATOR, renew) => Ok(renewed),
                 () = interrupt.reached(1), if !self.is_repeatable() => Ok(Ok(())),
                 () = stopped, if self.is_repeatable() => Err(SendError::Interrupted),
             }
         })?;
         self.begun_ms = clock.now_ms();
         renewed.map_err(|error| self.explain(error))
-    }
-
-    /// Awaits a request to the coordinator, and says so if that takes long.
-    async fn reporting(
-        &self,
-        request: impl Future<Output = Result<(), TransactionError>>,
-    ) -> Result<(), TransactionError> {
-        let Session { clock, interrupt, .. } = self.session;
-        let began = clock.elapsed();
-        let mut request = pin!(request);
-        interrupt.set_blocked(true);
-        let outcome = tokio::select! {
-            biased;
-            outcome = &mut request => outcome,
-            () = clock.wait(REPORT_AFTER) => {
-                warn_directly("the transaction coordinator is unavailable; waiting for the broker");
-                request.await.inspect(|()| report_continuing(clock.elapsed() - began))
-            }
-        };
-        interrupt.set_blocked(false);
-        outcome
     }
 
     /// In a log directory, a request to the coordinator fails at once on a full disk.
@@ -280,7 +257,7 @@ impl<'a> Transaction<'a> {
         self.wait_for_space();
         self.session
             .runtime
-            .block_on(self.reporting(producer.commit()))
+            .block_on(self.session.reporting(COORDINATOR, producer.commit()))
             .map_err(|error| self.explain(error))?;
         *self = Self {
             has_committed: true,

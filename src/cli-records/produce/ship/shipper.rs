@@ -474,7 +474,15 @@ impl<'a> Shipper<'a> {
         if changes.is_empty() {
             return Ok(());
         }
-        self.session.runtime.block_on(topic.write(self.sender.producer()?, changes))?;
+        let (runtime, producer) = (self.session.runtime, self.sender.producer()?);
+        for (subject, value) in &changes {
+            runtime.block_on(topic.append(producer, subject.clone(), value.clone()))?;
+        }
+        self.sender.flush()?;
+        if self.session.interrupt.is_set() {
+            return Err(SendError::Interrupted);
+        }
+        runtime.block_on(self.session.reporting(POSITIONS_TOPIC, topic.check_uncontested(&changes)))?;
         self.sender.commit()?;
         self.commits += 1;
         self.sender.begin()

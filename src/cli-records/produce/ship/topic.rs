@@ -107,17 +107,12 @@ impl<'a> PositionsTopic<'a> {
         self.read_more(IsolationLevel::ReadCommitted).await
     }
 
-    /// Adds `changes` to the producer's transaction. Fails if that must not be committed, because another process has written
+    /// Call it once `changes` are written. Fails if their transaction must not be committed, because another process has written
     /// one of these positions since they were loaded. Of two that do so at once, the later sees the earlier.
-    pub(super) async fn write(
+    pub(super) async fn check_uncontested(
         &mut self,
-        producer: &mut Producer,
-        changes: Vec<(Subject, Option<Value>)>,
+        changes: &[(Subject, Option<Value>)],
     ) -> Result<(), SendError> {
-        for (subject, value) in &changes {
-            self.append(producer, subject.clone(), value.clone()).await?;
-        }
-        producer.flush().await;
         let history = self.read_more(IsolationLevel::ReadUncommitted).await?;
         let own = format!("{{\"writer\":\"{}\"", self.writer);
         let is_foreign = |value: Option<&[u8]>| value.is_some_and(|value| !value.starts_with(own.as_bytes()));
@@ -145,7 +140,7 @@ impl<'a> PositionsTopic<'a> {
         Ok(())
     }
 
-    async fn append(
+    pub(super) async fn append(
         &self,
         producer: &mut Producer,
         subject: Subject,

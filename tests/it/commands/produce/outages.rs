@@ -82,17 +82,18 @@ fn a_commit_that_waits_for_its_broker_does_not_use_up_the_drain() {
 }
 
 #[test]
-fn an_idle_shipper_reports_an_outage_and_can_be_stopped_in_it() {
+fn a_shipper_reports_an_outage_also_if_it_has_only_a_position_to_send() {
     let (dir, address) = (LogDir::new(), format!("127.0.0.1:{}", free_port()));
     let mut broker = Server::at(dir.0.path(), &["--listen", &address]);
     let mut file = tempfile::NamedTempFile::new().unwrap();
     file.write_all(b"first\n").unwrap();
-    let mut shipper = produce(&address, &format!("--follow {} --flush=2s", file.path().display()));
+    let mut shipper = produce(&address, &format!("--follow {}", file.path().display()));
     shipper.line();
     broker.stop_with(SIGKILL);
-    // The shipper is idle until it flushes this line.
-    file.write_all(b"second").unwrap();
-    shipper.wait_for_log("coordinator is unavailable; waiting");
+    file.write_all(b"unfinished").unwrap();
+    shipper.wait_for_log("waiting for the broker");
+    let _broker = Server::at(dir.0.path(), &["--listen", &address]);
+    shipper.wait_for_log("continuing after");
     shipper.stop_with(SIGTERM).succeeded();
 }
 
