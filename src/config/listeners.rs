@@ -409,7 +409,6 @@ pub(super) fn from_flags(
             settings.push(("listener.security.protocol.map".to_owned(), map));
         }
         settings.push(("listeners".to_owned(), print_endpoints(&endpoints)));
-        settings.push(("advertised.listeners".to_owned(), String::new()));
     }
     if !advertise.is_empty() {
         let tcp = endpoints.iter().filter(|(_, address)| matches!(address, ListenAddress::Tcp { .. }));
@@ -422,7 +421,6 @@ pub(super) fn from_flags(
         if to_advertise.len() < advertise.len() {
             return Err(ConfigError::Conflict("more --advertise addresses than listeners".to_owned()));
         }
-        settings.retain(|(name, _)| name != "advertised.listeners");
         settings.push(("advertised.listeners".to_owned(), print_endpoints(&to_advertise)));
     }
     Ok(settings)

@@ -50,7 +50,7 @@ impl BrokerConfig {
         let has_file = !layers.file.is_empty();
         let Merged { mut fixed, unknown, mut rejected } = merge(&layers);
         let has_metadata_dir = fixed.get("metadata.log.dir").is_some_and(|dir| !dir.is_empty());
-        let mut listen = layers.listen;
+        let mut listen = layers.listen.clone();
         let has_tls = layers.tls.is_some();
         let has_users = !layers.users.is_empty();
         let is_dedicated = layers.quorum.is_some() && is_controller_only(&fixed);
@@ -65,15 +65,19 @@ impl BrokerConfig {
         }
         let mut warnings = of_unknown_keys(unknown, &fixed);
         check_supported(&mut fixed, &mut warnings, &mut rejected);
-        let built = add_flags(
-            &mut fixed,
-            layers.quorum.as_deref(),
-            &listen,
-            SecurityProtocol::with(has_tls, has_users),
-            &layers.advertise,
-        )
-        .and_then(|()| if has_tls { bootstrap::protect_controllers(&mut fixed) } else { Ok(()) })
-        .and_then(|()| Self::build(BrokerLayers { fixed, has_file, ..BrokerLayers::default() }));
+        let build = |mut fixed| {
+            let protocol = SecurityProtocol::with(has_tls, has_users);
+            add_flags(&mut fixed, layers.quorum.as_deref(), &listen, protocol, &layers.advertise)?;
+            if has_tls {
+                bootstrap::protect_controllers(&mut fixed)?;
+            }
+            Self::build(BrokerLayers { fixed, has_file, ..BrokerLayers::default() })
+        };
+        let built = if listen.is_empty() {
+            build(fixed)
+        } else {
+            build_for_listen(fixed, &layers, &mut warnings, build)
+        };
         let mut config = match built {
             Ok(config) if rejected.is_empty() => config,
             Ok(_) => return Err(all_of(rejected)),
@@ -193,6 +197,25 @@ fn of_unknown_keys(unknown: Vec<(String, String)>, fixed: &BTreeMap<String, Stri
 
 fn all_of(mut rejected: Vec<ConfigError>) -> ConfigError {
     if rejected.len() == 1 { rejected.remove(0) } else { ConfigError::Several(rejected) }
+}
+
+/// `--listen` overrides the advertised addresses of the file. Those of `--set` apply if they fit its listeners.
+fn build_for_listen(
+    fixed: BTreeMap<String, String>,
+    layers: &Layers,
+    warnings: &mut Vec<Warning>,
+    build: impl Fn(BTreeMap<String, String>) -> Result<BrokerConfig, ConfigError>,
+) -> Result<BrokerConfig, ConfigError> {
+    let mut others = fixed.clone();
+    let advertised = others.remove_entry("advertised.listeners");
+    let Some((name, value)) = advertised.filter(|(name, _)| layers.flags.iter().any(|(set, _)| set == name))
+    else {
+        return build(others);
+    };
+    build(fixed).or_else(|error| {
+        warnings.push(Warning::NoEffect { name, value, why: format!("{error}; use --advertise") });
+        build(others)
+    })
 }
 
 /// Adds the keys that `--quorum`, `--listen` and `--advertise` translate to.
@@ -319,6 +342,20 @@ mod tests {
         let (config, warnings) =
             BrokerConfig::load(Layers { file, ..layers }).map_err(|error| error.to_string())?;
         Ok((config, warnings.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n")))
+    }
+
+    #[test]
+    fn listen_overrides_the_advertised_address_of_a_file_and_not_that_of_a_flag() {
+        let loaded = |set: Option<&str>| {
+            let flags = Vec::from_iter(set.map(|it| ("advertised.listeners".to_owned(), it.to_owned())));
+            let layers = Layers { listen: vec!["127.0.0.1:9092".to_owned()], flags, ..Layers::default() };
+            let (config, warnings) =
+                load_with(&[("advertised.listeners", "PLAINTEXT://of-file:1")], layers).unwrap();
+            (format!("{:?}", config.advertised_listeners), warnings)
+        };
+        assert!(!loaded(None).0.contains("of-file"));
+        assert!(loaded(Some("PLAINTEXT://of-flag:1")).0.contains("of-flag"));
+        assert!(loaded(Some("OTHER://of-flag:1")).1.contains("use --advertise"));
     }
 
     #[test]
