@@ -19,6 +19,7 @@ use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
+use parking_lot::Mutex;
 use serde::Serialize;
 
 use super::failure::{Exchange, Failure};
@@ -26,6 +27,7 @@ use crate::address::Address;
 
 /// A request fails if no byte moves for this long.
 const STALL: Duration = Duration::from_secs(15);
+pub(super) const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 
 /// Whether a store has accepted a request of this process.
 static HAS_SUCCEEDED: AtomicBool = AtomicBool::new(false);
@@ -61,6 +63,8 @@ struct Shared {
     may_ask_instance: bool,
     has_responded: AtomicBool,
     is_in_outage: AtomicBool,
+    /// Until when the store has asked for no more requests, and with which failure.
+    pause: Mutex<Option<(Duration, Failure)>>,
     clock: Arc<dyn Clock>,
 }
 
@@ -89,6 +93,7 @@ impl Connector {
             may_ask_instance,
             has_responded: AtomicBool::new(false),
             is_in_outage: AtomicBool::new(false),
+            pause: Mutex::default(),
             clock: Arc::clone(clock),
         };
         Self(Arc::new(shared), Responder::Store)
@@ -107,6 +112,12 @@ impl Connector {
     pub(super) fn note_success(&self) {
         HAS_SUCCEEDED.store(true, Ordering::Relaxed);
         self.0.is_in_outage.store(false, Ordering::Relaxed);
+    }
+
+    /// What is left of a `Retry-After`. It holds for all requests to the store, also those of a later round.
+    pub(super) fn pause(&self) -> Option<(Duration, Failure)> {
+        let (until, failure) = self.0.pause.lock().clone()?;
+        Some((until.checked_sub(self.0.clock.elapsed()).filter(|left| !left.is_zero())?, failure))
     }
 
     /// True once, until a request succeeds.
@@ -154,6 +165,13 @@ impl Connector {
         let exchange = Exchange { responder: self.1, server: &server, method: &method, response: &response };
         self.0.has_responded.fetch_or(exchange.is_from_service(), Ordering::Relaxed);
         match exchange.check(address, clock.now_ms()) {
+            Err(failure) if matches!(failure.class, Class::Passing) => {
+                let asked = exchange.retry_after(clock.now_ms()).map(|it| it.min(RETRY_AFTER_MAX));
+                if let Some(time) = asked.filter(|time| self.pause().is_none_or(|(left, _)| left < *time)) {
+                    *self.0.pause.lock() = Some((clock.elapsed() + time, failure.clone()));
+                }
+                Err(failure)
+            }
             Err(failure) if !matches!(failure.class, Class::Missing | Class::Conflict) => Err(failure),
             _ => Ok(response),
         }

@@ -1,6 +1,7 @@
 //! Why a request has failed. The classes, causes and remedies are in the table of [`Answer`].
 
 use std::error::Error;
+use std::time::Duration;
 
 use bytes::Bytes;
 use hyper::{Method, Response};
@@ -108,6 +109,14 @@ impl Exchange<'_> {
     fn skew_ms(&self, now_ms: i64) -> Option<u64> {
         let date = jiff::fmt::rfc2822::parse(self.header("date")?).ok()?;
         Some(date.timestamp().as_millisecond().abs_diff(now_ms))
+    }
+
+    /// `Retry-After`, as seconds or as a date by the responder's clock.
+    pub(super) fn retry_after(&self, now_ms: i64) -> Option<Duration> {
+        let date_ms =
+            |name| Some(jiff::fmt::rfc2822::parse(self.header(name)?).ok()?.timestamp().as_millisecond());
+        let until_date = || Some(duration_of_ms(date_ms("retry-after")? - date_ms("date").unwrap_or(now_ms)));
+        self.header("retry-after")?.trim().parse().ok().map(Duration::from_secs).or_else(until_date)
     }
 
     pub(super) fn check(&self, address: &Address, now_ms: i64) -> Result<(), Failure> {

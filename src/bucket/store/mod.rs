@@ -17,12 +17,12 @@ use std::sync::{Arc, OnceLock, mpsc};
 use std::time::Duration;
 
 use bytes::Bytes;
-use connector::Connector;
+use connector::{Connector, RETRY_AFTER_MAX};
 pub use connector::{Traffic, traffic};
 use failure::Failure;
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use klamm_net::http::Class;
-use klamm_types::{Backoff, Clock, SystemClock, random};
+use klamm_types::{Backoff, Clock, SystemClock, print_duration, random};
 use object_store::path::Path as ObjectPath;
 use object_store::{Error, GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _, PutMode, UpdateVersion};
 use settings::{Client, Setup, Variables};
@@ -333,9 +333,17 @@ impl Store {
     where
         F: Future<Output = Result<T, Error>>,
     {
-        let began = self.clock.elapsed();
+        let mut began = self.clock.elapsed();
+        let mut paused = Duration::ZERO;
         let mut failures = 0;
         loop {
+            // Another request may prolong the pause.
+            while let Some(pause) = self.honour_retry_after(key, began).await? {
+                paused += pause;
+                if paused >= RETRY_AFTER_MAX {
+                    break;
+                }
+            }
             let connector = self.client.connector.as_ref();
             let error = match attempt().await {
                 Ok(done) => {
@@ -346,7 +354,16 @@ impl Store {
             };
             let default =
                 if connector.is_none_or(Connector::has_responded) { PATIENCE } else { FIRST_CONTACT };
-            let limit = self.patience.limit.unwrap_or(default);
+            let is_asked_to_wait = connector.is_some_and(|it| it.pause().is_some());
+            let limit = self.patience.limit.unwrap_or(if is_asked_to_wait {
+                RETRY_AFTER_MAX
+            } else {
+                default + paused
+            });
+            // A transfer that was only slow has not used up the time for its retries.
+            if failures == 0 && self.clock.elapsed() - began > limit.max(PATIENCE) {
+                began = self.clock.elapsed();
+            }
             let waited = self.clock.elapsed().saturating_sub(began);
             if !matches!(error, BucketError::Unavailable(_)) || waited >= limit {
                 return Err(error);
@@ -358,6 +375,23 @@ impl Store {
             let jittered = BACKOFF.after(failures).mul_f64(0.5 + (random::seed() % 512) as f64 / 1024.0);
             self.clock.wait(jittered.min(limit - waited)).await;
         }
+    }
+
+    /// Waits out a `Retry-After`, and returns its length. Fails at the time limit of a request that `began` then.
+    async fn honour_retry_after(&self, key: &str, began: Duration) -> Result<Option<Duration>, BucketError> {
+        let Some(connector) = &self.client.connector else { return Ok(None) };
+        let Some((pause, failure)) = connector.pause() else { return Ok(None) };
+        let error = self.error_for(key, failure);
+        if pause >= WARN_AFTER && connector.begins_outage() {
+            let pause = print_duration(pause);
+            (self.patience.warn)(format!(
+                "{}: {error}; it asks to wait for {pause} (Retry-After)",
+                self.address
+            ));
+        }
+        let left = self.patience.limit.map_or(pause, |it| it.saturating_sub(self.clock.elapsed() - began));
+        self.clock.wait(pause.min(left)).await;
+        if left < pause { Err(error) } else { Ok(Some(pause)) }
     }
 
     /// A request is repeated after [`BucketError::Unavailable`], with new credentials if those were the cause.

@@ -18,6 +18,7 @@ use hyper_util::client::proxy::matcher::Intercept;
 use hyper_util::rt::TokioIo;
 use klamm_types::Clock;
 use parking_lot::Mutex;
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
@@ -30,6 +31,8 @@ use crate::tls::TlsClient;
 /// S3 closes a connection after 20 idle seconds.
 const IDLE_MAX: Duration = Duration::from_secs(15);
 const BODY_BYTES_MAX: usize = 1 << 30;
+/// On a slow link, emptying a larger send buffer would look like a stall.
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 /// Called for each connection with TLS, so that a process without any reads no certificates.
 pub type TlsSource = Box<dyn Fn() -> io::Result<Arc<TlsClient>> + Send + Sync>;
@@ -111,6 +114,8 @@ impl HttpPool {
             None => TcpStream::connect((host(uri), port(uri))).await?,
         };
         tcp.set_nodelay(true)?;
+        // A kernel without this option only hides more of the progress.
+        let _ = SockRef::from(&tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         let stream: Box<dyn Stream> =
             if has_tls(uri) { Box::new((self.tls)()?.connect(host(uri), tcp).await?) } else { Box::new(tcp) };
         let has_moved = Arc::default();

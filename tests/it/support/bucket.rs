@@ -34,6 +34,8 @@ pub struct Request {
 pub enum Fault {
     /// A status and a code; without one, the body is plain text. The request has no effect.
     Status(u16, &'static str),
+    /// 503 with this `Retry-After`.
+    RetryAfter(&'static str),
     /// A success with this body, as from a credential service.
     Body(&'static str),
     /// The response arrives byte by byte, and breaks off when the store recovers.
@@ -267,6 +269,7 @@ impl Store {
         match self.plan.as_mut().and_then(|plan| plan(&request)) {
             None => (self.apply(&request), false),
             Some(Fault::Status(status, code)) => (error(status, code), false),
+            Some(Fault::RetryAfter(time)) => (response(503, &format!("Retry-After: {time}\r\n"), b""), false),
             Some(Fault::Body(body)) => (response(200, "", body.as_bytes()), false),
             Some(Fault::Trickle) => (UNFINISHED_HEAD.to_vec(), true),
             Some(Fault::Cut) => {

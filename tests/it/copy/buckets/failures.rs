@@ -89,6 +89,21 @@ fn a_store_that_fails_from_any_request_on_fails_the_reader() {
 }
 
 #[test]
+fn no_request_is_repeated_before_the_time_that_the_store_names() {
+    let scene = Scene::backed_up();
+    for time in ["3600", "Fri, 01 Jan 2100 00:00:00 GMT"] {
+        scene.bucket.fail(move |_| Some(Fault::RetryAfter(time)));
+        scene.bucket.take_requests();
+        let message = run(&mut scene.bucket.command("count t -d s3://b/p --timeout 2s")).failed(1);
+        assert!(message.contains("Retry-After"), "{message}");
+        assert_eq!(scene.bucket.take_requests().len(), 1);
+    }
+    let mut fault = Some(Fault::RetryAfter("1"));
+    scene.bucket.fail(move |_| fault.take());
+    run(&mut scene.bucket.command("count t -d s3://b/p")).succeeded();
+}
+
+#[test]
 fn each_refusal_of_the_store_has_its_cause_and_no_secret() {
     let scene = Scene::backed_up();
     for (status, code, cause) in [
