@@ -35,7 +35,7 @@ pub(super) enum Blocker {
         broker: i32,
         rate: Option<u64>,
     },
-    /// All target replicas are in the ISR.
+    /// All awaited replicas are in the ISR.
     Controller,
 }
 
@@ -59,7 +59,7 @@ impl fmt::Display for Blocker {
             Self::OutOfSync { broker, rate } => {
                 write!(f, "broker {broker} is not in sync{}", throttled(*rate))
             }
-            Self::Controller => f.write_str("the controller: all replicas are in sync"),
+            Self::Controller => f.write_str("the controller: the new replicas are in sync"),
         }
     }
 }
@@ -88,7 +88,7 @@ pub(super) fn blockers(
         blockers.push(Blocker::NoLeader { down: down.collect() });
     }
     let whole = snapshot.sizes.of_partition(partition, leader);
-    for broker in ongoing.target().into_iter().filter(|id| !in_sync.contains(id)) {
+    for broker in awaited(&ongoing.before(), &ongoing.target()).filter(|id| !in_sync.contains(id)) {
         let rate = throttles.rate(partition, leader, broker);
         let blocker = match (snapshot.is_alive(broker), snapshot.sizes.errors.get(&broker)) {
             (false, _) => Blocker::Down { broker },
@@ -105,6 +105,11 @@ pub(super) fn blockers(
         blockers.push(Blocker::Controller);
     }
     blockers
+}
+
+/// The replicas that must be in sync for a move to complete: the added ones, or all if the replication factor falls.
+pub(super) fn awaited(before: &[i32], target: &[i32]) -> impl Iterator<Item = i32> {
+    target.iter().copied().filter(|id| target.len() < before.len() || !before.contains(id))
 }
 
 /// Joins the blockers into one line.

@@ -10,9 +10,8 @@ use klamm_client::admin::Reassignment;
 use klamm_types::TopicPartition;
 use serde_json::json;
 
-use super::assignment::Targets;
 use super::ids;
-use super::run::remove_throttle;
+use super::throttle_removal::ThrottleRemoval;
 
 /// Cancel reassignments, leaving partitions on their previous brokers.
 ///
@@ -88,9 +87,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             report(args, partition, one, output)?;
         }
         if args.execute && !args.preserve_throttles {
-            let targets: Targets =
-                in_progress.iter().map(|(partition, one)| (partition.clone(), one.before())).collect();
-            remove_throttle(&cluster, &targets, false, output).await?;
+            let removal =
+                ThrottleRemoval::prepare(&cluster, in_progress.into_keys().collect(), |_| false).await;
+            removal.run(&cluster, output).await?;
         }
         if !args.execute {
             output.info("nothing was changed; add --execute to apply it");

@@ -12,6 +12,7 @@ mod run;
 mod snapshot;
 mod status;
 mod throttle;
+mod throttle_removal;
 mod watch;
 
 pub use assignment::parse as read_assignment;

@@ -1,30 +1,36 @@
 //! `reassign plan`: prints Kafka's reassignment JSON on stdout and a summary on stderr.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand};
-use klamm_client::admin::RegisteredBroker;
+use klamm_client::admin::{Reassignment, RegisteredBroker};
 use klamm_client::planner::{self, Broker, Change, CurrentAssignment, PlanOptions, Role};
-use klamm_client::{Cluster, ClusterMetadata, Topics};
-use klamm_types::{BrokerId, ByteSize, Order as _, TopicPartition};
+use klamm_client::{ClientError, Cluster, ClusterMetadata, Topics};
+use klamm_types::{BrokerId, ByteSize, Order as _, TopicPartition, plural};
 
-use super::assignment::to_json;
+use super::assignment::{Targets, to_json};
 use super::ids;
 use super::snapshot::Sizes;
 
 /// Further rows of the summary are only counted.
 const ROWS_MAX: usize = 100;
 
+type Ongoing = BTreeMap<TopicPartition, Reassignment>;
+
 /// Generate a reassignment plan that copies as little data as possible.
 ///
 /// The command changes nothing. It prints Kafka's reassignment JSON, for 'klamm reassign run' or
 /// kafka-reassign-partitions, and a summary on stderr. With --balance, or with none of --decommission,
-/// --replication-factor and --brokers, it balances replicas across brokers, topic by topic, and balances preferred
-/// leaders. The replicas of a partition are placed in different racks if there are enough racks. Brokers that are down
+/// --replication-factor and --brokers, it balances replicas and preferred leaders across brokers, topic by
+/// topic. The replicas of a partition are placed in different racks if there are enough racks. Brokers that are down
 /// or cordoned (cordoned.log.dirs) receive no new replicas. A partition that changes also leaves its cordoned brokers.
+///
+/// A partition that is being reassigned counts with its target. If that move serves the same goal, the plan lists it, so
+/// that 'klamm reassign run' waits for it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -70,8 +76,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let cluster = args.connection.cluster(output).await?;
         let (_, registered) = cluster.registered_brokers().await?;
         let mut brokers = roles(args, &registered)?;
-        let metadata = cluster.metadata(Topics::All).await?;
-        let Some((placed, cordoned)) = placed(args, &cluster, &metadata, output).await else {
+        let (metadata, ongoing) = assignments(&cluster, output).await?;
+        let Some((placed, cordoned)) = placed(args, &cluster, &metadata, &ongoing, output).await else {
             return Ok(Exit::Failed);
         };
         cordon(&mut brokers, &cordoned, output);
@@ -81,13 +87,54 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             ignores_racks: args.ignore_racks,
         };
         let changes = planner::plan(&placed, &brokers, options)?;
-        let assignments = changes.iter().map(|change| (&change.partition, change.to.as_slice()));
-        output.json(&to_json(assignments))?;
+        let is_awaited = |one: &&CurrentAssignment| {
+            one.is_planned && ongoing.get(&one.partition).is_some_and(|it| serves_goal(it, &brokers, options))
+        };
+        let mut targets: Targets = placed
+            .iter()
+            .filter(is_awaited)
+            .map(|one| (one.partition.clone(), one.replicas.clone()))
+            .collect();
+        targets.extend(changes.iter().map(|change| (change.partition.clone(), change.to.clone())));
+        output
+            .json(&to_json(targets.iter().map(|(partition, replicas)| (partition, replicas.as_slice()))))?;
         if !args.quiet {
             explain(&placed, &brokers, &changes, output);
+            match targets.len() - changes.len() {
+                0 if changes.is_empty() => output.info("no partition has to move"),
+                0 => {}
+                count => {
+                    output.info(format_args!("the plan lists {} in progress", plural(count, "reassignment")))
+                }
+            }
         }
         Ok(Exit::Done)
     })
+}
+
+/// The metadata lists both the old and the new replicas of a moving partition, and may be older than the controller's
+/// list of reassignments. So that list is read before and after it.
+async fn assignments(
+    cluster: &Cluster,
+    output: &mut Output,
+) -> Result<(Arc<ClusterMetadata>, Ongoing), ClientError> {
+    let mut ongoing = match cluster.list_reassignments().await {
+        Ok(ongoing) => ongoing,
+        Err(error) => {
+            output.warn(format_args!("the plan is right only if nothing is being reassigned: {error}"));
+            return Ok((cluster.metadata(Topics::All).await?, Ongoing::new()));
+        }
+    };
+    let metadata = cluster.metadata(Topics::All).await?;
+    ongoing.extend(cluster.list_reassignments().await?);
+    Ok((metadata, ongoing))
+}
+
+/// Whether the goal of the plan is reached only when `ongoing` has completed.
+fn serves_goal(ongoing: &Reassignment, brokers: &[Broker], options: PlanOptions) -> bool {
+    options.balances
+        || options.replication_factor.is_some_and(|factor| factor != ongoing.before().len())
+        || brokers.iter().any(|broker| broker.role == Role::Excluded && ongoing.removing.contains(&broker.id))
 }
 
 impl Args {
@@ -108,7 +155,7 @@ fn roles(args: &Args, registered: &BTreeMap<i32, RegisteredBroker>) -> anyhow::R
             || (!args.brokers.is_empty() && !args.brokers.contains(&broker.id));
         match (leaves, broker.is_fenced) {
             (true, _) => Role::Excluded,
-            (false, true) => Role::Frozen,
+            (false, true) => Role::Down,
             (false, false) => Role::Eligible,
         }
     };
@@ -138,6 +185,7 @@ async fn placed(
     args: &Args,
     cluster: &Cluster,
     metadata: &ClusterMetadata,
+    ongoing: &Ongoing,
     output: &mut Output,
 ) -> Option<(Vec<CurrentAssignment>, BTreeSet<i32>)> {
     let of_topic = |topic: &str| {
@@ -151,10 +199,14 @@ async fn placed(
         let Ok(name) = klamm_types::TopicName::new(&topic.name) else { continue };
         for one in &topic.partitions {
             let partition = TopicPartition::new(name.clone(), one.partition);
+            let target = ongoing.get(&partition).map(Reassignment::target);
             placed.push(CurrentAssignment {
                 is_planned: args.topics.is_empty() || selected.contains(&partition),
                 partition,
-                replicas: one.replicas.iter().map(|id| id.0).collect(),
+                is_moving: target.is_some(),
+                replicas: target.unwrap_or_else(|| one.replicas.iter().map(|id| id.0).collect()),
+                in_sync: one.in_sync.iter().map(|id| id.0).collect(),
+                offline: one.offline.iter().map(|id| id.0).collect(),
                 size_bytes: 0,
             });
         }
@@ -175,7 +227,6 @@ async fn placed(
 /// Prints the moves, and each broker's load before and after.
 fn explain(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change], output: &mut Output) {
     if changes.is_empty() {
-        output.info("no partition has to move");
         return;
     }
     let mut table = Table::new(["TOPIC", ">PARTITION", "FROM", "TO", ">COPIES", ">SIZE"]);

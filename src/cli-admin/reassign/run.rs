@@ -2,18 +2,24 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::Write as _;
+use std::path::Path;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::text_file;
 use klamm_client::{ClientError, Cluster};
 use klamm_types::{TopicPartition, parse_duration, plural};
 
-use super::assignment::{RequestedAssignments, Source, Targets};
+use super::assignment::{self, RequestedAssignments, Source, Targets};
+use super::blockers::awaited;
 use super::ids;
 use super::snapshot::{Sizes, Snapshot};
-use super::throttle::{self, Cleared, Moving, Rate};
+use super::throttle::{self, Moving, Rate};
+use super::throttle_removal::ThrottleRemoval;
 use super::watch::Watch;
 
 /// Reassign partitions to other brokers, and wait for completion.
@@ -22,8 +28,8 @@ use super::watch::Watch;
 /// command again to resume waiting.
 ///
 /// On completion the command removes the replication throttle of these partitions, whether klamm or Kafka's tool set
-/// it. The brokers' throttle rates remain while other reassignments need them. If a partition makes no progress, the
-/// command reports why.
+/// it. The brokers get back the rates that they had before, once no other reassignment needs the throttle. If a
+/// partition makes no progress, the command reports why.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Exit code 4: the reassignment did not complete within --give-up-after; it continues in the cluster.
@@ -46,7 +52,8 @@ pub(super) struct Args {
     #[arg(long)]
     preserve_throttles: bool,
 
-    /// First save the current assignment to a new file, as reassignment JSON that restores it
+    /// First save the current assignment to a file, as reassignment JSON that restores it. An existing file is kept if it
+    /// covers these partitions, and refused otherwise
     #[arg(long, value_name = "FILE")]
     rollback: Option<String>,
 
@@ -99,15 +106,21 @@ async fn execute(
         return Ok(Exit::Failed);
     }
     if let Some(path) = &args.rollback {
-        write_rollback(path, &snapshot, &targets)?;
+        write_rollback(path, &snapshot, &targets, output)?;
     }
     let moving = moving(&snapshot, &targets);
     has_started.set(true);
-    if let (Some(rate), false) = (args.throttle, moving.is_empty()) {
-        throttle::set(cluster, rate, &moving, output).await?;
+    let mut removal = ThrottleRemoval::prepare(cluster, targets.keys().cloned().collect(), |it| {
+        states[it] == State::NotStarted
+    })
+    .await;
+    if let Some(rate) = args.throttle {
+        removal.include_completed_moves(cluster).await?;
+        if !moving.is_empty() {
+            removal.save_rates(cluster, output).await?;
+            throttle::set(cluster, rate, &moving, output).await?;
+        }
     }
-    // A failure to read the throttle is reported when it is removed.
-    let is_throttled = throttle::is_set(cluster, &targets.keys().cloned().collect()).await.unwrap_or(false);
     let to_begin: Vec<&TopicPartition> =
         targets.keys().filter(|partition| states[*partition] == State::NotStarted).collect();
     let rejected = cluster
@@ -128,7 +141,7 @@ async fn execute(
     }
     failed |= exit != Exit::Done;
     if !args.preserve_throttles {
-        remove_throttle(cluster, &targets, is_throttled, output).await?;
+        removal.run(cluster, output).await?;
     }
     Ok(Exit::failed_if(failed))
 }
@@ -188,10 +201,10 @@ async fn check(
                     ids(&there)
                 ));
                 is_possible = false;
-            } else if !snapshot.is_alive(*id) && states[partition] != State::Done {
-                down.insert(*id);
             }
         }
+        let is_down = |id: &i32| registered.contains_key(id) && !snapshot.is_alive(*id);
+        down.extend(awaited(&snapshot.replicas_before(partition), target).filter(is_down));
         if let State::Conflicting(to) = &states[partition] {
             output.error(format_args!(
                 "{partition} is already being reassigned to {}; 'klamm reassign cancel {}:{}' cancels that",
@@ -225,55 +238,50 @@ async fn check(
 /// The partitions that need copying, whether or not it has started.
 fn moving(snapshot: &Snapshot, targets: &Targets) -> Vec<Moving> {
     let one = |(partition, target): (&TopicPartition, &Vec<i32>)| {
-        let sources = match snapshot.ongoing.get(partition) {
-            Some(ongoing) => ongoing.before(),
-            None => snapshot.replicas(partition),
-        };
+        let sources = snapshot.replicas_before(partition);
         let adding: Vec<i32> = target.iter().copied().filter(|id| !sources.contains(id)).collect();
         (!adding.is_empty()).then(|| Moving { partition: partition.clone(), sources, adding })
     };
     targets.iter().filter_map(one).collect()
 }
 
-fn write_rollback(path: &str, snapshot: &Snapshot, targets: &Targets) -> anyhow::Result<()> {
-    use anyhow::Context as _;
-    let before: Targets = targets
-        .keys()
-        .map(|partition| {
-            let before = snapshot.ongoing.get(partition).map(|ongoing| ongoing.before());
-            (partition.clone(), before.unwrap_or_else(|| snapshot.replicas(partition)))
-        })
-        .collect();
-    let file = std::fs::File::create_new(path).with_context(|| format!("--rollback {path}"))?;
-    let assignments = before.iter().map(|(partition, replicas)| (partition, replicas.as_slice()));
-    serde_json::to_writer(file, &super::assignment::to_json(assignments))?;
-    Ok(())
-}
-
-/// Removes the throttle of these partitions and reports the result.
-pub(super) async fn remove_throttle(
-    cluster: &Cluster,
+fn write_rollback(
+    path: &str,
+    snapshot: &Snapshot,
     targets: &Targets,
-    was_set: bool,
     output: &mut Output,
-) -> Result<(), ClientError> {
-    let partitions: BTreeSet<TopicPartition> = targets.keys().cloned().collect();
-    let mut others: BTreeSet<TopicPartition> = cluster.list_reassignments().await?.into_keys().collect();
-    others.retain(|partition| !partitions.contains(partition));
-    match throttle::clear(cluster, &partitions, &others, was_set).await? {
-        Cleared::Nothing => return Ok(()),
-        Cleared::Replicas => {
-            output.info(
-                "the throttle of these partitions is removed; the throttle rates remain for other reassignments",
-            );
+) -> anyhow::Result<()> {
+    let before: Targets = targets.keys().map(|it| (it.clone(), snapshot.replicas_before(it))).collect();
+    let file = match std::fs::File::create_new(path) {
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
+            let saved = assignments_in(Path::new(path))
+                .filter(|saved| targets.keys().all(|it| saved.contains_key(it)));
+            let saved = saved.with_context(|| {
+                format!("--rollback {path}: {error}, and does not cover the partitions of this move: name another file")
+            })?;
+            // A reassignment in progress does not tell the earlier order of the replicas.
+            let differs = |(partition, replicas): &(&TopicPartition, &Vec<i32>)| {
+                **replicas != targets[*partition]
+                    && BTreeSet::from_iter(*replicas) != BTreeSet::from_iter(&saved[*partition])
+            };
+            match before.iter().find(differs) {
+                Some((partition, replicas)) => output.warn(format_args!(
+                    "{path} is kept, but is from another move: it puts {partition} on {}, not back on {}",
+                    ids(&saved[partition]),
+                    ids(replicas)
+                )),
+                None => output.info(format_args!("{path} is kept: it covers the partitions of this move")),
+            }
             return Ok(());
         }
-        Cleared::All => {}
-    }
-    output.info("the throttle is removed");
-    let (_, registered) = cluster.registered_brokers().await?;
-    for broker in registered.values().filter(|broker| broker.is_fenced) {
-        output.warn(format_args!("broker {} is down: its throttle rate could not be removed", broker.id));
-    }
-    Ok(())
+        created => created.with_context(|| format!("--rollback {path}"))?,
+    };
+    let assignments = before.iter().map(|(partition, replicas)| (partition, replicas.as_slice()));
+    let json = serde_json::to_vec(&assignment::to_json(assignments))?;
+    (&file).write_all(&json).with_context(|| format!("--rollback {path}"))
+}
+
+fn assignments_in(path: &Path) -> Option<Targets> {
+    let text = path.is_file().then(|| text_file::read(path).ok())??;
+    assignment::parse(&text).ok().map(Targets::from_iter)
 }

@@ -136,6 +136,11 @@ impl Snapshot {
         known.map(|known| known.replicas.iter().map(|id| id.0).collect()).unwrap_or_default()
     }
 
+    /// The replicas, without those that a reassignment is adding.
+    pub(super) fn replicas_before(&self, partition: &TopicPartition) -> Vec<i32> {
+        self.ongoing.get(partition).map_or_else(|| self.replicas(partition), Reassignment::before)
+    }
+
     pub(super) fn leader(&self, partition: &TopicPartition) -> Option<i32> {
         self.partition(partition)?.leader.map(|leader| leader.0)
     }

@@ -15,6 +15,7 @@ use super::ids;
 use super::run::State;
 use super::snapshot::{Copied, Snapshot};
 use super::throttle::Throttles;
+use super::throttle_removal::report_remaining;
 
 /// Show reassignments in progress, how much is left to copy, and what they are waiting for.
 #[derive(Debug, clap::Args)]
@@ -73,6 +74,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let throttles = Throttles::read(&cluster, alive, &topics).await?;
         let rows = rows(&snapshot, &targets, &throttles);
         print(args, &rows, output)?;
+        if snapshot.ongoing.is_empty() {
+            report_remaining(&cluster, output).await;
+        }
         let is_done = rows.iter().all(|row| row.state == "done");
         Ok(match (complete, has_plan && !is_done) {
             (false, _) => Exit::Failed,

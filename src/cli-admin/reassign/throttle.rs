@@ -1,21 +1,21 @@
 //! The replication throttle, set as Kafka's tool sets it: a rate on the brokers involved, and lists of throttled
 //! replicas on the topics.
 //!
-//! Throttles of other reassignments are preserved: list entries are added and removed individually, and the rates are
-//! removed only if no other reassignment is throttled.
+//! List entries are added and removed individually, so that those of other partitions are preserved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
 use klamm_cli_base::output::Output;
 use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource, Configs};
-use klamm_client::{BrokerError, ClientError, Cluster};
+use klamm_client::{BrokerError, ClientError, Cluster, Topics};
 use klamm_config::ConfigSource;
-use klamm_types::{BrokerId, ByteSize, TopicPartition};
+use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition};
 
 /// Indexed by side: 0 is the leader, 1 the follower.
-const RATES: [&str; 2] = ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
-const REPLICAS: [&str; 2] =
+pub(super) const RATES: [&str; 2] =
+    ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
+pub(super) const REPLICAS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
 /// With a lower rate a reassignment would practically never complete.
 const RATE_MIN: u64 = 1 << 10;
@@ -48,11 +48,13 @@ pub(super) struct Moving {
     pub(super) adding: Vec<i32>,
 }
 
+/// The leader and follower rates, by broker.
+pub(super) type Rates = BTreeMap<i32, [Option<u64>; 2]>;
+
 /// The current throttle configuration.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Throttles {
-    /// The leader and follower rates, by broker.
-    rates: BTreeMap<i32, [Option<u64>; 2]>,
+    pub(super) rates: Rates,
     /// The leader and follower throttled replicas, by topic.
     replicas: BTreeMap<String, [Vec<String>; 2]>,
 }
@@ -76,12 +78,66 @@ impl Throttles {
         // A deleted topic has no throttled replicas.
         for configs in cluster.describe_configs(None, &resources).await?.iter().filter(|it| !it.is_missing())
         {
-            let values = values(configs, &REPLICAS, ConfigSource::DynamicTopicConfig)?;
-            throttles
-                .replicas
-                .insert(configs.name.clone(), values.map(|value| entries(value.unwrap_or_default())));
+            throttles.add_topic(configs)?;
         }
         Ok(throttles)
+    }
+
+    /// The lists of all topics whose configuration the user may read, without the rates.
+    pub(super) async fn of_all_topics(cluster: &Cluster) -> Result<Self, ClientError> {
+        let metadata = cluster.metadata(Topics::All).await?;
+        let resources: Vec<_> =
+            metadata.topics.keys().map(|topic| ConfigResource::topic(topic).only(&REPLICAS)).collect();
+        let mut throttles = Self::default();
+        for configs in cluster.describe_configs(None, &resources).await? {
+            let _ = throttles.add_topic(&configs);
+        }
+        Ok(throttles)
+    }
+
+    fn add_topic(&mut self, configs: &Configs) -> Result<(), BrokerError> {
+        let values = values(configs, &REPLICAS, ConfigSource::DynamicTopicConfig)?;
+        self.replicas.insert(configs.name.clone(), values.map(|value| entries(value.unwrap_or_default())));
+        Ok(())
+    }
+
+    /// The topics that throttle any replica apart from the listed ones of `partitions`.
+    pub(super) fn topics_apart_from(&self, partitions: &BTreeSet<TopicPartition>) -> Vec<&str> {
+        let has_other = |topic: &&str| {
+            (0..2).flat_map(|side| self.list(topic, side)).any(|entry| !is_entry_of(topic, entry, partitions))
+        };
+        self.replicas.keys().map(String::as_str).filter(has_other).collect()
+    }
+
+    /// The partitions that have entries of their own.
+    pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        self.replicas.iter().flat_map(|(topic, lists)| {
+            lists.iter().flatten().filter_map(|it| Some(parse_entry(topic, it)?.0))
+        })
+    }
+
+    /// The changes that add the entries of `partitions` to a topic's lists again.
+    pub(super) fn restoring(&self, topic: &str, partitions: &BTreeSet<TopicPartition>) -> Vec<ConfigChange> {
+        let of_side = |side: usize| {
+            let mut list = self.list(topic, side).to_vec();
+            list.retain(|entry| is_entry_of(topic, entry, partitions));
+            (!list.is_empty())
+                .then(|| ConfigChange::new(REPLICAS[side], ConfigOperation::Append, &list.join(",")))
+        };
+        (0..2).filter_map(of_side).collect()
+    }
+
+    /// The replicas that are listed as throttled leaders.
+    pub(super) fn leaders(&self) -> impl Iterator<Item = (TopicPartition, BrokerId)> {
+        self.replicas
+            .iter()
+            .flat_map(|(topic, lists)| lists[0].iter().filter_map(|entry| parse_entry(topic, entry)))
+    }
+
+    /// Whether any of these partitions is throttled, by its own entry or with its whole topic.
+    pub(super) fn limits_any(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
+        let has_all = |it: &TopicPartition| (0..2).any(|side| self.list(it.topic.as_str(), side) == [ALL]);
+        self.has_any(partitions) || partitions.iter().any(has_all)
     }
 
     fn list(&self, topic: &str, side: usize) -> &[String] {
@@ -102,20 +158,27 @@ impl Throttles {
         [leader.and_then(|leader| of(leader, 0)), of(broker, 1)].into_iter().flatten().min()
     }
 
-    /// Whether any of these partitions has a throttled replica.
-    fn has_any(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
-        partitions.iter().any(|partition| {
-            let prefix = format!("{}:", partition.partition);
-            (0..2).any(|side| {
-                self.list(partition.topic.as_str(), side).iter().any(|one| one.starts_with(&prefix))
-            })
-        })
+    /// Whether any of these partitions has an entry of its own.
+    pub(super) fn has_any(&self, partitions: &BTreeSet<TopicPartition>) -> bool {
+        self.partitions().any(|partition| partitions.contains(&partition))
     }
 }
 
 /// `0:3`: the replica of partition 0 on broker 3.
 fn entry(partition: &TopicPartition, broker: i32) -> String {
     format!("{}:{broker}", partition.partition)
+}
+
+fn parse_entry(topic: &str, entry: &str) -> Option<(TopicPartition, BrokerId)> {
+    let (partition, broker) = entry.split_once(':')?;
+    Some((
+        TopicPartition::new(TopicName::new(topic).ok()?, partition.parse().ok()?),
+        BrokerId(broker.parse().ok()?),
+    ))
+}
+
+fn is_entry_of(topic: &str, entry: &str, partitions: &BTreeSet<TopicPartition>) -> bool {
+    parse_entry(topic, entry).is_some_and(|(partition, _)| partitions.contains(&partition))
 }
 
 fn entries(list: &str) -> Vec<String> {
@@ -171,82 +234,14 @@ pub(super) async fn set(
     Ok(())
 }
 
-/// Whether any of `partitions` is throttled.
-pub(super) async fn is_set(
-    cluster: &Cluster,
-    partitions: &BTreeSet<TopicPartition>,
-) -> Result<bool, ClientError> {
-    let topics: BTreeSet<String> = partitions.iter().map(|partition| partition.topic.to_string()).collect();
-    Ok(Throttles::read(cluster, [], &topics).await?.has_any(partitions))
-}
-
-/// What [`clear`] removed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Cleared {
-    Nothing,
-    /// Only the topics' entries; other reassignments still need the rates.
-    Replicas,
-    /// The topics' entries and the brokers' rates.
-    All,
-}
-
-/// Removes the throttle of `partitions`, and the brokers' rates unless any of `others` is throttled. `was_set`: whether
-/// `partitions` were throttled when the command began to wait.
-pub(super) async fn clear(
-    cluster: &Cluster,
-    partitions: &BTreeSet<TopicPartition>,
-    others: &BTreeSet<TopicPartition>,
-    was_set: bool,
-) -> Result<Cleared, ClientError> {
-    let of_all = partitions.iter().chain(others);
-    let named: BTreeSet<String> = of_all.map(|partition| partition.topic.to_string()).collect();
-    let topics: BTreeSet<String> = partitions.iter().map(|partition| partition.topic.to_string()).collect();
-    let lists = Throttles::read(cluster, [], &named).await?;
-    // The entries disappear if their topic is deleted, but the rates do not.
-    if !lists.has_any(partitions) && !was_set {
-        return Ok(Cleared::Nothing);
-    }
-    let limits_others = lists.has_any(others);
-    // Rates first: if this is interrupted, the remaining entries make a rerun finish the cleanup.
-    if !limits_others {
-        clear_rates(cluster).await?;
-    }
-    let changes = topics.iter().map(|topic| {
-        (
-            ConfigResource::topic(topic),
-            (0..2).filter_map(|side| without(&lists, topic, side, partitions)).collect(),
-        )
-    });
-    cluster.alter_configs(None, &changes.collect::<Vec<_>>(), false).await?;
-    Ok(if limits_others { Cleared::Replicas } else { Cleared::All })
-}
-
-async fn clear_rates(cluster: &Cluster) -> Result<(), ClientError> {
-    let alive: Vec<BrokerId> = cluster.latest().brokers.keys().copied().collect();
-    let rates = Throttles::read(cluster, alive, []).await?.rates;
-    for (id, set) in rates {
-        let changes =
-            (0..2).filter(|&side| set[side].is_some()).map(|side| ConfigChange::delete(RATES[side]));
-        let broker = BrokerId(id);
-        cluster
-            .alter_configs(Some(broker), &[(ConfigResource::broker(broker), changes.collect())], false)
-            .await?;
-    }
-    Ok(())
-}
-
 /// The change that removes the entries of `partitions` from a topic's list.
-fn without(
+pub(super) fn without(
     throttles: &Throttles,
     topic: &str,
     side: usize,
     partitions: &BTreeSet<TopicPartition>,
 ) -> Option<ConfigChange> {
-    let is_ours = |entry: &&String| {
-        partitions.iter().any(|partition| {
-            partition.topic.as_str() == topic && entry.starts_with(&format!("{}:", partition.partition))
-        })
-    };
+    let is_ours = |entry: &&String| is_entry_of(topic, entry, partitions);
     let (ours, others): (Vec<&String>, Vec<&String>) = throttles.list(topic, side).iter().partition(is_ours);
     let ours: Vec<&str> = ours.into_iter().map(String::as_str).collect();
     match (ours.is_empty(), others.is_empty()) {

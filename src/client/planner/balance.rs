@@ -1,12 +1,24 @@
-//! Balances a layout one move at a time. Every move strictly reduces the imbalance of its pass, so each pass
+//! Balances replicas one move at a time. Every move strictly reduces the imbalance of its pass, so each pass
 //! terminates.
 
 use klamm_types::Order as _;
 
 use super::Layout;
 
+/// A move can make another one possible that the racks forbade, so the passes repeat. A second plan then finds nothing.
+pub(super) fn replicas(layout: &mut Layout<'_>, planned: &[usize]) {
+    loop {
+        let before = layout.replicas.clone();
+        racks(layout, planned);
+        counts(layout, planned);
+        if layout.replicas == before {
+            return;
+        }
+    }
+}
+
 /// Spreads each partition over as many racks as possible.
-pub(super) fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
+fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
     for &index in planned {
         loop {
             let replicas = layout.replicas[index].clone();
@@ -30,14 +42,9 @@ pub(super) fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
 }
 
 /// Balances the replicas of each topic, and then the total.
-pub(super) fn replicas(layout: &mut Layout<'_>, planned: &[usize]) {
-    let mut rest = planned;
-    while let [first, ..] = rest {
-        let topic = &layout.placed[*first].partition.topic;
-        let same = rest.iter().take_while(|&&index| layout.placed[index].partition.topic == *topic).count();
-        let (of_topic, others) = rest.split_at(same);
-        even_out(layout, of_topic, |layout, id| layout.of_topic(*first, id), |_, _, _, _| true);
-        rest = others;
+fn counts(layout: &mut Layout<'_>, planned: &[usize]) {
+    for topic in layout.by_topic(planned) {
+        even_out(layout, topic, |layout, id| layout.of_topic(topic[0], id), |_, _, _, _| true);
     }
     // Move a replica only if its topic has more on the source than on the target, so that balanced topics stay
     // balanced.
@@ -92,32 +99,4 @@ fn next_move(
         }
     }
     None
-}
-
-/// Balances preferred leaders by reordering replicas, which copies no data.
-pub(super) fn leaders(layout: &mut Layout<'_>, among: &[usize]) {
-    while let Some((index, after)) = next_leader(layout, among) {
-        layout.set(index, after);
-    }
-}
-
-fn next_leader(layout: &Layout<'_>, among: &[usize]) -> Option<(usize, Vec<i32>)> {
-    let eligible_brokers = layout.eligible_brokers();
-    let gain = |index: usize| {
-        let replicas = &layout.replicas[index];
-        let (position, &least) = replicas
-            .iter()
-            .enumerate()
-            .filter(|(_, id)| eligible_brokers.contains(id))
-            .min_by_key(|(_, id)| layout.leads(**id))?;
-        let gain = layout.leads(*replicas.first()?) - layout.leads(least);
-        (gain >= 2).then_some((gain, index, position))
-    };
-    let (_, index, position) = among
-        .iter()
-        .filter_map(|&index| gain(index))
-        .max_by_key(|(gain, index, _)| (*gain, std::cmp::Reverse(*index)))?;
-    let mut after = layout.replicas[index].clone();
-    after.swap(0, position);
-    Some((index, after))
 }

@@ -4,6 +4,7 @@
 //! its topic, then the fewest overall, preferring a rack that has no other replica of the partition.
 
 mod balance;
+mod leaders;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,9 +14,10 @@ use thiserror::Error;
 /// How a plan may use a broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// Keeps its replicas and may receive more. A `Frozen` broker keeps them but receives none.
+    /// Keeps its replicas and may receive more.
     Eligible,
-    Frozen,
+    /// Keeps its replicas but receives none.
+    Down,
     /// Receives no replicas. The controller rejects any new assignment that names it, so it keeps only those of
     /// partitions that stay as they are.
     Cordoned,
@@ -33,7 +35,13 @@ pub struct Broker {
 #[derive(Debug, Clone)]
 pub struct CurrentAssignment {
     pub partition: TopicPartition,
+    /// The target, if the partition is being reassigned.
     pub replicas: Vec<i32>,
+    pub in_sync: Vec<i32>,
+    /// These count as down, also if only their disks have failed or are full.
+    pub offline: Vec<i32>,
+    /// Balancing leaves a partition that is being reassigned alone.
+    pub is_moving: bool,
     pub size_bytes: u64,
     /// Unplanned partitions only contribute to the brokers' load.
     pub is_planned: bool,
@@ -82,7 +90,7 @@ pub enum PlanError {
     SomeRacks { without: i32, with: i32 },
 }
 
-/// Returns the changes in the order of `placed`.
+/// Returns the changes in the order of `placed`, in which the partitions of a topic must be adjacent.
 pub fn plan(
     placed: &[CurrentAssignment],
     brokers: &[Broker],
@@ -94,15 +102,13 @@ pub fn plan(
         layout.resize(index, options.replication_factor)?;
     }
     planned.retain(|&index| layout.replicas[index].iter().all(|&id| layout.role(id) != Role::Cordoned));
+    planned.retain(|&index| {
+        layout.replicas[index] != placed[index].replicas || (options.balances && !placed[index].is_moving)
+    });
     if options.balances {
-        balance::racks(&mut layout, &planned);
         balance::replicas(&mut layout, &planned);
-        balance::leaders(&mut layout, &planned);
-    } else {
-        let changed: Vec<usize> =
-            planned.into_iter().filter(|&index| layout.replicas[index] != placed[index].replicas).collect();
-        balance::leaders(&mut layout, &changed);
     }
+    leaders::balance(&mut layout, &planned);
     let changes = placed.iter().zip(layout.replicas).filter(|(before, after)| before.replicas != *after);
     Ok(changes
         .map(|(before, after)| Change {
@@ -125,6 +131,8 @@ struct Layout<'a> {
     leads: BTreeMap<i32, i64>,
     /// The number of replicas, by topic and broker.
     of_topic: BTreeMap<(&'a str, i32), i64>,
+    /// The number of partitions, by topic and preferred leader.
+    leads_of_topic: BTreeMap<(&'a str, i32), i64>,
 }
 
 impl<'a> Layout<'a> {
@@ -147,6 +155,7 @@ impl<'a> Layout<'a> {
             load: BTreeMap::new(),
             leads: BTreeMap::new(),
             of_topic: BTreeMap::new(),
+            leads_of_topic: BTreeMap::new(),
         };
         for (index, one) in placed.iter().enumerate() {
             layout.count(index, &one.replicas, 1);
@@ -162,6 +171,7 @@ impl<'a> Layout<'a> {
         }
         if let Some(&first) = replicas.first() {
             *self.leads.entry(first).or_default() += by;
+            *self.leads_of_topic.entry((topic, first)).or_default() += by;
         }
     }
 
@@ -181,8 +191,15 @@ impl<'a> Layout<'a> {
         self.load.get(&id).copied().unwrap_or(0)
     }
 
-    fn leads(&self, id: i32) -> i64 {
-        self.leads.get(&id).copied().unwrap_or(0)
+    /// How many partitions prefer broker `id` as their leader: in the topic of partition `index`, and in total.
+    fn leads(&self, index: usize, id: i32) -> (i64, i64) {
+        let of_topic = self.leads_of_topic.get(&(self.placed[index].partition.topic.as_str(), id));
+        (of_topic.copied().unwrap_or(0), self.leads.get(&id).copied().unwrap_or(0))
+    }
+
+    fn by_topic<'p>(&self, partitions: &'p [usize]) -> Vec<&'p [usize]> {
+        let topic = |index: &usize| &self.placed[*index].partition.topic;
+        partitions.chunk_by(|one, next| topic(one) == topic(next)).collect()
     }
 
     fn of_topic(&self, index: usize, id: i32) -> i64 {
@@ -223,13 +240,19 @@ impl<'a> Layout<'a> {
         free.min_by_key(|&id| (self.in_rack_of(id, replicas), self.of_topic(index, id), self.load(id), id))
     }
 
-    /// The replica to drop: never the preferred leader; otherwise prefer an ineligible broker, then a shared rack, then
-    /// the highest load.
+    /// The replica to drop: never the last one that is in sync; otherwise one that is down; otherwise a follower, with a
+    /// shared rack or the highest load.
     fn most_dispensable(&self, index: usize, replicas: &[i32]) -> Option<i32> {
-        let others = replicas.iter().copied().skip(1);
-        others.max_by_key(|&id| {
-            let is_weak = self.role(id) != Role::Eligible;
-            (is_weak, self.in_rack_of(id, replicas), self.of_topic(index, id), self.load(id), id)
+        let in_sync = &self.placed[index].in_sync;
+        let in_sync_count = replicas.iter().filter(|id| in_sync.contains(id)).count();
+        replicas.iter().copied().max_by_key(|&id| {
+            let is_down = self.role(id) == Role::Down || self.placed[index].offline.contains(&id);
+            // With eligible leader replicas, the ISR becomes empty when its last member goes down.
+            let is_needed =
+                if in_sync.is_empty() { is_down } else { in_sync_count == 1 && in_sync.contains(&id) };
+            let is_follower = replicas.first() != Some(&id);
+            let load = (self.in_rack_of(id, replicas), self.of_topic(index, id), self.load(id));
+            (!is_needed, is_down, is_follower, load, id)
         })
     }
 
@@ -266,177 +289,4 @@ impl<'a> Layout<'a> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// xorshift: the same seed, the same cluster.
-    struct Random(u64);
-
-    impl Random {
-        /// Below `limit`.
-        fn below(&mut self, limit: usize) -> usize {
-            self.0 ^= self.0 << 13;
-            self.0 ^= self.0 >> 7;
-            self.0 ^= self.0 << 17;
-            (self.0 >> 11) as usize % limit
-        }
-    }
-
-    fn brokers(roles: &[Role], racks: Option<i32>) -> Vec<Broker> {
-        let broker = |(index, &role): (usize, &Role)| {
-            let id = i32::try_from(index).unwrap() + 1;
-            Broker { id, rack: racks.map(|racks| format!("r{}", id % racks)), role }
-        };
-        roles.iter().enumerate().map(broker).collect()
-    }
-
-    fn placed(name: &str, replicas: &[i32]) -> CurrentAssignment {
-        let partition = TopicPartition::from_dir_name(name).unwrap();
-        CurrentAssignment { partition, replicas: replicas.to_vec(), size_bytes: 10, is_planned: true }
-    }
-
-    fn targets(changes: &[Change]) -> Vec<(String, Vec<i32>)> {
-        changes.iter().map(|change| (change.partition.to_string(), change.to.clone())).collect()
-    }
-
-    #[test]
-    fn a_decommissioned_broker_is_emptied_and_nothing_else_moves() {
-        use Role::{Eligible, Excluded};
-        let there = [placed("a-0", &[1, 2]), placed("a-1", &[2, 3]), placed("a-2", &[3, 1])];
-        let brokers = brokers(&[Eligible, Eligible, Excluded, Eligible], None);
-        let changes = plan(&there, &brokers, PlanOptions::default()).unwrap();
-        assert_eq!(
-            targets(&changes),
-            [("a-1".to_owned(), vec![2, 4]), ("a-2".to_owned(), vec![4, 1])],
-            "broker 4 has nothing yet, and comes where 3 was"
-        );
-        assert_eq!(changes[0].copied_bytes(), 10);
-    }
-
-    #[test]
-    fn a_replication_factor_adds_and_removes_in_other_racks() {
-        use Role::Eligible;
-        let there = [placed("a-0", &[1])];
-        let brokers = brokers(&[Eligible; 4], Some(2));
-        let options = PlanOptions { replication_factor: Some(2), ..Default::default() };
-        let more = plan(&there, &brokers, options).unwrap();
-        assert_eq!(targets(&more), [("a-0".to_owned(), vec![1, 2])], "3 shares the rack of 1");
-        let there = [placed("a-0", &[1, 3, 2])];
-        let fewer = plan(&there, &brokers, options).unwrap();
-        assert_eq!(targets(&fewer), [("a-0".to_owned(), vec![1, 2])]);
-        let options = PlanOptions { replication_factor: Some(5), ..Default::default() };
-        let error = plan(&there, &brokers, options).unwrap_err();
-        assert!(matches!(error, PlanError::TooFewBrokers { needed: 5, there: 4, .. }));
-    }
-
-    #[test]
-    fn a_broker_that_is_down_keeps_its_replicas_and_gets_no_new_ones() {
-        use Role::{Eligible, Frozen};
-        let there = [placed("a-0", &[1, 3])];
-        let options = PlanOptions { replication_factor: Some(3), ..Default::default() };
-        let some = brokers(&[Eligible, Eligible, Frozen, Frozen], None);
-        let changes = plan(&there, &some, options).unwrap();
-        assert_eq!(targets(&changes), [("a-0".to_owned(), vec![1, 3, 2])]);
-        assert_eq!(
-            plan(&there, &brokers(&[Eligible, Eligible, Frozen], None), PlanOptions::default()).unwrap(),
-            []
-        );
-    }
-
-    #[test]
-    fn no_new_assignment_names_a_cordoned_broker() {
-        use Role::{Cordoned, Eligible, Excluded};
-        let there =
-            [placed("a-0", &[1, 3]), placed("a-1", &[1, 3]), placed("a-2", &[4, 3]), placed("a-3", &[1, 4])];
-        let brokers = brokers(&[Eligible, Eligible, Cordoned, Excluded, Eligible], None);
-        for balances in [false, true] {
-            let changes = plan(&there, &brokers, PlanOptions { balances, ..Default::default() }).unwrap();
-            let changed: Vec<i32> = changes.iter().map(|change| change.partition.partition).collect();
-            assert_eq!(changed, [2, 3], "the others keep their replicas on broker 3");
-            assert!(
-                changes.iter().all(|change| change.to.len() == 2 && !change.to.contains(&3)),
-                "{changes:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn racks_on_only_some_brokers_are_rejected() {
-        let mut some = brokers(&[Role::Eligible; 2], Some(2));
-        some[1].rack = None;
-        let there = [placed("a-0", &[1])];
-        assert_eq!(
-            plan(&there, &some, PlanOptions::default()).unwrap_err(),
-            PlanError::SomeRacks { without: 2, with: 1 }
-        );
-        assert!(plan(&there, &some, PlanOptions { ignores_racks: true, ..Default::default() }).is_ok());
-    }
-
-    /// On random clusters, every plan is valid for a controller and satisfies its options.
-    #[test]
-    fn random_plans_satisfy_their_invariants() {
-        let seed = std::env::var("KLAMM_SEED").ok().and_then(|seed| seed.parse().ok()).unwrap_or(7);
-        let rounds = std::env::var("KLAMM_ROUNDS").ok().and_then(|rounds| rounds.parse().ok()).unwrap_or(300);
-        for round in 0..rounds {
-            let seed = seed + round;
-            check_one(seed);
-        }
-    }
-
-    fn check_one(seed: u64) {
-        let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-        let count = 3 + random.below(5);
-        let racks = [None, Some(2), Some(3)][random.below(3)];
-        let mut roles = vec![Role::Eligible; count];
-        let decommissions = random.below(5) < 2;
-        if decommissions {
-            roles[random.below(count)] = Role::Excluded;
-        }
-        let brokers = brokers(&roles, racks);
-        let factor = 1 + random.below(3.min(count - usize::from(decommissions)));
-        let mut there = Vec::new();
-        for topic in 0..=random.below(5) {
-            for partition in 0..=random.below(11) {
-                let mut ids: Vec<i32> = brokers.iter().map(|broker| broker.id).collect();
-                let replicas: Vec<i32> =
-                    (0..factor).map(|_| ids.swap_remove(random.below(ids.len()))).collect();
-                let mut one = placed(&format!("t{topic}-{partition}"), &replicas);
-                one.size_bytes = random.below(100) as u64;
-                there.push(one);
-            }
-        }
-        let balances = random.below(2) == 0;
-        let options = PlanOptions { balances, ..Default::default() };
-        let changes = plan(&there, &brokers, options).unwrap();
-        let leaving: BTreeSet<i32> =
-            brokers.iter().filter(|broker| broker.role == Role::Excluded).map(|broker| broker.id).collect();
-        let mut load: BTreeMap<i32, i64> =
-            brokers.iter().filter(|b| b.role == Role::Eligible).map(|b| (b.id, 0)).collect();
-        for one in &there {
-            let change = changes.iter().find(|change| change.partition == one.partition);
-            let after = change.map_or(&one.replicas, |change| &change.to);
-            let distinct: BTreeSet<_> = after.iter().collect();
-            assert_eq!(distinct.len(), factor, "seed {seed}: {one:?} {after:?}");
-            assert!(after.iter().all(|id| !leaving.contains(id)), "seed {seed}: {one:?} {after:?}");
-            if !balances {
-                let left = one.replicas.iter().filter(|id| leaving.contains(id)).count();
-                let moved = change.map_or(0, |change| change.adding().count());
-                assert_eq!(moved, left, "seed {seed}: only what must move does");
-            }
-            if balances && let Some(racks) = racks {
-                let rack = |id: &i32| brokers.iter().find(|b| b.id == *id).unwrap().rack.clone();
-                let there: BTreeSet<_> = load.keys().map(rack).collect();
-                let most = factor.min(there.len()).min(usize::try_from(racks).unwrap());
-                let racks: BTreeSet<_> = after.iter().map(rack).collect();
-                assert_eq!(racks.len(), most, "seed {seed}: {one:?} {after:?}");
-            }
-            after.iter().for_each(|id| *load.entry(*id).or_default() += 1);
-        }
-        if balances && racks.is_none() {
-            let least = load.values().min().unwrap();
-            let most = load.values().max().unwrap();
-            assert!(most - least <= 1, "seed {seed}: {load:?}");
-        }
-        assert_eq!(plan(&there, &brokers, options).unwrap(), changes, "seed {seed}: the same again");
-    }
-}
+mod tests;
