@@ -160,6 +160,14 @@ groups:
         annotations:
           summary: "New connections will soon fail."
           description: "Look for a leaking client in `klamm top`. Raise `LimitNOFILE`."
+      - alert: KlammTransactionNotCompleting
+        expr: klamm_transaction_completing_seconds > 60
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A commit or abort does not complete, and blocks committed readers."
+          description: "Run `klamm transactions find-hanging`. Restore the replicas that `klamm topics describe --internal --under-min-isr` lists."
       - alert: KlammCopyIsStale
         # A mirror forgets its last success when it restarts. Without any, the time counts from the first start.
         expr: |

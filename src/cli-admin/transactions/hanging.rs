@@ -12,16 +12,20 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
 use klamm_client::admin::TransactionFilter;
 use klamm_client::{Cluster, Topics};
-use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, parse_duration};
+use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, duration_of_ms, parse_duration};
 
 use super::requests::{ActiveProducer, TransactionDescription};
 use super::show::active_table;
 use super::source::{Source, with_source};
 
+/// A prepared transaction is listed if its last record is this old, and it is still prepared after the pause.
+const COMPLETING_MAX: Duration = Duration::from_secs(60);
+const COMPLETING_PAUSE: Duration = Duration::from_secs(2);
+
 /// Find hanging transactions: open transactions that no coordinator will complete.
 ///
-/// They block read_committed consumers indefinitely and prevent log compaction. Exit code 3: hanging transactions were
-/// found.
+/// They block read_committed consumers indefinitely and prevent log compaction. A commit or abort that is still not
+/// complete a minute after its last record is listed too. Exit code 3: hanging transactions were found.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -62,12 +66,16 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             Source::Directory(_) => source.expand(&args.partitions, output).await?,
         };
         let (mut open, mut errors) = source.producers(&partitions, args.broker.map(BrokerId)).await?;
-        let oldest =
-            SystemClock::new().now_ms() - i64::try_from(args.longer_than.as_millis()).unwrap_or(i64::MAX);
-        open.retain(|one| one.start_offset.is_some() && one.last_timestamp < oldest);
+        let now_ms = SystemClock::new().now_ms();
+        let age = |one: &ActiveProducer| duration_of_ms(now_ms.saturating_sub(one.last_timestamp));
+        open.retain(|one| one.start_offset.is_some() && age(one) > args.longer_than.min(COMPLETING_MAX));
         let (known, more_errors) = known(&source, &open).await?;
         errors.extend(more_errors);
-        open.retain(|one| !is_tracked(one, known.get(&one.producer_id)));
+        let completing = still_completing(&source, &known, output).await?;
+        let is_hanging = |one: &ActiveProducer| {
+            age(one) > args.longer_than && !is_tracked(one, known.get(&one.producer_id))
+        };
+        open.retain(|one| is_hanging(one) || completing.contains(&one.producer_id));
         errors.iter().for_each(|error| output.error(in_one_line(error)));
         if args.json {
             open.iter().try_for_each(|one| output.json(one))?;
@@ -78,15 +86,43 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         if !errors.is_empty() || !complete {
             return Ok(Exit::Failed);
         }
-        if let Some(ActiveProducer { topic, partition, start_offset: Some(offset), .. }) = open.first() {
+        if let Some(ActiveProducer { topic, partition, start_offset: Some(offset), .. }) =
+            open.iter().find(|one| is_hanging(one))
+        {
             output.info(format_args!(
                 "'klamm transactions abort {topic}:{partition}={offset} --execute{}' aborts the first of them",
                 args.connection.target_flag()
             ));
-            return Ok(Exit::Damage);
         }
-        Ok(Exit::Done)
+        Ok(if open.is_empty() { Exit::Done } else { Exit::Damage })
     })
+}
+
+/// Names the transactions that stay prepared, and returns their producer ids. In a directory, the next start completes them.
+async fn still_completing(
+    source: &Source,
+    known: &BTreeMap<i64, TransactionDescription>,
+    output: &mut Output,
+) -> anyhow::Result<BTreeSet<i64>> {
+    let mut producers = BTreeSet::new();
+    let Source::Cluster(cluster) = source else { return Ok(producers) };
+    let again_at = cluster.clock().elapsed() + COMPLETING_PAUSE;
+    for one in known.values().filter(|one| one.state.starts_with("Prepare")) {
+        cluster.clock().wait_until(again_at).await;
+        if source
+            .describe(&one.id)
+            .await?
+            .is_some_and(|now| now.state == one.state && now.started == one.started)
+        {
+            output.warn(format_args!(
+                "transaction {} stays in {} on broker {}; do not abort it: it completes once its partitions and \
+                 __transaction_state have enough in-sync replicas, or when that broker restarts",
+                one.id, one.state, one.coordinator
+            ));
+            producers.insert(one.producer_id);
+        }
+    }
+    Ok(producers)
 }
 
 async fn selected_partitions(

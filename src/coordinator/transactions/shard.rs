@@ -105,6 +105,12 @@ impl Shard {
         self.step(context, |state, step| state.on_topics_deleted(step, &changes.gone))
     }
 
+    /// The transactional ids whose transactions are prepared and not complete, and since when.
+    pub fn completing(&self) -> Vec<(String, i64)> {
+        let prepared = self.state.pending_markers.keys();
+        prepared.filter_map(|id| Some((id.to_string(), self.transaction(id)?.last_update_ms))).collect()
+    }
+
     pub fn transaction_count(&self) -> usize {
         self.state.transactions.len()
     }

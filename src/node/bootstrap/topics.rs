@@ -102,7 +102,7 @@ async fn create_later(core: Arc<Core>, mut waiting: Vec<BootstrapTopic>) {
             warn!("{error}");
         }
         if !again.is_empty() {
-            // One of the brokers is shutting down.
+            // One of the brokers is shutting down, or the quorum has no leader.
             waiting.extend(again);
             core.clock.wait(RETRY_BACKOFF).await;
         }
@@ -113,7 +113,7 @@ fn brokers_needed(core: &Core, topic: &BootstrapTopic) -> i16 {
     topic.replicas.unwrap_or_else(|| core.config().default_replication_factor)
 }
 
-/// Whether the topic exists now. `false` if there are too few brokers and more may join.
+/// Whether the topic exists now. `false` if there are too few brokers and more may join, or no controller answers.
 fn exists(
     core: &Core,
     topic: &BootstrapTopic,
@@ -137,7 +137,11 @@ fn exists(
                 );
             }
         }
-        ErrorCode::InvalidReplicationFactor if core.controller.is_member() => return Ok(false),
+        ErrorCode::InvalidReplicationFactor | ErrorCode::NotController | ErrorCode::RequestTimedOut
+            if core.controller.is_member() =>
+        {
+            return Ok(false);
+        }
         code => {
             let why =
                 result.error_message.as_ref().map_or_else(|| code.message().to_owned(), ToString::to_string);

@@ -20,6 +20,7 @@ use super::slot::Slot;
 /// How many partitions are loaded concurrently, as in Kafka.
 const CONCURRENT_LOADS: usize = 2;
 const READ_BYTES: usize = 1 << 20;
+const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Error)]
 enum LoadError {
@@ -117,6 +118,10 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
             error!(partition = %slot.partition.id(), "cannot load {}: {error}", S::WHAT);
             if let LoadError::Partition(error) = &error {
                 slot.core.note_failure(&slot.partition, error);
+            }
+            // No election follows an error such as EMFILE, which leaves the directory online.
+            if slot.partition.with_leader_log(slot.epoch.0, |_| Ok(())).is_ok() {
+                return after(Arc::clone(slot), RETRY_PAUSE);
             }
             slot.failed(ErrorCode::NotCoordinator);
         }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_coordinator::{LogError, Token, TopicChanges};
@@ -249,10 +250,13 @@ impl<S: Shard> Slot<S> {
         }))
     }
 
-    /// Waits until the log is committed up to `end`.
+    /// Waits until the log is committed up to `end`, for as long as a request may.
     async fn committed(&self, end: Offset) -> Result<(), ErrorCode> {
         let timeout_ms = S::commit_timeout_ms(&self.core.config());
-        let deadline = self.core.clock.elapsed() + duration_of_ms(timeout_ms);
+        self.committed_by(end, self.core.clock.elapsed() + duration_of_ms(timeout_ms)).await
+    }
+
+    async fn committed_by(&self, end: Offset, deadline: Duration) -> Result<(), ErrorCode> {
         for requested in self.flush_at(end).into_iter().chain([self.commit_at(end)]) {
             let is_durable = until_durable(&self.core, &self.partition, &requested, deadline).await;
             if !is_durable.map_err(|error| code_of(&error))? {
@@ -360,8 +364,8 @@ impl<S: Shard> Slot<S> {
         Ok(StepResult { own, side_effects, end: active.end })
     }
 
-    /// Starts side effects once the records of their step are committed. If that fails, the next leader finds the
-    /// pending work in the log.
+    /// Starts side effects once the records of their step are committed. Nothing else repeats them in this leader
+    /// epoch, so the wait has no deadline. If the leadership ends, the next leader finds the pending work in the log.
     fn run_side_effects(self: &Arc<Self>, taken: Result<StepResult<S>, ErrorCode>) {
         // The failure has been logged, and waiting requests have been failed.
         let Ok(StepResult { side_effects, end, .. }) = taken else { return };
@@ -373,8 +377,13 @@ impl<S: Shard> Slot<S> {
         }
         let slot = Arc::clone(self);
         task::spawn(async move {
-            if slot.committed(end).await.is_ok() {
-                S::run(&slot, side_effects);
+            tokio::select! {
+                committed = slot.committed_by(end, Duration::MAX) => {
+                    if committed.is_ok() {
+                        S::run(&slot, side_effects);
+                    }
+                }
+                () = slot.core.stopping() => {}
             }
         });
     }

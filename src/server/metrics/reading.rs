@@ -73,6 +73,8 @@ pub struct BrokerReading {
     pub isr_shrinks: u64,
     pub isr_expansions: u64,
     pub dead_letters_dropped: u64,
+    /// The transactional id that has been completing for the longest time, and the seconds.
+    pub completing: (String, i64),
     pub remote: Arc<RemoteLogs>,
     pub connections: Vec<(Kind, usize)>,
     /// Connections by listener, including listeners without any.
@@ -150,6 +152,14 @@ impl NodeReading {
     }
 }
 
+/// A normal commit has no series, since transactional ids can be many.
+fn longest_completing(broker: &Broker) -> Option<(String, i64)> {
+    const SECONDS_MIN: i64 = 10;
+    let completing = broker.transactions.look(|shard| shard.completing()).into_iter().flatten();
+    let (since_ms, id) = completing.map(|(id, since_ms)| (since_ms, id)).min()?;
+    Some((id, (broker.core.clock.now_ms() - since_ms) / 1_000)).filter(|(_, seconds)| *seconds >= SECONDS_MIN)
+}
+
 impl BrokerReading {
     pub fn take(broker: &Broker, unread: &Unread) -> Self {
         let image = broker.core.image();
@@ -197,6 +207,7 @@ impl BrokerReading {
             replicas,
             topics,
             all_topics,
+            completing: longest_completing(broker).unwrap_or_default(),
             isr_shrinks: surroundings.isr_changes().shrinks(),
             isr_expansions: surroundings.isr_changes().expansions(),
             dead_letters_dropped: broker.shares.dead_letters_dropped.load(Ordering::Relaxed),

@@ -254,6 +254,9 @@ static ROWS: &[Row] = &[
     broker(counter("klamm_dead_letters_dropped_total",
         "Records that share groups archived without a dead letter, because the topic is not a dead-letter topic."),
         |it, out| out.add([], it.dead_letters_dropped)),
+    broker(metric("klamm_transaction_completing_seconds", Kind::Gauge, &["transactional_id"],
+        "Age of the oldest commit or abort that is not complete. Below ten seconds it is 0, with an empty label."),
+        |it, out| out.add([&it.completing.0], it.completing.1)),
 
     // Replicas of this broker
     broker(gauge("kafka_server_replicamanager_partitioncount", "Replicas on this broker."),

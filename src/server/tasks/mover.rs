@@ -9,13 +9,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_metadata::ReplicaDirectory;
-use klamm_protocol::ErrorCode;
 use klamm_replication::Partition;
 use klamm_storage::{Checkpoint, StorageError};
 use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 
 use super::partition_queue::PartitionQueue;
+use super::replica_directories::RETRY_PAUSE;
 use crate::core::Core;
 
 /// The bytes copied per step.
@@ -105,16 +105,31 @@ async fn copy_and_swap(
     let here = assignment(core, partition);
     let there =
         ReplicaDirectory { topic_id: partition.topic_id(), partition: partition.id().partition, directory };
-    let assigned = core.controller.assign_directories(vec![there]).await;
-    assigned.map_err(|code: ErrorCode| StorageError::Rejected(code.message().to_owned()))?;
+    if !assign(core, there).await? {
+        return Ok(false);
+    }
     let worker = Arc::clone(core);
     let moved = Arc::clone(partition);
     let swapped = blocking(move || swap(&worker, &moved)).await;
     if let (Err(_) | Ok(false), Some(here)) = (&swapped, here) {
         // The replica stays where it was. If this cannot be recorded, the next start corrects it.
-        let _ = core.controller.assign_directories(vec![here]).await;
+        let _ = assign(core, here).await;
     }
     swapped
+}
+
+/// Records the directory of a replica, however long the quorum is away. Returns `false` if the broker stops first.
+async fn assign(core: &Core, replica: ReplicaDirectory) -> Result<bool, StorageError> {
+    loop {
+        match core.controller.assign_directories(vec![replica]).await {
+            Ok(_) => return Ok(true),
+            Err(code) if code.is_retriable() && core.controller.is_member() => tokio::select! {
+                () = core.clock.wait(RETRY_PAUSE) => {}
+                () = core.stopping() => return Ok(false),
+            },
+            Err(code) => return Err(StorageError::Rejected(code.message().to_owned())),
+        }
+    }
 }
 
 async fn cancelled(mover: &Mover, partition: &Partition) {

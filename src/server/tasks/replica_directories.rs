@@ -16,7 +16,7 @@ use tracing::{debug, warn};
 
 use crate::core::Core;
 
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
 
 /// The directory assignments that the controller has not recorded yet.
 #[derive(Default)]

@@ -199,6 +199,7 @@ def load(real: Recording) -> Cases:
     node = real.standby
     limit = node.total("process_max_fds")
     for alert, name, good, bad, wait in (("RequestHandlersBusy", IDLE, 0.25, 0.15, 15),
+                                         ("TransactionNotCompleting", "klamm_transaction_completing_seconds", 45, 90, 1),
                                          ("TooManyOpenFiles", "process_open_fds", 0.7 * limit, 0.9 * limit, 10)):
         yield alert, "until a restart", alone({0: node, 20: node.but(name, bad), 50: DOWN, 51: node}, Firing(alert, PROD, "n1", 20 + wait, 49))
         yield alert, "near the threshold", alone({0: node.but(name, good)})
