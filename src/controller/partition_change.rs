@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 use klamm_config::{BrokerConfig, is_true};
 use klamm_metadata::record::{LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS};
 use klamm_metadata::{
-    ConfigResource, Image, LeaderRecoveryState, METADATA_VERSION, MetadataRecord, PartitionRegistration,
-    Topic,
+    ConfigResource, FULL_DIRECTORY, Image, LeaderRecoveryState, METADATA_VERSION, MetadataRecord,
+    PartitionRegistration, Topic,
 };
 use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_types::Uuid;
@@ -144,7 +144,7 @@ impl<'a> PartitionChange<'a> {
         (change != unchanged).then(|| change.into())
     }
 
-    /// A reassignment completes once all target replicas are in sync.
+    /// A reassignment completes once the added replicas are in sync; if the replication factor falls, all that stay.
     fn complete_reassignment(&mut self) {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
@@ -152,8 +152,8 @@ impl<'a> PartitionChange<'a> {
         let stays = |replica: &&i32| !self.removing.contains(replica);
         let isr: Vec<i32> = self.isr.iter().filter(stays).copied().collect();
         let replicas: Vec<i32> = self.replicas.iter().filter(stays).copied().collect();
-        let is_done = !isr.is_empty() && !replicas.is_empty() && replicas.iter().all(|it| isr.contains(it));
-        if is_done {
+        let awaited = if self.adding.len() < self.removing.len() { &replicas } else { &self.adding };
+        if !isr.is_empty() && awaited.iter().all(|it| isr.contains(it)) {
             self.isr = isr;
             self.replicas = replicas;
             self.removing = Vec::new();
@@ -204,6 +204,9 @@ impl<'a> PartitionChange<'a> {
         if let Some(leader) = candidates.into_iter().find(|replica| self.may_lead_cleanly(*replica)) {
             return (leader, false);
         }
+        if let Some(leader) = self.isr.iter().copied().find(|replica| self.lacks_only_space(*replica)) {
+            return (leader, false);
+        }
         if let Some(leader) = self.last_known_leader() {
             return (leader, true);
         }
@@ -217,6 +220,13 @@ impl<'a> PartitionChange<'a> {
     fn may_lead_cleanly(&self, replica: i32) -> bool {
         let from_eligible = self.isr.is_empty() && self.is_elr_enabled && self.eligible.contains(&replica);
         (self.isr.contains(&replica) || from_eligible) && self.is_up(replica)
+    }
+
+    /// Such a replica rejects records, but has all that are committed.
+    fn lacks_only_space(&self, replica: i32) -> bool {
+        self.partition.directory_of(replica) == FULL_DIRECTORY
+            && is_active(self.image, replica)
+            && ![self.leaving, self.stopped_uncleanly].contains(&Some(replica))
     }
 
     /// If the ISR and ELR are empty, the last known leader is the best candidate once it returns.

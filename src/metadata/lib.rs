@@ -34,7 +34,9 @@ pub use promises::{Promises, is_promise};
 pub use record::{MetadataRecord, RecordError};
 pub use replay::{Replay, ReplayError, records_of_file};
 pub use tier_history::TierUse;
-pub use topics::{LeaderRecoveryState, PartitionRegistration, ReplicaDirectory, Topic, Topics};
+pub use topics::{
+    FULL_DIRECTORY, LeaderRecoveryState, PartitionRegistration, ReplicaDirectory, Topic, Topics,
+};
 
 /// The finalized feature that determines which metadata records may be written.
 pub const METADATA_VERSION: &str = "metadata.version";

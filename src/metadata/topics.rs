@@ -11,6 +11,10 @@ use klamm_types::{BrokerId, LeaderEpoch, TopicName, Uuid};
 
 use super::mirror::Mirror;
 
+/// The directory of a replica that should not lead because its disk is full. No broker has it. Kafka's `LOST` would allow
+/// an empty log in place of one whose disk is not mounted.
+pub const FULL_DIRECTORY: Uuid = Uuid(*b"klamm: disk full");
+
 /// Whether the leader came from an unclean election and may have lost records.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum LeaderRecoveryState {

@@ -18,7 +18,7 @@ use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
 use klamm_protocol::{ErrorCode, Records};
-use klamm_storage::{EpochEnd, Log, LogDirectory, StorageError};
+use klamm_storage::{AppendError, EpochEnd, Log, LogDirectory, StorageError};
 use klamm_types::{Backoff, BrokerId, Clock, LeaderEpoch, Offset, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -44,6 +44,8 @@ const CANCEL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The initial backoff when leader and follower disagree about the leader. It doubles with each attempt.
 const LEADER_MISMATCH_BACKOFF: Duration = Duration::from_millis(10);
+/// Records that find no space are fetched in vain.
+const FULL_DISK_BACKOFF: Duration = Duration::from_secs(5);
 /// Keeps a throttled fetcher from spinning if `replica.fetch.backoff.ms` is 0.
 const QUOTA_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
@@ -417,6 +419,11 @@ impl ReplicaFetcher {
                 self.leader_mismatches.remove(&key);
             }
             Ok(false) => self.delay(key),
+            // The directory has logged it.
+            Err(error @ PartitionError::Append(AppendError::DiskFull)) => {
+                self.context.note_failure(&partition, &error);
+                self.delay_for(key, FULL_DISK_BACKOFF);
+            }
             Err(error) => {
                 warn!(partition = %partition.id(), leader = %self.leader, "cannot append the fetched records: {error}");
                 self.context.note_failure(&partition, &error);

@@ -72,7 +72,7 @@ impl Partition {
     /// Appends fetched records, and follows the leader's high watermark and log start offset.
     ///
     /// # Errors
-    /// A batch is corrupt or out of order. Earlier batches may have been appended.
+    /// The disk is full, or a batch is corrupt or out of order. Earlier batches may have been appended.
     pub fn append_fetched(
         &self,
         requested: &FetchPosition,
@@ -85,7 +85,13 @@ impl Partition {
         }
         let log = &mut locked.log;
         let before = log.high_watermark();
-        let appended = append_to(log, sent, requested.leader_epoch, now_ms);
+        let appended = if sent.bytes.is_empty() || log.has_space_to_follow(sent.bytes.len() as u64, now_ms) {
+            append_to(log, sent, requested.leader_epoch, now_ms)
+        } else {
+            // It still follows the log start offset, so that deleting records frees space.
+            let offsets = FetchedData { bytes: &[], ..*sent };
+            append_to(log, &offsets, requested.leader_epoch, now_ms).and(Err(AppendError::DiskFull.into()))
+        };
         debug_assert!(
             log.high_watermark() <= before.max(sent.high_watermark),
             "{} shows records that its leader has not committed",

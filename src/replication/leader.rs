@@ -11,7 +11,7 @@
 //! the ISR is below `min.insync.replicas`, the high watermark does not advance (KIP-966), so the last replicas to leave
 //! the ISR have every committed record.
 
-use klamm_metadata::PartitionRegistration;
+use klamm_metadata::{FULL_DIRECTORY, PartitionRegistration};
 use klamm_protocol::ErrorCode;
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -191,7 +191,9 @@ impl Leader {
             .map(|id| {
                 let known = self.followers.iter().find(|follower| follower.id == *id);
                 let in_sync = registration.isr.contains(id).then_some(now_ms);
-                known.cloned().unwrap_or_else(|| FollowerState::new(*id, in_sync))
+                // A replica that has left for lack of space is not about to join, so the high watermark must not wait for it.
+                let is_full = in_sync.is_none() && registration.directory_of(*id) == FULL_DIRECTORY;
+                known.filter(|_| !is_full).cloned().unwrap_or_else(|| FollowerState::new(*id, in_sync))
             })
             .collect();
         self.check();

@@ -39,6 +39,16 @@ impl DiskSpace {
         self.usable_bytes < reserved_bytes(self) + PAGE_BYTES
     }
 
+    /// Whether less than `eighths` of the reserve, and at least as many MiB, are left for records.
+    pub fn is_nearly_full(self, eighths: u64) -> bool {
+        self.usable_bytes < reserved_bytes(self) + eighths * (reserved_bytes(self) / 8).max(1 << 20)
+    }
+
+    /// Followers may use half of the reserve, so that they can store what a leader with a disk as full has accepted.
+    pub(crate) fn fits_replicated(self, bytes: u64) -> bool {
+        self.usable_bytes >= reserved_bytes(self) / 2 + bytes
+    }
+
     /// Whether next to nothing is left of the reserve.
     pub(crate) fn lacks_reserve(self) -> bool {
         self.usable_bytes < reserved_bytes(self) / 64

@@ -6,7 +6,7 @@ mod failures;
 pub(crate) mod remote;
 pub(crate) mod validation;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use klamm_replication::{Partition, PartitionError, Partitions, Topic};
 use klamm_security::authorization::Operation;
 use klamm_storage::{AppendError, Checkpoint, LogDirectories, ReadError};
 use klamm_types::{BrokerId, Clock, Offset, Uuid};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::error;
 
@@ -35,6 +36,8 @@ pub struct Core {
     pub partitions: Arc<Partitions>,
     pub directories: Arc<LogDirectories>,
     pub failures: Failures,
+    /// The partitions that have had no space for records since the last check of the disks, by topic id and partition.
+    pub(crate) out_of_space: Mutex<BTreeSet<(Uuid, i32)>>,
     pub(crate) remote: Arc<remote::RemoteLogs>,
     /// TLS and SASL for connections to other brokers.
     pub inter_broker_options: ConnectionOptions,
@@ -145,6 +148,9 @@ impl Core {
 
     /// After a storage error on a partition, logs it and checks for failed directories.
     pub fn note_failure(&self, partition: &Partition, error: &PartitionError) {
+        if matches!(error, PartitionError::Append(AppendError::DiskFull)) {
+            self.out_of_space.lock().insert((partition.topic_id(), partition.id().partition));
+        }
         let is_storage = matches!(
             error,
             PartitionError::Storage(_)

@@ -51,6 +51,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
         cluster_id: options.cluster_id.clone(),
         clock: Arc::clone(clock),
         controller: controller.clone(),
+        out_of_space: Default::default(),
         failures: Failures::new(
             Arc::clone(&partitions),
             Arc::clone(directories),

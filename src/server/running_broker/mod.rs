@@ -38,7 +38,7 @@ use crate::metrics::MetricsSource;
 use crate::schema_check::SchemaValidator;
 use crate::tasks::flusher::Flusher;
 use crate::tasks::replica_directories::{self, PendingAssignments};
-use crate::tasks::{cleaner, housekeeping, isr, mover, tier};
+use crate::tasks::{cleaner, full_disks, housekeeping, isr, mover, tier};
 use crate::transactions::verifier::VerifyTransactions;
 
 /// Logs closed concurrently per processor: closing waits for the disk, not for the CPU.
@@ -155,6 +155,7 @@ impl RunningBroker {
         self.spawn_worker(housekeeping::run(core()));
         self.spawn_worker(cleaner::run(core()));
         self.spawn_worker(mover::run(core(), Arc::clone(&broker.mover)));
+        self.spawn_worker(full_disks::run(core()));
         self.spawn_worker(isr::run(core(), Arc::clone(&broker.isr)));
         self.spawn_worker(replica_directories::run(core(), assignments));
         if broker.core.config().tier.url.is_some() {

@@ -3,6 +3,7 @@
 pub(crate) mod cleaner;
 pub(crate) mod fetcher_sources;
 pub(crate) mod flusher;
+pub(crate) mod full_disks;
 pub(crate) mod housekeeping;
 pub(crate) mod isr;
 pub mod leaderless;

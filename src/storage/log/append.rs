@@ -106,6 +106,13 @@ impl Log {
         self.write_as_leader(&incoming, rolled, now_ms)
     }
 
+    /// Whether a follower may append `bytes`.
+    pub fn has_space_to_follow(&self, bytes: u64, now_ms: i64) -> bool {
+        let disk = &self.location.disk;
+        disk.has_space(bytes, Some(now_ms))
+            || disk.space(&self.location.dir).is_ok_and(|it| it.fits_replicated(bytes))
+    }
+
     /// Appends validated, non-transactional batches of one producer with a single write. The result equals that of
     /// calling [`Log::append_as_leader`] for each. Returns `None` and appends nothing if a batch needs individual
     /// handling: it may be a duplicate or out of order, or need a new segment.

@@ -310,6 +310,12 @@ impl Job {
         let mut hints = LeaderHints::default();
         for part in &self.parts {
             let mut response = part.response();
+            if response.error_code == ErrorCode::KafkaStorageError.code()
+                && broker.core.controller.is_member()
+            {
+                response.error_message =
+                    response.error_message.map(|why| format!("broker {}: {why}", broker.core.id).into());
+            }
             if self.call.version >= HINTS_FROM && response.error_code != 0 {
                 let (name, _) = &self.topics[part.topic];
                 response.current_leader =
