@@ -224,6 +224,7 @@ impl Checker<'_> {
         ConnectionOptions {
             connect_timeout: limit,
             request_timeout: limit,
+            transfer_timeout: limit,
             login,
             ..self.options.connection_options()
         }

@@ -3,8 +3,10 @@
 //! Every call can be repeated after a crash. Each retries for up to [`crate::ClientOptions::api_timeout`].
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_net::frames::SLOWEST_BYTES_PER_SECOND;
 use klamm_protocol::messages::alter_mirror_topic_request::{
     AlterMirrorPartition, AlterMirrorTopicRequest, MirrorTopicConfig,
 };
@@ -433,6 +435,10 @@ impl Mirrors {
             }
         }
         let timeout = self.cluster.options().request_timeout;
+        // The requests may share a slow link, and nothing is received while they are sent.
+        let bytes: usize = open.iter().map(|at| writes[*at].0.batches.len()).sum();
+        let sending = Duration::from_secs(bytes as u64 / SLOWEST_BYTES_PER_SECOND);
+        let allowed = (timeout + sending).min(self.cluster.options().transfer_timeout);
         let mut sent = Vec::with_capacity(by_leader.len());
         for (leader, positions) in by_leader {
             let request = WriteMirrorRecordsRequest {
@@ -444,7 +450,7 @@ impl Mirrors {
             };
             let pending = self.cluster.connection(leader, Channel::Produce).await.and_then(|connection| {
                 let version = connection.version_of::<WriteMirrorRecordsRequest>(i16::MAX)?;
-                Ok(connection.start(&request, version, timeout)?)
+                Ok(connection.start(&request, version, allowed)?)
             });
             sent.push((positions, pending));
         }

@@ -21,6 +21,8 @@ pub struct ClientOptions {
     /// The timeout for connecting to one address, including the ApiVersions exchange.
     pub connect_timeout: Duration,
     pub request_timeout: Duration,
+    /// See [`ConnectionOptions::transfer_timeout`].
+    pub transfer_timeout: Duration,
     /// How long a broker may be unresponsive before the client checks with another whether it was fenced.
     pub liveness_timeout: Duration,
     /// How long a broker may refuse connections or respond to nothing, across all attempts and calls, before calls to it
@@ -53,6 +55,7 @@ impl Default for ClientOptions {
             bootstrap_timeout: Duration::from_secs(5),
             connect_timeout: Duration::from_secs(5),
             request_timeout: Duration::from_secs(30),
+            transfer_timeout: Duration::MAX,
             liveness_timeout: Duration::from_secs(5),
             unresponsive_timeout: None,
             backoff: Backoff::default(),
@@ -78,6 +81,7 @@ impl ClientOptions {
             &mut self.bootstrap_timeout,
             &mut self.connect_timeout,
             &mut self.request_timeout,
+            &mut self.transfer_timeout,
             &mut self.api_timeout,
         ] {
             *timeout = limit.min(*timeout);
@@ -105,6 +109,7 @@ impl ClientOptions {
             client_id: self.client_id.as_str().into(),
             connect_timeout: self.connect_timeout,
             request_timeout: self.request_timeout,
+            transfer_timeout: self.transfer_timeout,
             receive_bytes_max: self.receive_bytes_max,
             tls: self.tls.clone(),
             login: self.login.clone(),

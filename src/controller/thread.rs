@@ -105,6 +105,8 @@ pub(super) enum MemberCommand {
     Request { request: Request, listener: Arc<str>, reply: oneshot::Sender<Response> },
     /// The result of a request to another node.
     Response { call: u64, result: Result<Response, CallFailure> },
+    /// A part of the response to a request has arrived.
+    Progress { call: u64 },
     /// AddRaftVoter or RemoveRaftVoter.
     ChangeVoters { request: VoterChangeRequest, reply: oneshot::Sender<Response> },
     /// DescribeQuorum.

@@ -7,6 +7,7 @@ use klamm_client::{
     Address, BrokerMetadata, ClientOptions, ClusterMetadata, Connection, ConnectionCheck, FailedStep,
     ReachedBroker, Step,
 };
+use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_types::BrokerId;
 use tokio::task::JoinSet;
 
@@ -74,6 +75,37 @@ pub(super) async fn check_brokers(
         }
     }
     Ok(reached)
+}
+
+/// Reports brokers of `cluster` that keep listing different brokers. One that is cut off still answers with what it knew.
+pub(super) async fn check_agreement(
+    connections: &[&Connection],
+    cluster: &ClusterMetadata,
+    options: &ClientOptions,
+    report: &mut Report<'_>,
+) -> anyhow::Result<()> {
+    let deadline = options.clock.elapsed() + options.bootstrap_timeout;
+    let request = MetadataRequest { topics: Some(Vec::new()), ..Default::default() };
+    loop {
+        let mut views: BTreeMap<Vec<String>, &str> = BTreeMap::new();
+        for connection in connections {
+            let metadata = connection.call(&request).await.ok().map(|it| ClusterMetadata::new(&it));
+            if let Some(metadata) = metadata.filter(|it| it.cluster_id == cluster.cluster_id) {
+                views.insert(metadata.brokers.keys().map(ToString::to_string).collect(), connection.peer());
+            }
+        }
+        if views.len() < 2 {
+            return Ok(());
+        }
+        if options.clock.elapsed() >= deadline {
+            let views =
+                Vec::from_iter(views.iter().map(|(ids, peer)| format!("{peer} lists {}", ids.join(","))));
+            let why = format!("the brokers disagree about which of them are up: {}", views.join("; "));
+            let remedy = "check the network between the controllers and the broker that some do not list";
+            return report.add(&Finding::failed("metadata", why, Some(remedy.to_owned())));
+        }
+        options.clock.wait(options.backoff.first).await;
+    }
 }
 
 /// Evaluates a connection attempt. `end` is the cluster id that was reached or the step that failed; `None` if the

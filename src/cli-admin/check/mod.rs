@@ -91,13 +91,14 @@ pub fn run(
     let options = args.connection.client_config(output)?.client;
     let mut report = Report::new(output, args.json);
     block_on(0, async {
-        let mut home = None;
+        let mut arrivals = Vec::new();
         for address in &addresses {
-            let arrival = connect::check_bootstrap(address, &options, &mut report).await?;
-            home = home.or(arrival);
+            arrivals.extend(connect::check_bootstrap(address, &options, &mut report).await?);
         }
-        let Some(home) = home else { return Ok(report.exit()) };
+        let Some(home) = arrivals.first() else { return Ok(report.exit()) };
         let reached = connect::check_brokers(&home.metadata, &options, &mut report).await?;
+        let connections = arrivals.iter().map(|it| &it.connection).chain(reached.values());
+        connect::check_agreement(&Vec::from_iter(connections), &home.metadata, &options, &mut report).await?;
         let who = options.login.as_ref().and_then(|login| login.user());
         for topic in &args.topic {
             resources::topic(&home.connection, topic, args.group.is_some(), who, &reached, &mut report)

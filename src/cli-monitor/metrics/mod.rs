@@ -112,7 +112,12 @@ fn client_settings(
     let bootstrap = Bootstrap::parse(&bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
     let mut options = connection.client_config(output)?.client;
     let limit = connection.timeout.time.max(Duration::from_millis(1));
-    for timeout in [&mut options.connect_timeout, &mut options.request_timeout, &mut options.api_timeout] {
+    for timeout in [
+        &mut options.connect_timeout,
+        &mut options.request_timeout,
+        &mut options.transfer_timeout,
+        &mut options.api_timeout,
+    ] {
         *timeout = limit.min(*timeout);
     }
     Ok((bootstrap, options))

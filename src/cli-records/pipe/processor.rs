@@ -115,6 +115,8 @@ pub(super) struct State {
     has_warned: bool,
     has_warned_of_seconds: bool,
     retentions: Retentions,
+    /// A further limit on a batch, after a transaction has timed out.
+    records_max: Option<u64>,
     is_over: bool,
 }
 
@@ -352,7 +354,8 @@ impl Processor<'_> {
     /// Processes one batch: either commits its output and offset, or aborts and leaves it to be retried.
     async fn batch(&mut self, partition: &TopicPartition) -> anyhow::Result<()> {
         let Plan { policy, input, .. } = &mut self.plan;
-        let mut batch = self.state.assigned.batch(partition, policy.records_max, input)?;
+        let records_max = policy.records_max.min(self.state.records_max.unwrap_or(u64::MAX));
+        let mut batch = self.state.assigned.batch(partition, records_max, input)?;
         input.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
         let input = std::mem::take(&mut batch.input);
         let batch = &batch;
@@ -360,7 +363,16 @@ impl Processor<'_> {
             self.state.assigned.advance(partition, batch, false, self.clock.elapsed());
             return Ok(());
         }
-        match self.process(partition, batch, input).await {
+        let began = self.clock.elapsed();
+        let outcome = self.process(partition, batch, input).await;
+        let (took, timeout) = (self.clock.elapsed() - began, self.config.producer.transaction_timeout());
+        self.state.records_max = match outcome {
+            // The same batch would time out again.
+            Err(AbortReason::Cluster(_)) if took >= timeout => Some((batch.records / 2).max(1)),
+            Ok(()) if took < timeout / 4 => self.state.records_max.and_then(|it| it.checked_mul(2)),
+            _ => self.state.records_max,
+        };
+        match outcome {
             Ok(()) => self.state.assigned.advance(partition, batch, true, self.clock.elapsed()),
             Err(reason) => {
                 if self.producer.abort().await.is_err() {

@@ -3,6 +3,8 @@
 //! A request goes to any broker, a specific broker, the controller or a partition leader. A request that was certainly
 //! not sent is retried elsewhere; if it may have been processed, the caller decides. Every wait has a deadline.
 
+mod staleness;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -63,6 +65,8 @@ struct Inner {
     slots: Mutex<HashMap<(BrokerId, Channel), Slot>>,
     outages: Outages,
     bootstrap_time: Mutex<Duration>,
+    /// When the metadata of topics was last compared with that of another broker.
+    compared_at: Mutex<Option<Duration>>,
 }
 
 impl Cluster {
@@ -88,11 +92,13 @@ impl Cluster {
             slots: Mutex::default(),
             outages: Outages::default(),
             bootstrap_time: Mutex::default(),
+            compared_at: Mutex::default(),
         };
         let cluster = Self { inner: Arc::new(inner) };
         let began = cluster.clock().elapsed();
         cluster.metadata(Topics::None).await?;
         *cluster.inner.bootstrap_time.lock() = cluster.clock().elapsed() - began;
+        cluster.watch_for_stale_brokers();
         Ok(cluster)
     }
 
@@ -122,7 +128,12 @@ impl Cluster {
         Box::pin(async move {
             let request = topics.to_request();
             let response = self.retrying(|| async {
-                let response = self.any(&request).await;
+                let mut response = self.any(&request).await;
+                if let Ok(first) = &response
+                    && self.leave_if_stale(first).await
+                {
+                    response = self.any(&request).await;
+                }
                 let is_disconnected =
                     matches!(response, Err(ClientError::Connection(ConnectionError::Disconnected { .. })));
                 // A broker that disconnects before its first Metadata response may require SASL.
@@ -356,7 +367,12 @@ impl Cluster {
             loop {
                 tokio::select! {
                     biased;
-                    () = self.clock().wait(timeout) => break,
+                    () = self.clock().wait(timeout) => {
+                        // On a slow link, the response itself delays the probe.
+                        if connection.progress_at() + timeout <= self.clock().elapsed() {
+                            break;
+                        }
+                    }
                     () = probe() => {}
                 }
             }

@@ -315,6 +315,11 @@ impl Producer {
         self.send_begun_before(now.saturating_sub(self.options.linger));
     }
 
+    /// Lowers the capacity to what the brokers acknowledge in about `time`, so that a flush takes no longer.
+    pub fn limit_backlog(&self, time: Duration) {
+        self.budget.limit_backlog(time);
+    }
+
     /// Whether `buffer.memory` has capacity left, and compression keeps up.
     #[inline]
     pub fn has_capacity(&self) -> bool {

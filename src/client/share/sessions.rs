@@ -33,6 +33,10 @@ pub(super) struct Session {
     has_records: bool,
     /// Consecutive failed fetches.
     failures: u32,
+    /// When the last request was sent. Its locks began no earlier.
+    sent_at: Duration,
+    /// A further limit on a fetch, after a response has taken much of the time of its locks.
+    bytes_max: Option<i32>,
 }
 
 impl ShareConsumer {
@@ -62,7 +66,7 @@ impl ShareConsumer {
                 forgotten: session.known.difference(&session.led).copied().collect(),
                 records_max,
                 is_exact,
-                bytes_max: self.options.fetch_bytes_max,
+                bytes_max: self.options.fetch_bytes_max.min(session.bytes_max.unwrap_or(i32::MAX)),
                 wait: if skips_wait {
                     Duration::ZERO
                 } else if take_turns || self.locks.has_unacknowledged(leader) {
@@ -73,6 +77,7 @@ impl ShareConsumer {
             });
             if fetch.is_some() || !due.is_empty() {
                 session.requested = Some(records_max);
+                session.sent_at = now;
                 let epoch = session.epoch;
                 self.start(leader, epoch, due, fetch);
             }
@@ -121,7 +126,9 @@ impl ShareConsumer {
         response: &Response,
     ) -> Result<(), ClientError> {
         let now = self.clock.elapsed();
-        let renew_at = response.lock.map_or(Duration::MAX, |lock| now + TICK.max(lock / RENEWALS));
+        let sent_at = self.sessions.get(&exchange.leader).map_or(now, |session| session.sent_at);
+        let renew_after = response.lock.map_or(Duration::MAX, |lock| lock / RENEWALS);
+        let renew_at = sent_at.saturating_add(renew_after).max(now + TICK);
         // Handle acknowledgements first, since a record released by this request may be in the response again.
         self.on_acknowledgements(exchange, response, renew_at);
         let mut acquired = Vec::new();
@@ -139,6 +146,13 @@ impl ShareConsumer {
             session.known.clone_from(&fetch.partitions);
             session.fetched_at = now;
             session.has_records = !acquired.is_empty();
+            let transfer = now.saturating_sub(sent_at + fetch.wait);
+            if transfer > renew_after {
+                session.bytes_max =
+                    Some((fetch.bytes_max / 2).clamp(1, self.options.partition_bytes_max.max(1)));
+            } else if session.has_records && transfer < renew_after / 2 {
+                session.bytes_max = session.bytes_max.and_then(|bytes| bytes.checked_mul(2));
+            }
             session.failures =
                 if session.has_records || errors.is_empty() { 0 } else { session.failures + 1 };
         }

@@ -149,6 +149,7 @@ impl Member {
             MemberCommand::Response { call, result } => {
                 self.guard(|member| member.quorum.response(now_ms, call, result));
             }
+            MemberCommand::Progress { call } => self.quorum.response_progress(now_ms, call),
             MemberCommand::ChangeVoters { request, reply } => {
                 let token = self.token(reply, Arc::default());
                 self.guard(|member| member.quorum.change_voters(now_ms, token, request));

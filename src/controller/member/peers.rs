@@ -2,6 +2,7 @@
 //! cannot cause an election. There is one connection per endpoint, and a request that cannot be sent fails immediately.
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::Sender;
@@ -27,6 +28,9 @@ use super::super::thread::{Command, MemberCommand};
 
 /// The first Fetch version that carries the replica id in `replica_state`.
 const REPLICA_STATE_FROM: i16 = 15;
+
+/// How often within its timeout a request is checked for a response that arrives slowly.
+const PROGRESS_CHECKS: u32 = 3;
 
 /// The DescribeCluster endpoint type for controllers.
 const CONTROLLER_ENDPOINTS: i8 = 2;
@@ -92,7 +96,11 @@ async fn run(
         let is_foreign = Arc::clone(&is_foreign);
         while calls.try_join_next().is_some() {}
         calls.spawn(async move {
-            let result = send_request(&slot, &endpoint, &options, &cluster_id, &request).await;
+            let result = tokio::select! {
+                biased;
+                result = send_request(&slot, &endpoint, &options, &cluster_id, &request) => result,
+                never = report_progress(&slot, call, &options, &responses) => match never {},
+            };
             let is_rejected =
                 result.as_ref().is_ok_and(|response| response.error() == ErrorCode::InconsistentClusterId);
             if is_rejected && !is_foreign.swap(true, Ordering::Relaxed) {
@@ -112,14 +120,33 @@ async fn run(
                 }
                 _ => CallFailure::Lost,
             });
-            // The controller thread may have stopped.
-            if let Some(responses) = responses.upgrade().and_then(|responses| responses.lock().clone()) {
-                let _ = responses.send(Command::Member(MemberCommand::Response { call, result }));
-            }
+            report(&responses, MemberCommand::Response { call, result });
         });
     }
     // Let a stopping node's last requests, such as EndQuorumEpoch, complete.
     while calls.join_next().await.is_some() {}
+}
+
+fn report(responses: &ResponseSender, command: MemberCommand) {
+    // The controller thread may have stopped.
+    if let Some(responses) = responses.upgrade().and_then(|responses| responses.lock().clone()) {
+        let _ = responses.send(Command::Member(command));
+    }
+}
+
+async fn report_progress(
+    slot: &Slot,
+    call: u64,
+    options: &ConnectionOptions,
+    responses: &ResponseSender,
+) -> Infallible {
+    loop {
+        let since = options.clock.elapsed();
+        options.clock.wait(options.request_timeout / PROGRESS_CHECKS).await;
+        if slot.lock().await.as_ref().is_some_and(|connection| connection.progress_at() > since) {
+            report(responses, MemberCommand::Progress { call });
+        }
+    }
 }
 
 /// Logs a cluster id mismatch, which retrying will never resolve.

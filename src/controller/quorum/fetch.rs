@@ -164,7 +164,7 @@ impl<L: QuorumLog> Quorum<L> {
             offset: self.log.end_offset(),
             last_fetched_epoch: self.log.last_epoch(),
             high_watermark: self.high_watermark.unwrap_or(Offset::UNKNOWN),
-            bytes_max: self.settings.fetch_bytes_max,
+            bytes_max: self.settings.fetch_bytes_max.min(self.link_bytes_max),
             wait_ms_max,
         }
     }

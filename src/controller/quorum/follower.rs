@@ -12,6 +12,8 @@ use super::role::Role;
 
 /// The interval between UpdateRaftVoter or AddRaftVoter requests.
 const UPDATE_EVERY_MS: i64 = 3_000;
+/// The size of a fetch after a slow one. It takes half a second at 1 Mbit/s.
+const SLOW_LINK_BYTES: usize = 64 << 10;
 
 /// A snapshot chunk from a FetchSnapshot response.
 #[derive(Debug)]
@@ -23,6 +25,17 @@ pub(super) struct Part {
 }
 
 impl<L: QuorumLog> Quorum<L> {
+    /// Notes that the response to `call` is arriving slowly. That is no timeout, but later fetches are smaller, because a
+    /// leader resigns if too few voters fetch in time.
+    pub fn response_progress(&mut self, now_ms: i64, call: u64) {
+        self.link_bytes_max = SLOW_LINK_BYTES;
+        if let Role::Follower(following) = &mut self.role
+            && self.calls.prolong(following.leader_id, call, now_ms + self.settings.request_timeout_ms)
+        {
+            following.fetch_deadline_ms = now_ms + self.settings.fetch_timeout_ms;
+        }
+    }
+
     pub(super) fn tick_follower(&mut self, now_ms: i64) -> Result<(), LogFailure> {
         let Role::Follower(following) = &mut self.role else { return Ok(()) };
         let leader_id = following.leader_id;
@@ -43,7 +56,7 @@ impl<L: QuorumLog> Quorum<L> {
                 epoch: self.state.epoch,
                 snapshot,
                 position,
-                bytes_max: self.settings.fetch_snapshot_bytes_max,
+                bytes_max: self.settings.fetch_snapshot_bytes_max.min(self.link_bytes_max),
             }),
             None => Request::Fetch(self.next_fetch(self.settings.fetch_wait_ms_max)),
         };

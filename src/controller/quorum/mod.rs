@@ -165,6 +165,8 @@ pub struct Quorum<L> {
     high_watermark: Option<Offset>,
     random: SeededRandom,
     calls: Calls,
+    /// A further limit on the size of a fetch, which is low after a slow response.
+    link_bytes_max: usize,
     outputs: Vec<Output>,
 }
 
@@ -190,6 +192,7 @@ impl<L: QuorumLog> Quorum<L> {
             high_watermark: None,
             random: SeededRandom::new(options.seed),
             calls: Calls::default(),
+            link_bytes_max: usize::MAX,
             outputs: Vec::new(),
         };
         // The log may contain an epoch that is newer than the stored election state.
@@ -278,7 +281,12 @@ impl<L: QuorumLog> Quorum<L> {
                 self.calls.back_off(target, until_ms);
                 self.handle_call_failure(now_ms, target, failure);
             }
-            Ok(response) => self.handle_response(now_ms, target, open.request, response)?,
+            Ok(response) => {
+                if !open.is_slow {
+                    self.link_bytes_max = self.link_bytes_max.saturating_mul(2);
+                }
+                self.handle_response(now_ms, target, open.request, response)?;
+            }
         }
         self.tick(now_ms)
     }

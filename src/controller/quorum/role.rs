@@ -132,6 +132,8 @@ pub(super) struct OpenCall {
     pub call: u64,
     pub deadline_ms: i64,
     pub request: super::message::Request,
+    /// Whether its deadline has been moved.
+    pub is_slow: bool,
 }
 
 impl Calls {
@@ -150,7 +152,7 @@ impl Calls {
     pub(super) fn begin(&mut self, target: i32, request: super::message::Request, deadline_ms: i64) -> u64 {
         self.next += 1;
         self.backoff_until_ms.remove(&target);
-        self.open.insert(target, OpenCall { call: self.next, deadline_ms, request });
+        self.open.insert(target, OpenCall { call: self.next, deadline_ms, request, is_slow: false });
         self.next
     }
 
@@ -158,6 +160,14 @@ impl Calls {
     pub(super) fn end(&mut self, call: u64) -> Option<(i32, OpenCall)> {
         let target = self.open.iter().find(|(_, open)| open.call == call).map(|(target, _)| *target)?;
         self.open.remove(&target).map(|open| (target, open))
+    }
+
+    /// Moves the deadline of a request that is in flight to `target`, and returns whether there is one with this id.
+    pub(super) fn prolong(&mut self, target: i32, call: u64, deadline_ms: i64) -> bool {
+        let Some(open) = self.open.get_mut(&target).filter(|open| open.call == call) else { return false };
+        open.deadline_ms = deadline_ms;
+        open.is_slow = true;
+        true
     }
 
     /// Drops the requests that have timed out.

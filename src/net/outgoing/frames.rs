@@ -21,17 +21,19 @@ pub(super) enum FrameError {
 
 /// The next frame without its size; `buffer` retains what was read beyond it. Space for `last_bytes`, the previous
 /// frame's size, is reserved up front, so that a series of large responses is not copied repeatedly.
+/// `on_progress` is called when a part of the frame has arrived.
 pub(super) async fn read_frame(
     socket: &mut ReadHalf,
     buffer: &mut BytesMut,
     last_bytes: usize,
     limit: usize,
+    on_progress: &(dyn Fn() + Sync),
 ) -> Result<Bytes, FrameError> {
-    fill(socket, buffer, 4, 0).await?;
+    fill(socket, buffer, 4, 0, on_progress).await?;
     let announced = (&buffer[..4]).get_i32();
     let size = usize::try_from(announced).ok().filter(|&size| (4..=limit).contains(&size));
     let Some(size) = size else { return Err(FrameError::Size(announced)) };
-    fill(socket, buffer, 4 + size, last_bytes).await?;
+    fill(socket, buffer, 4 + size, last_bytes, on_progress).await?;
     buffer.advance(4);
     Ok(buffer.split_to(size).freeze())
 }
@@ -42,6 +44,7 @@ async fn fill(
     buffer: &mut BytesMut,
     needed: usize,
     last_bytes: usize,
+    on_progress: &(dyn Fn() + Sync),
 ) -> Result<(), FrameError> {
     while buffer.len() < needed {
         let missing = needed - buffer.len();
@@ -55,6 +58,9 @@ async fn fill(
                 "the broker closed it in the middle of a response"
             };
             return Err(FrameError::Io(io::Error::new(io::ErrorKind::UnexpectedEof, why)));
+        }
+        if buffer.len() < needed {
+            on_progress();
         }
     }
     Ok(())

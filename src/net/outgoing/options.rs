@@ -16,7 +16,10 @@ pub struct ConnectionOptions {
     pub client_id: Arc<str>,
     /// Includes the negotiation of API versions.
     pub connect_timeout: Duration,
+    /// Counts from the last byte that was received.
     pub request_timeout: Duration,
+    /// Up to this time, arriving bytes prolong the wait for a response.
+    pub transfer_timeout: Duration,
     pub receive_bytes_max: usize,
     /// Applies to TCP only; `None` is plaintext.
     pub tls: Option<Arc<TlsClient>>,
@@ -32,6 +35,7 @@ impl Default for ConnectionOptions {
             client_id: "klamm".into(),
             connect_timeout: Duration::from_secs(5),
             request_timeout: Duration::from_secs(30),
+            transfer_timeout: Duration::MAX,
             receive_bytes_max: 256 << 20,
             tls: None,
             login: None,

@@ -29,8 +29,8 @@ use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::format::{InputRecord, seconds_warning};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_client::{
-    AppendError, Delivery, DeliveryCause, InvalidRecords, Mark, NewRecord, Producer, ProducerOptions,
-    TopicHandle,
+    AppendError, Bootstrap, Delivery, DeliveryCause, InvalidRecords, Mark, NewRecord, Producer,
+    ProducerOptions, TopicHandle,
 };
 use klamm_record::BatchHeader;
 pub(super) use oversize::{INPUT_BYTES_MAX, SizeLimit};
@@ -147,6 +147,12 @@ impl<'a> Sender<'a> {
         let ProducerOptions { linger, delivery_timeout, .. } = producer_options;
         let (mut producer, delivered) = Producer::start(session.cluster.clone(), producer_options)?;
         configure(&mut producer, options, limit);
+        if let Some(transaction) = options.transaction.as_ref().filter(|it| it.is_repeatable)
+            && matches!(session.cluster.bootstrap(), Bootstrap::Addresses(_))
+        {
+            // A transaction is due after half of its timeout at the latest, and must then be flushed and committed.
+            producer.limit_backlog(transaction.timeout / 4);
+        }
         let (forward, events) = std::sync::mpsc::channel();
         session.runtime.spawn(waiting::forward(
             delivered,
@@ -357,6 +363,11 @@ impl<'a> Sender<'a> {
         self.transaction.as_ref().is_some_and(Transaction::is_due)
     }
 
+    /// The timeout of the open transaction, if that has passed.
+    pub(super) fn exceeded_timeout(&self) -> Option<Duration> {
+        self.transaction.as_ref()?.exceeded_timeout()
+    }
+
     pub(super) fn due_in(&self) -> Option<Duration> {
         self.transaction.as_ref()?.due_in()
     }
@@ -404,6 +415,9 @@ impl<'a> Sender<'a> {
     /// Aborts the open transaction, and says what is not committed.
     pub(super) fn give_up(&mut self) {
         if let Some(transaction) = self.transaction.as_ref().filter(|it| it.is_open()) {
+            if transaction.is_in_doubt {
+                return self.reporter.report_doubt(self.output);
+            }
             let remark = transaction.abort(&mut self.producer, self.reporter.has_halted());
             self.reporter.report_abort(&remark.unwrap_or_default(), self.output);
         }

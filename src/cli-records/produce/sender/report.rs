@@ -223,6 +223,16 @@ impl Reporter {
         self.committed = self.counts;
     }
 
+    pub(super) fn report_doubt(&self, output: &mut Output) {
+        let what = match self.committed.tag {
+            0 => "the records".to_owned(),
+            last => format!("the records after {}", self.inputs.name(last)),
+        };
+        output.error(format_args!(
+            "{what} may still be committed, all or none; read the topic before you send them again"
+        ));
+    }
+
     pub(super) fn report_abort(&self, remark: &str, output: &mut Output) {
         let what = match self.committed.tag {
             0 => "no records were committed".to_owned(),

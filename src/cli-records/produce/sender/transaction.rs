@@ -93,6 +93,8 @@ pub(super) struct Transaction<'a> {
     /// When it was begun, by the wall clock, which also runs while the machine is suspended.
     begun_ms: i64,
     pub(super) waits_for_space: bool,
+    /// Whether its commit has got no response.
+    pub(super) is_in_doubt: bool,
 }
 
 impl<'a> Transaction<'a> {
@@ -108,6 +110,7 @@ impl<'a> Transaction<'a> {
             records: 0,
             begun_ms: 0,
             waits_for_space: false,
+            is_in_doubt: false,
         }
     }
 
@@ -255,10 +258,9 @@ impl<'a> Transaction<'a> {
 
     pub(super) fn commit(&mut self, producer: &mut Producer) -> Result<(), SendError> {
         self.wait_for_space();
-        self.session
-            .runtime
-            .block_on(self.session.reporting(COORDINATOR, producer.commit()))
-            .map_err(|error| self.explain(error))?;
+        let committed = self.session.runtime.block_on(self.session.reporting(COORDINATOR, producer.commit()));
+        self.is_in_doubt = matches!(committed, Err(TransactionError::Unknown(_)));
+        committed.map_err(|error| self.explain(error))?;
         *self = Self {
             has_committed: true,
             waits_for_space: self.waits_for_space,
@@ -293,11 +295,15 @@ impl<'a> Transaction<'a> {
         producer.take_over();
     }
 
+    pub(super) fn exceeded_timeout(&self) -> Option<Duration> {
+        let age = self.session.clock.elapsed().saturating_sub(self.since?);
+        Some(self.options.timeout).filter(|timeout| age >= *timeout && !self.is_in_doubt)
+    }
+
     fn explain(&self, error: TransactionError) -> SendError {
-        let Session { cluster, clock, .. } = self.session;
-        let age = self.since.map_or(Duration::ZERO, |since| clock.elapsed().saturating_sub(since));
+        let cluster = &self.session.cluster;
         match error {
-            TransactionError::Fenced { .. } if age >= self.options.timeout && !self.is_repeatable() => {
+            TransactionError::Fenced { .. } if self.exceeded_timeout().is_some() && !self.is_repeatable() => {
                 timed_out(self.options.timeout)
             }
             TransactionError::Rejected(error)

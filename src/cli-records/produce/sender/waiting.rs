@@ -155,7 +155,8 @@ impl Sender<'_> {
             has_capacity = self.wait_briefly(Producer::wait_for_capacity);
             self.report_deliveries()?;
         }
-        Ok(())
+        // On a slow link, one block of input takes longer than a transaction may.
+        self.transaction.as_mut().map_or(Ok(()), super::Transaction::check_time)
     }
 
     /// Returns whether `wait` has ended before it was time to look at signals and reports.

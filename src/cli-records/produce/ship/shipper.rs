@@ -13,7 +13,7 @@ use klamm_client::denial::is_denial;
 use klamm_client::shipping::{Evidence, History};
 use klamm_client::{ConsumerOptions, IsolationLevel, Mark};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, TopicName, TopicPartition, random};
+use klamm_types::{Order as _, TopicName, TopicPartition, print_duration, random};
 
 use super::agreement::Destination;
 use super::content::FileError;
@@ -107,12 +107,16 @@ impl<'a> Shipper<'a> {
         loop {
             let commits = self.commits;
             let Err(error) = self.attempt() else { return Ok(()) };
+            let exceeded = self.sender.exceeded_timeout().filter(|_| error.may_pass(false));
             self.sender.roll_back();
             attempts = if self.commits > commits { 1 } else { attempts + 1 };
             let is_repeated = error.may_pass(waits) && (waits || attempts < ATTEMPTS_MAX);
-            let error = match error {
-                SendError::Interrupted => return Ok(()),
-                error => anyhow::Error::from(error),
+            let error = match (error, exceeded.map(print_duration)) {
+                (SendError::Interrupted, _) => return Ok(()),
+                (_, Some(timeout)) => {
+                    anyhow!("the transaction timed out after {timeout} (transaction.timeout.ms)")
+                }
+                (error, None) => anyhow::Error::from(error),
             };
             // That error alone would end the command quietly, with exit code 0.
             if StdoutClosed::is_in(&error) {

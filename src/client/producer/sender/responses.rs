@@ -18,6 +18,9 @@ use crate::address::Bootstrap;
 use crate::config::Acks;
 use crate::error::{BrokerError, ClientError};
 
+/// How long a leader with a full disk has to hand over to another replica.
+const HANDOVER_WAIT: Duration = Duration::from_secs(10);
+
 impl Sender {
     pub(super) fn on_response(
         &mut self,
@@ -167,7 +170,9 @@ impl Sender {
             Some(why) if why.contains(DISK_FULL) => {
                 let cause = DeliveryCause::DiskFull(why.clone());
                 self.routes[queue].disk_full = Some(why.clone());
-                let outcome = if self.waits_for_space() {
+                let may_move =
+                    self.is_replicated(queue) && self.now() < self.routes[queue].progress_at + HANDOVER_WAIT;
+                let outcome = if may_move || self.waits_for_space() {
                     Outcome::Retry { maybe_written: false, why }
                 } else {
                     Outcome::Rejected
@@ -240,6 +245,7 @@ impl Sender {
             self.transaction_failed(error);
             self.halt_if_fatal(error);
         }
+        self.budget.note_delivery(batch.weight, after);
         self.budget.release(batch.weight);
         let route = &self.routes[queue];
         // The caller may have dropped the receiver.

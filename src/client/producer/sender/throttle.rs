@@ -8,7 +8,6 @@ use klamm_types::{Boxed, BrokerId, Clock};
 use tokio::sync::watch;
 
 use super::Sender;
-use crate::config::Acks;
 
 /// The total throttle time that is worth a report.
 const NOTICEABLE: Duration = Duration::from_secs(1);
@@ -41,12 +40,10 @@ impl Sender {
     pub(super) fn throttle(&mut self, broker: BrokerId, time: Duration) {
         let now = self.now();
         let until = now + time;
-        // With acks=0 there is no response: a quota shows only as a socket that is slow to accept requests.
-        if !time.is_zero() || self.options.acks == Acks::None {
-            for &queue in &self.active {
-                if self.routes[queue].leader == Some(broker) {
-                    self.routes[queue].queue.restart_timeout(until);
-                }
+        // Under a quota or on a slow link, batches wait long for their turn although the broker responds.
+        for &queue in &self.active {
+            if self.routes[queue].leader == Some(broker) {
+                self.routes[queue].queue.restart_timeout(until);
             }
         }
         let throttling = &mut self.throttling;

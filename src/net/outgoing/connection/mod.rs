@@ -6,6 +6,8 @@
 //! [`Connection::start`] calls is the order on the wire. Any fault (an oversized frame, a response out of order, a
 //! timeout) breaks the whole connection: every in-flight request fails with the same reason, and none completes twice.
 
+mod tasks;
+
 use std::collections::VecDeque;
 use std::io;
 use std::marker::PhantomData;
@@ -13,7 +15,7 @@ use std::sync::Arc;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use klamm_protocol::frame::{self, ResponseHeader};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
@@ -26,7 +28,6 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::address::Address;
 use super::error::ConnectionError;
-use super::frames::{FrameError, READ_STEP_BYTES, WRITE_SLICES_MAX, read_frame, write_all};
 use super::options::ConnectionOptions;
 use super::stream::{self, Dial, Dialed, Endpoint, ReadHalf, Target, WriteHalf};
 use super::versions::ApiVersions;
@@ -36,8 +37,6 @@ const FALLBACK_DELAY_MAX: Duration = Duration::from_secs(1);
 
 /// The first bytes of a TLS alert, which arrive in place of a frame size if the listener uses TLS.
 const TLS_ALERT: i32 = 0x1503;
-
-const SIZE_BYTES: usize = 4;
 
 type ResponseFrame = Result<Bytes, ConnectionError>;
 
@@ -74,6 +73,7 @@ struct Queue {
     next_correlation_id: i32,
     /// When the last request was queued, or the last response has come.
     used_at: Duration,
+    progress_at: Duration,
     broken: Option<ConnectionError>,
     /// Requests that are held back during reauthentication.
     held: Option<Vec<(Outgoing, Option<Waiting>)>>,
@@ -242,6 +242,7 @@ impl Connection {
             waiting: VecDeque::new(),
             next_correlation_id: 0,
             used_at: options.clock.elapsed(),
+            progress_at: Duration::ZERO,
             broken: None,
             held: None,
         };
@@ -255,8 +256,8 @@ impl Connection {
             keeper: OnceLock::new(),
         });
         // The tasks hold the shared state weakly: what nobody waits for need not be read.
-        let reader = task::spawn(read_responses(Arc::downgrade(&shared), halves.0));
-        let writer = task::spawn(write_requests(Arc::downgrade(&shared), halves.1, queued));
+        let reader = task::spawn(tasks::read_responses(Arc::downgrade(&shared), halves.0));
+        let writer = task::spawn(tasks::write_requests(Arc::downgrade(&shared), halves.1, queued));
         let _ = shared.tasks.set([reader.abort_handle(), writer.abort_handle()]);
         Self { shared }
     }
@@ -285,6 +286,11 @@ impl Connection {
         let queue = self.shared.queue.lock();
         let since_use = self.shared.options.clock.elapsed().saturating_sub(queue.used_at);
         if queue.waiting.is_empty() { since_use } else { Duration::ZERO }
+    }
+
+    /// When a part of a response last arrived.
+    pub fn progress_at(&self) -> Duration {
+        self.shared.queue.lock().progress_at
     }
 
     pub(super) fn options(&self) -> &ConnectionOptions {
@@ -454,16 +460,16 @@ impl InFlight {
                 if let Some(start) = start {
                     start.await;
                 }
-                self.shared.options.clock.wait(self.timeout).await;
+                self.shared.time_out(self.timeout).await
             };
             tokio::select! {
                 biased;
                 response = self.receiver => response.unwrap_or_else(|_| Err(self.shared.gone())),
-                () = timer => {
+                after = timer => {
                     let late = ConnectionError::TimedOut {
                         peer: Arc::clone(&self.shared.peer),
                         api: self.api,
-                        after: self.timeout,
+                        after,
                     };
                     self.shared.break_with(&late);
                     Err(late)
@@ -495,6 +501,22 @@ impl Queue {
 }
 
 impl Shared {
+    /// Resolves after `timeout` without progress, with the time that it has waited.
+    async fn time_out(&self, timeout: Duration) -> Duration {
+        let ConnectionOptions { clock, transfer_timeout, .. } = &self.options;
+        let began = clock.elapsed();
+        let mut allowed = timeout;
+        loop {
+            clock.wait_until(began.saturating_add(allowed)).await;
+            let progress = self.queue.lock().progress_at.saturating_sub(began);
+            let prolonged = progress.saturating_add(timeout).min(*transfer_timeout);
+            if prolonged <= allowed {
+                return allowed;
+            }
+            allowed = prolonged;
+        }
+    }
+
     fn queue_request(
         &self,
         api: ApiKey,
@@ -606,66 +628,6 @@ fn decode<R: Request>(peer: &Arc<str>, frame: Bytes, version: i16) -> Result<R::
     let mut decoder = Decoder::new(frame);
     ResponseHeader::decode(&mut decoder, R::KEY, version).map_err(error)?;
     R::Response::decode(&mut decoder, version).map_err(error)
-}
-
-/// Reads frames until the socket or the last owner ends.
-async fn read_responses(shared: std::sync::Weak<Shared>, mut socket: ReadHalf) {
-    let Some(limit) = shared.upgrade().map(|shared| shared.options.receive_bytes_max) else { return };
-    let mut buffer = BytesMut::with_capacity(READ_STEP_BYTES);
-    let mut last_bytes = 0;
-    loop {
-        let frame = read_frame(&mut socket, &mut buffer, last_bytes, limit).await;
-        last_bytes = frame.as_ref().map_or(0, Bytes::len);
-        let Some(shared) = shared.upgrade() else { return };
-        if let (Some(traffic), Ok(frame)) = (&shared.options.traffic, &frame) {
-            traffic.received(SIZE_BYTES + frame.len());
-        }
-        let outcome = match frame {
-            Ok(frame) => shared.deliver(frame),
-            Err(FrameError::Size(size)) => {
-                Err(ConnectionError::FrameSize { peer: Arc::clone(&shared.peer), size, max: limit })
-            }
-            Err(FrameError::Io(error)) if error.kind() == io::ErrorKind::InvalidData => {
-                Err(insecure(&shared.peer, &error))
-            }
-            Err(FrameError::Io(error)) => Err(shared.disconnected(&error.to_string())),
-        };
-        if let Err(error) = outcome {
-            shared.break_with(&error);
-            return;
-        }
-    }
-}
-
-/// Writes queued requests until the queue or the socket ends.
-async fn write_requests(
-    shared: std::sync::Weak<Shared>,
-    mut socket: WriteHalf,
-    mut queued: mpsc::UnboundedReceiver<Outgoing>,
-) {
-    let mut batch: Vec<Outgoing> = Vec::new();
-    while queued.recv_many(&mut batch, WRITE_SLICES_MAX).await > 0 {
-        let pieces = batch.iter_mut().flat_map(|request| request.pieces.drain(..));
-        let mut pieces: VecDeque<Bytes> = pieces
-            .filter_map(|piece| match piece {
-                EncodedPiece::Bytes(bytes) => Some(bytes),
-                // Requests carry their records inline; only a broker's response has gaps.
-                EncodedPiece::Gap { .. } => None,
-            })
-            .collect();
-        if let Some(traffic) = shared.upgrade().and_then(|shared| shared.options.traffic.clone()) {
-            traffic.sent(batch.len(), pieces.iter().map(Bytes::len).sum());
-        }
-        if let Err(error) = write_all(&mut socket, &mut pieces).await {
-            if let Some(shared) = shared.upgrade() {
-                shared.break_with(&shared.disconnected(&error.to_string()));
-            }
-            return;
-        }
-        for written in batch.drain(..).filter_map(|request| request.written) {
-            let _ = written.send(());
-        }
-    }
 }
 
 #[cfg(test)]

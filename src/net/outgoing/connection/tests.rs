@@ -1,5 +1,6 @@
 //! One connection against brokers that answer from a script.
 
+use bytes::BytesMut;
 use klamm_protocol::messages::api_versions_response::ApiVersion;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::metadata_response::MetadataResponse;
@@ -8,6 +9,7 @@ use klamm_types::ManualClock;
 use tokio::io::AsyncWriteExt as _;
 
 use super::*;
+use crate::outgoing::frames::{READ_STEP_BYTES, read_frame};
 
 /// The mock broker implements `Dial` of this crate as a dependency, which is another trait than the one under test.
 struct Fake(mock_broker::MockBroker);
@@ -108,7 +110,7 @@ async fn cve_2022_34917_an_announced_size_is_rejected_or_waited_for_but_never_al
     theirs.write_all(&(200i32 << 20).to_be_bytes()).await.unwrap();
     theirs.write_all(&[0; 1000]).await.unwrap();
     drop(theirs);
-    assert!(read_frame(&mut read, &mut buffer, 0, 256 << 20).await.is_err());
+    assert!(read_frame(&mut read, &mut buffer, 0, 256 << 20, &|| ()).await.is_err());
     assert!(buffer.capacity() <= 2 * READ_STEP_BYTES, "{}", buffer.capacity());
 }
 

@@ -6,7 +6,7 @@ use nix::sys::signal::Signal::{SIGCONT, SIGKILL, SIGSTOP, SIGTERM};
 
 use super::{LogDir, words};
 use crate::support::ports::free_port;
-use crate::support::{Process, Server, klamm};
+use crate::support::{Process, Server, eventually_blocking, klamm};
 
 fn produce(address: &str, flags: &str) -> Process {
     Process::with_input(
@@ -55,7 +55,7 @@ fn wait_outlasts_a_late_broker_and_the_delivery_timeout_until_a_signal() {
 #[test]
 fn wait_comes_before_an_audit_and_outlasts_a_suspended_holder() {
     let dir = LogDir::new();
-    let mut holder = Process::with_input(&mut dir.command(&words("produce t --report")), "first\n");
+    let holder = Process::with_input(&mut dir.command(&words("produce t --report")), "first\n");
     holder.line();
     holder.suspend(SIGSTOP);
     let mut producer =
@@ -95,6 +95,18 @@ fn a_shipper_reports_an_outage_also_if_it_has_only_a_position_to_send() {
     let _broker = Server::at(dir.0.path(), &["--listen", &address]);
     shipper.wait_for_log("continuing after");
     shipper.stop_with(SIGTERM).succeeded();
+}
+
+#[test]
+fn a_commit_without_a_response_is_not_called_aborted() {
+    let broker = Server::start(&[]);
+    let flags = "--transactional-id x -X request.timeout.ms=2000 -X default.api.timeout.ms=3000";
+    let mut producer = produce(broker.address(), flags);
+    eventually_blocking("the record", || broker.run(&["count", "t", "--uncommitted"]).out == "1\n");
+    broker.signal(SIGSTOP);
+    let message = producer.finish().failed(1);
+    broker.signal(SIGCONT);
+    assert!(message.contains("may still be committed") && !message.contains("aborted"), "{message}");
 }
 
 #[test]
