@@ -66,6 +66,7 @@ class Networks:
         self.tag = f"klamm{os.getpid()}-{next(numbers)}"
         self.nodes = range(count + 1)
         self.broken = set()
+        self.slowed = set()
         try:
             for node in self.nodes:
                 command("ip", "netns", "add", self.space(node))
@@ -106,7 +107,24 @@ class Networks:
         command("ip", "-n", self.space(sender), "neigh", "replace", self.address(receiver), "lladdr", NOWHERE, "dev", "eth0", "nud", "permanent")
         self.broken.add((sender, receiver))
 
+    def slow(self, node, mbits):
+        """The node's link, to clients and to other nodes, passes so many Mbit/s in each direction."""
+        for space, device in ((self.space(node), "eth0"), (self.space(CLIENTS), f"node{node}")):
+            command("tc", "-n", space, "qdisc", "replace", "dev", device, "root", "tbf", "rate", f"{mbits}mbit", "burst", "16k", "latency", "200ms")
+            self.slowed.add((space, device))
+
+    def why_no_slow_links(self):
+        try:
+            self.slow(1, 1)
+        except OSError as error:
+            return str(error)
+        self.mend()
+        return None
+
     def mend(self):
+        for space, device in self.slowed:
+            command("tc", "-n", space, "qdisc", "del", "dev", device, "root", check=False)
+        self.slowed.clear()
         for sender, receiver in self.broken:
             command("ip", "-n", self.space(sender), "neigh", "del", self.address(receiver), "dev", "eth0", check=False)
         self.broken.clear()
@@ -182,12 +200,12 @@ class Node:
             self.process.send_signal(signal.SIGCONT)
         self.is_paused = False
 
-    def fill(self):
-        """Leaves no byte free. Done again while it is full, since a node may delete something."""
+    def fill(self, left=0):
+        """Leaves so many bytes free. Done again while it is full, since a node may delete something."""
         self.is_filled = True
         with contextlib.suppress(OSError):
-            free = os.statvfs(self.place).f_bavail * os.statvfs(self.place).f_frsize
-            if free:
+            free = os.statvfs(self.place).f_bavail * os.statvfs(self.place).f_frsize - left
+            if free > 0:
                 with open(self.place / f"ballast-{time.monotonic_ns()}", "wb") as ballast:
                     os.posix_fallocate(ballast.fileno(), 0, free)
 

@@ -2,6 +2,9 @@
 work. Nothing that was acknowledged with acks=all is lost, doubled or out of order; readers see one log; commits never
 go back; transactions are seen whole or not at all; in the end all replicas hold the same bytes, and `klamm verify` finds nothing.
 
+After each fault of the first case, all work must complete: see `convergence`. The same holds for those of `long_faults`, of which a
+sample has two.
+
 The same holds where some nodes run Apache Kafka, and a node's program is replaced as a further kind of fault. A sample leaves that out.
 
 The plan of faults follows from a seed, which is printed. For a longer run:
@@ -28,7 +31,9 @@ import time
 from pathlib import Path
 
 import history
+import long_faults
 import transacted
+from convergence import Convergence
 from harness import HERE, PEERS_HOME, Mismatch, klamm, run_klamm, shorten, tail, wait_until
 from history import History, value
 from mixed import Kafka, Klamm, Layout, MixedCluster
@@ -45,6 +50,7 @@ SETTINGS = ["min.insync.replicas=2", "default.replication.factor=3", "offsets.to
 FAULTS = int(os.environ.get("CHAOS_FAULTS", "9"))
 MIXED_FAULTS = int(os.environ.get("CHAOS_FAULTS", "100"))
 KAFKA, KLAMM = Kafka(os.environ.get("CHAOS_KAFKA", "4.4.0")), Klamm()
+SEED = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
 ROUNDS = int(os.environ.get("CHAOS_ROUNDS", "1"))
 RECORDS = int(os.environ.get("CHAOS_RECORDS", "0"))
 RATE = os.environ.get("CHAOS_RATE", "500")
@@ -462,7 +468,7 @@ def mixed_cluster(folder, count, settings, **options):
 
 def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster, make_storm=Storm, more_findings=lambda _: []):
     """A whole run: a cluster, its clients, faults, and the judgement."""
-    seed = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
+    seed = SEED
     print(f"        seed {seed}", flush=True)
     rng = random.Random(seed)
     folder = Path(os.environ.get("CHAOS_KEEP", world.folder)) / f"chaos-{title}-{seed}"
@@ -616,9 +622,16 @@ def differences(held):
     return f"lengths {({number: len(log) for number, log in held.items()})}, the same up to byte {first}"
 
 
-def all_faults(storm, clients, count=FAULTS):
+def faults_with_convergence(storm, clients):
+    with contextlib.closing(Convergence(storm.cluster)) as convergence:
+        convergence.start()
+        all_faults(storm, clients, after_each=convergence.await_all)
+
+
+def all_faults(storm, clients, count=FAULTS, after_each=lambda: None):
     for turn, strike in enumerate(storm.plan(count)):
         storm.strike(*strike)
+        after_each()
         if turn % 5 == 4:
             clients.churn(turn)
     while clients.acknowledged() < RECORDS:
@@ -645,8 +658,10 @@ def cases(world, book):
     book.case("the checker finds every violation that is planted", sound_checker)
     if world.target != "klamm":
         return
-    book.case("faults of every kind lose, double and reorder nothing", run, world, "faults", 4, 6, 1, all_faults)
+    book.case("faults of every kind lose, double and reorder nothing", run, world, "faults", 4, 6, 1, faults_with_convergence)
     book.case("nor do bounces while 20 partitions are reassigned", run, world, "bounces", 5, 20, 20, bounces)
+    for fault in world.sample.sample(long_faults.FAULTS, 2) if world.sample else long_faults.FAULTS:
+        book.case(fault.__doc__, long_faults.run, Path(os.environ.get("CHAOS_KEEP", world.folder)), fault, SEED)
     if world.sample is None:
         book.case(f"nor do faults on a mixed cluster with {KAFKA}", run, world, "mixed", 4, 6, 1,
                   functools.partial(all_faults, count=MIXED_FAULTS), mixed_cluster, MixedStorm)
