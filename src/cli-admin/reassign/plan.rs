@@ -104,7 +104,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 0 if changes.is_empty() => output.info("no partition has to move"),
                 0 => {}
                 count => {
-                    output.info(format_args!("the plan lists {} in progress", plural(count, "reassignment")))
+                    output.info(format_args!("the plan lists {} in progress", plural(count, "reassignment")));
                 }
             }
         }

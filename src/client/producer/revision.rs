@@ -132,7 +132,7 @@ impl Revision {
                     return revision.skip(tag, why);
                 }
                 (.., Some(why)) => {
-                    revision.retimed.get_or_insert_with(|| (Tags::default(), why.to_owned())).0.push(tag)
+                    revision.retimed.get_or_insert_with(|| (Tags::default(), why.to_owned())).0.push(tag);
                 }
                 (.., None) => time_ms = record.timestamp_ms,
             }

@@ -40,7 +40,7 @@ pub(super) fn parse(line: &[u8], object: &mut Object<'_>) -> Option<()> {
 fn keys_of_first_line(line: &[u8]) -> HashSet<&[u8]> {
     let mut keys = HashSet::new();
     for_each_item(line, |item| {
-        keys.extend((item.is_in_first_line && item.value.is_some()).then_some(item.key))
+        keys.extend((item.is_in_first_line && item.value.is_some()).then_some(item.key));
     });
     keys
 }
