@@ -111,9 +111,7 @@ impl Throttles {
 
     /// The partitions that have entries of their own.
     pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
-        self.replicas.iter().flat_map(|(topic, lists)| {
-            lists.iter().flatten().filter_map(|it| Some(parse_entry(topic, it)?.0))
-        })
+        (0..2).flat_map(|side| self.listed(side)).map(|(partition, _)| partition)
     }
 
     /// The changes that add the entries of `partitions` to a topic's lists again.
@@ -127,11 +125,11 @@ impl Throttles {
         (0..2).filter_map(of_side).collect()
     }
 
-    /// The replicas that are listed as throttled leaders.
-    pub(super) fn leaders(&self) -> impl Iterator<Item = (TopicPartition, BrokerId)> {
+    /// The replicas that are listed for one side.
+    pub(super) fn listed(&self, side: usize) -> impl Iterator<Item = (TopicPartition, BrokerId)> {
         self.replicas
             .iter()
-            .flat_map(|(topic, lists)| lists[0].iter().filter_map(|entry| parse_entry(topic, entry)))
+            .flat_map(move |(topic, lists)| lists[side].iter().filter_map(|entry| parse_entry(topic, entry)))
     }
 
     /// Whether any of these partitions is throttled, by its own entry or with its whole topic.

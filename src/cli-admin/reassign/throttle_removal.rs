@@ -42,8 +42,8 @@ impl ThrottleRemoval {
         &self.partitions - &self.kept
     }
 
-    /// Adds the partitions that are throttled on a broker that they have left. A plan that is made again after an
-    /// interruption no longer lists them.
+    /// Adds the partitions whose entries describe a completed move: a leader that they have left, and a follower that they
+    /// have. A plan that is made again after an interruption no longer lists them.
     pub(super) async fn include_completed_moves(&mut self, cluster: &Cluster) -> Result<(), ClientError> {
         let lists = Throttles::of_all_topics(cluster).await?;
         let ongoing = ongoing(cluster).await?;
@@ -55,7 +55,9 @@ impl ThrottleRemoval {
                 .and_then(|it| it.partition(partition.partition));
             found.is_some_and(|found| !found.replicas.contains(broker)) && !ongoing.contains(partition)
         };
-        for (partition, _) in lists.leaders().filter(has_left) {
+        let arrived: Partitions =
+            lists.listed(1).filter(|it| !has_left(it)).map(|(partition, _)| partition).collect();
+        for (partition, _) in lists.listed(0).filter(|it| has_left(it) && arrived.contains(&it.0)) {
             self.kept.remove(&partition);
             self.partitions.insert(partition);
         }
