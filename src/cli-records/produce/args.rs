@@ -247,6 +247,12 @@ pub struct Args {
     #[arg(short = 'z', long, value_name = "CODEC", help_heading = DELIVERY)]
     pub(super) compression: Option<String>,
 
+    /// Send an unfilled batch at most this often. Slow input then compresses better, but readers see lines up to that much
+    /// later, and 'kill -9' loses those of a pipe that wait. A line after a longer pause leaves at once. With --follow, it is
+    /// the time between commits [default: 1s with -z, except from a terminal or with --report or linger.ms; otherwise 0]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, hide_short_help = true, help_heading = DELIVERY)]
+    pub(super) linger: Option<Duration>,
+
     /// The acknowledgements to wait for: 0 (none), 1 (the leader) or all (all in-sync replicas)
     #[arg(short, long, value_name = "ACKS", allow_negative_numbers = true, hide_short_help = true,
           help_heading = DELIVERY)]

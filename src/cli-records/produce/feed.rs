@@ -163,6 +163,7 @@ impl<'a> Feed<'a> {
         }
         self.sender.begin_input(&source.name, 0, source.size.is_none());
         self.sender.set_file_name(&source.name);
+        self.sender.separate_file(source.size.unwrap_or(0));
         self.sender.set_input_open(source.is_pipe || source.is_terminal);
         // The decompression counts the bytes of the file itself.
         let counted = Some(&bar).filter(|_| !source.is_decompressed);
@@ -395,8 +396,7 @@ impl<'a> Feed<'a> {
         Ok(true)
     }
 
-    /// Returns when the input is readable or the run is over. Open batches are sent once the input has been idle for
-    /// `linger.ms`, or immediately if it is a terminal.
+    /// Returns when the input is readable or the run is over. Meanwhile it sends the batches that become due.
     fn wait_for_input(&mut self, input: &mut Input<'_>) -> anyhow::Result<()> {
         let Session { clock, waker, .. } = self.session;
         match input.source.wait(waker, Some(Duration::ZERO))? {
@@ -404,12 +404,15 @@ impl<'a> Feed<'a> {
             Wake::Waker | Wake::Nothing => self.sender.report_deliveries()?,
         }
         self.sender.output().flush_all()?;
-        let mut timeout = Some(if input.source.is_terminal { Duration::ZERO } else { self.sender.linger() });
         let mut idle_at = self.syntax.splitter.joins_lines().then(|| clock.elapsed() + RECORD_IDLE);
         while !self.sender.is_over() {
+            self.sender.note_idle(input.source.is_terminal);
             let idle_in = idle_at.map(|at| at.saturating_sub(clock.elapsed()));
             let next_timeout =
-                [timeout, self.sender.due_in(), self.sender.report_in(), idle_in].into_iter().flatten().min();
+                [self.sender.linger_left(), self.sender.due_in(), self.sender.report_in(), idle_in]
+                    .into_iter()
+                    .flatten()
+                    .min();
             match input.source.wait(waker, next_timeout)? {
                 Wake::Input => return Ok(()),
                 Wake::Waker => {
@@ -420,10 +423,10 @@ impl<'a> Feed<'a> {
                     if idle_at.take_if(|at| *at <= clock.elapsed()).is_some() {
                         self.end_joined_record(input)?;
                     }
-                    self.sender.send_open()?;
+                    self.sender.keep_up()?;
                     self.commit_if_due()?;
                     self.sender.report_deliveries()?;
-                    timeout = None;
+                    self.sender.output().flush_all()?;
                 }
             }
         }

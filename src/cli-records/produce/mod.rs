@@ -48,7 +48,7 @@ use klamm_types::{Clock, SystemClock, TopicName};
 use parser::{CsvOptions, Structure, Syntax, Types};
 use regex::bytes::Regex;
 use sender::{
-    CommitInterval, Due, Encoders, Fields, Fixed, SendOptions, Sender, SizeLimit, TransactionOptions,
+    CommitInterval, Due, Encoders, Fields, Fixed, Linger, SendOptions, Sender, SizeLimit, TransactionOptions,
 };
 use session::{Session, connect_patiently, start_or_give_up};
 use ship::Shipping;
@@ -71,6 +71,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut options = send_options(args, &syntax)?;
     let shipping = shipping(args, &syntax)?;
     let config = config(args, shipping.as_ref(), output)?;
+    options.linger = Linger::new(args, &config.producer);
     options.transaction = transaction(args, &config.producer, shipping.is_some());
     let limit = SizeLimit::new(&syntax, args.has_schema(), &config.producer);
     if let Some(shipping) = shipping.as_ref().filter(|_| args.dry_run) {
@@ -201,7 +202,10 @@ fn encoders(
 fn transaction(args: &Args, producer: &ProducerOptions, ships: bool) -> Option<TransactionOptions> {
     Some(TransactionOptions {
         id: producer.transactional_id.clone()?,
-        every: args.commit_every.or(ships.then_some(CommitInterval::Time(ship::COMMIT_INTERVAL))),
+        every: args
+            .commit_every
+            .or(ships
+                .then_some(CommitInterval::Time(ship::COMMIT_INTERVAL.max(args.linger.unwrap_or_default())))),
         is_repeatable: ships,
         timeout: producer.transaction_timeout(),
         delivery_timeout: producer.delivery_timeout,
@@ -255,7 +259,7 @@ fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyh
             producer.transactional_id = Some(id);
             producer
                 .transaction_timeout
-                .get_or_insert(shipping.map_or(INPUT_TIMEOUT, |_| ship::TRANSACTION_TIMEOUT));
+                .get_or_insert(shipping.map_or(INPUT_TIMEOUT, |_| shipping_timeout(args)));
         }
         None if producer.transaction_timeout.is_some() => {
             output.warn("transaction.timeout.ms has no effect without '--transactional-id ID'");
@@ -268,6 +272,11 @@ fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyh
         producer.idempotence = None;
     }
     Ok(config)
+}
+
+/// A transaction is committed after half of its timeout at the latest.
+fn shipping_timeout(args: &Args) -> Duration {
+    args.linger.unwrap_or_default().saturating_mul(2).clamp(ship::TRANSACTION_TIMEOUT, INPUT_TIMEOUT)
 }
 
 fn topic(args: &Args) -> Option<&str> {
@@ -320,7 +329,7 @@ fn shipping(args: &Args, syntax: &Syntax) -> anyhow::Result<Option<Shipping>> {
     Shipping::new(topic(args), args, syntax).map(Some)
 }
 
-/// Without the schemas and the transaction, which depend on the client's configuration.
+/// Without the schemas, the linger and the transaction, which depend on the client's configuration.
 fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
     let topic = topic(args);
     if let Some(topic) = topic {
@@ -345,6 +354,7 @@ fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
         drain: if args.rate.is_some() || args.is_all_or_nothing() { Duration::ZERO } else { args.drain },
         waits: args.wait,
         rate: args.rate,
+        linger: Linger::default(),
         is_report: args.report,
         is_json: args.reads_json(),
         is_tee: args.tee,

@@ -51,6 +51,7 @@ pub enum Acks {
 
 /// The default `batch.size`.
 pub(crate) const BATCH_BYTES: usize = 256 << 10;
+pub(crate) const LINGER: Duration = Duration::from_millis(5);
 /// The default `max.request.size`.
 const REQUEST_BYTES: usize = 1 << 20;
 /// With that default. Azure Event Hubs closes the connection at a request above 1,046,528 bytes.
@@ -65,8 +66,8 @@ pub struct ProducerOptions {
     pub batch_bytes: Option<usize>,
     /// `batch.num.messages`: the maximum number of records in a batch.
     pub batch_records_max: usize,
-    /// `linger.ms`: how long an incomplete batch waits for more records.
-    pub linger: Duration,
+    /// `linger.ms`: how long an incomplete batch waits for more records. The default is 5 ms.
+    pub linger: Option<Duration>,
     /// `max.in.flight.requests.per.connection`.
     pub in_flight_max: usize,
     /// `max.request.size`, which also limits the size of a record.
@@ -202,7 +203,7 @@ impl Default for ProducerOptions {
             // Large enough to amortize the cost of a request, and small enough for a CPU cache.
             batch_bytes: None,
             batch_records_max: 1_000_000,
-            linger: Duration::from_millis(5),
+            linger: None,
             in_flight_max: 5,
             request_bytes_max: REQUEST_BYTES,
             buffer_bytes: 32 << 20,

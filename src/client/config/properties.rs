@@ -63,7 +63,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
         &["batch.num.messages"],
         Sets(|c, v| number(v, 1, 1_000_000).map(|n| c.producer.batch_records_max = n as usize)),
     ),
-    (&["linger.ms", "queue.buffering.max.ms"], Sets(|c, v| millis(v).map(|d| c.producer.linger = d))),
+    (&["linger.ms", "queue.buffering.max.ms"], Sets(|c, v| millis(v).map(|d| c.producer.linger = Some(d)))),
     (
         &["buffer.memory"],
         Sets(|c, v| number(v, 1, i64::MAX as u64).map(|n| c.producer.buffer_bytes = n as usize)),

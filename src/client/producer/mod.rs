@@ -3,7 +3,7 @@
 //!
 //! [`Producer`] is owned by one thread; appending never blocks and takes no lock per record. Batches go to the sender
 //! task, and their outcomes come back as [`Delivery`]s. The caller applies backpressure with [`Producer::has_capacity`] and
-//! [`Producer::wait_for_capacity`]. There is no linger timer: the caller knows when its input is idle, and calls
+//! [`Producer::wait_for_capacity`]. There is no linger timer: the caller calls [`Producer::send_lingering`] or
 //! [`Producer::send_open`].
 
 mod budget;
@@ -38,7 +38,7 @@ pub use transactions::TransactionError;
 use transactions::Transactions;
 
 use crate::cluster::Cluster;
-use crate::config::{Acks, BATCH_BYTES, ConfigError, ProducerOptions};
+use crate::config::{Acks, BATCH_BYTES, ConfigError, LINGER, ProducerOptions};
 use crate::error::ClientError;
 use crate::metadata::TopicMetadata;
 use crate::partitioner::PartitionChooser;
@@ -59,6 +59,8 @@ pub struct Producer {
     records: u64,
     /// The maximum size of a single-record batch.
     record_bytes_max: usize,
+    /// See [`Producer::set_send_interval`].
+    send_interval: Duration,
     transactions: Option<Transactions>,
 }
 
@@ -74,12 +76,16 @@ struct Topic {
     queues: Vec<usize>,
     chooser: PartitionChooser,
     open: Vec<Option<OpenBatch>>,
+    /// When an unfilled batch was last sent to each partition, and to any of them.
+    sent_at: Vec<Option<Duration>>,
+    any_sent_at: Option<Duration>,
 }
 
 struct OpenBatch {
     builder: Box<BatchBuilder>,
     tags: Tags,
-    created_at: Duration,
+    /// When it is to be sent, even if it is not full.
+    due_at: Duration,
 }
 
 /// A record to append. Its headers are passed separately.
@@ -157,6 +163,7 @@ impl Producer {
             by_name: HashMap::new(),
             queues: 0,
             open_bytes: 0,
+            send_interval: Duration::ZERO,
             records: 0,
         };
         Ok((producer, delivered))
@@ -221,6 +228,8 @@ impl Producer {
             newest,
             queues: (self.queues..).take(count).collect(),
             chooser: PartitionChooser::new(self.options.partitioner, random::seed()),
+            sent_at: vec![None; count],
+            any_sent_at: None,
             open: metadata.partitions.iter().map(|_| None).collect(),
         });
         self.by_name.insert(name.to_owned(), handle);
@@ -245,6 +254,7 @@ impl Producer {
         let more = count - topic.queues.len();
         topic.queues.extend((self.queues..).take(more));
         topic.open.resize_with(count, || None);
+        topic.sent_at.resize(count, None);
         self.queues += more;
         self.send_event(Event::PartitionsAdded { topic: handle.0, metadata });
     }
@@ -291,11 +301,14 @@ impl Producer {
                 }
             }
         }
-        let open = &mut self.topics[topic.0].open[partition];
-        let open = open.get_or_insert_with(|| OpenBatch {
-            builder: self.pool.builder(),
-            tags: Tags::default(),
-            created_at: self.cluster.clock().elapsed(),
+        let Topic { open, sent_at, any_sent_at, chooser, .. } = &mut self.topics[topic.0];
+        let open = open[partition].get_or_insert_with(|| {
+            // Records without a key change their partition with each batch.
+            let is_sticky = record.partition.is_none() && chooser.is_sticky(record.key);
+            let sent_at = if is_sticky { *any_sent_at } else { sent_at[partition] };
+            let allowed_at = sent_at.map_or(Duration::ZERO, |at| at.saturating_add(self.send_interval));
+            let due_at = self.cluster.clock().elapsed().saturating_add(self.options.linger.unwrap_or(LINGER));
+            OpenBatch { builder: self.pool.builder(), tags: Tags::default(), due_at: due_at.max(allowed_at) }
         });
         let before = open.builder.size_estimate();
         open.builder.append(record.timestamp_ms, record.key, record.value, headers.iter().copied());
@@ -304,15 +317,25 @@ impl Producer {
         Ok(())
     }
 
-    /// Sends all open batches. Call it when the input is idle.
+    /// Sends all open batches.
     pub fn send_open(&mut self) {
-        self.send_begun_before(Duration::MAX);
+        self.send_due_by(Duration::MAX);
     }
 
-    /// Sends the batches that have been open for `linger.ms`. Call it regularly while the input is busy.
+    /// Sends the batches that have waited for `linger.ms` and the send interval.
     pub fn send_lingering(&mut self) {
-        let now = self.cluster.clock().elapsed();
-        self.send_begun_before(now.saturating_sub(self.options.linger));
+        self.send_due_by(self.cluster.clock().elapsed());
+    }
+
+    /// The time until [`Self::send_lingering`] has a batch to send.
+    pub fn linger_left(&self) -> Option<Duration> {
+        let due_at = self.topics.iter().flat_map(|topic| &topic.open).flatten().map(|open| open.due_at).min();
+        Some(due_at?.saturating_sub(self.cluster.clock().elapsed()))
+    }
+
+    /// Makes each new batch linger until this long after the partition's last unfilled one was sent.
+    pub fn set_send_interval(&mut self, interval: Duration) {
+        self.send_interval = interval;
     }
 
     /// Lowers the capacity to what the brokers acknowledge in about `time`, so that a flush takes no longer.
@@ -356,11 +379,14 @@ impl Producer {
             || open.builder.record_count() as usize >= self.options.batch_records_max
     }
 
-    fn send_begun_before(&mut self, time: Duration) {
+    fn send_due_by(&mut self, time: Duration) {
         for topic in 0..self.topics.len() {
             for partition in 0..self.topics[topic].open.len() {
                 let open = &self.topics[topic].open[partition];
-                if open.as_ref().is_some_and(|open| open.created_at <= time) {
+                if open.as_ref().is_some_and(|open| open.due_at <= time) {
+                    let now = Some(self.cluster.clock().elapsed());
+                    self.topics[topic].sent_at[partition] = now;
+                    self.topics[topic].any_sent_at = now;
                     self.seal(TopicHandle(topic), partition);
                     self.catch_up(TopicHandle(topic));
                     self.topics[topic].batch_is_full();
@@ -386,7 +412,7 @@ impl Producer {
             tags: open.tags,
             records,
             weight,
-            created_at: open.created_at,
+            created_at: self.cluster.clock().elapsed(),
             sequence: None,
             attempts: 0,
             maybe_written: false,

@@ -59,7 +59,8 @@ impl World {
         }
         self.log_files.insert(topic, file);
         let name = &writer.name;
-        let follow = format!("--follow {topic}.log --commit-every 1h -X transaction.timeout.ms=900000");
+        let follow =
+            format!("--follow {topic}.log --commit-every 1h --linger 0 -X transaction.timeout.ms=900000");
         self.must(&format!("{BACKGROUND} {command} {follow} > {name}.out 2> {name}.err & {name}=$!"))?;
         self.await_written(&mut writer, "")?;
         self.end(writer, ending)

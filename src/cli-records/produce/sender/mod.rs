@@ -7,6 +7,7 @@ mod delay;
 mod dropped;
 mod extent;
 mod fields;
+mod linger;
 mod oversize;
 mod rate;
 mod record;
@@ -33,6 +34,7 @@ use klamm_client::{
     ProducerOptions, TopicHandle,
 };
 use klamm_record::BatchHeader;
+pub(super) use linger::Linger;
 pub(super) use oversize::{INPUT_BYTES_MAX, SizeLimit};
 use parking_lot::Mutex;
 use rate::Pace;
@@ -63,6 +65,7 @@ pub(super) struct SendOptions {
     pub(super) fields: Fields,
     pub(super) encoders: Encoders,
     pub(super) rate: Option<Rate>,
+    pub(super) linger: Linger,
     pub(super) count_max: u64,
     /// How long a pipe is read after a signal.
     pub(super) drain: Duration,
@@ -112,7 +115,6 @@ pub(super) struct Sender<'a> {
     /// The topic of all records, once it is open.
     topic: Option<TopicHandle>,
     limit: SizeLimit,
-    linger: Duration,
     pace: Option<Pace>,
     /// The time at which the current block of input was read.
     now_ms: i64,
@@ -144,9 +146,10 @@ impl<'a> Sender<'a> {
         tally: Option<Arc<Mutex<Tally>>>,
         output: &'a mut Output,
     ) -> anyhow::Result<Self> {
-        let ProducerOptions { linger, delivery_timeout, .. } = producer_options;
+        let delivery_timeout = producer_options.delivery_timeout;
         let (mut producer, delivered) = Producer::start(session.cluster.clone(), producer_options)?;
         configure(&mut producer, options, limit);
+        producer.set_send_interval(options.linger.interval);
         if let Some(transaction) = options.transaction.as_ref().filter(|it| it.is_repeatable)
             && matches!(session.cluster.bootstrap(), Bootstrap::Addresses(_))
         {
@@ -173,7 +176,6 @@ impl<'a> Sender<'a> {
             last_batches: BTreeMap::new(),
             topic: None,
             limit,
-            linger,
             pace: options.rate.map(Pace::new),
             now_ms: 0,
             is_pipe: false,
@@ -287,23 +289,6 @@ impl<'a> Sender<'a> {
     pub(super) fn reject_oversize(&mut self, length: usize, is_whole: bool, topic: Option<&str>) {
         self.reporter.reject(&self.limit.error(length, is_whole), self.output);
         self.reporter.note_oversize(topic.or(self.options.topic.as_deref()).unwrap_or("TOPIC"), length);
-    }
-
-    pub(super) fn linger(&self) -> Duration {
-        self.linger
-    }
-
-    /// Call it after each block of input.
-    pub(super) fn keep_up(&mut self) -> Result<(), SendError> {
-        self.report_deliveries()?;
-        self.producer.send_lingering();
-        self.transaction.as_mut().map_or(Ok(()), Transaction::check_time)
-    }
-
-    /// Call it when the input is idle.
-    pub(super) fn send_open(&mut self) -> Result<(), SendError> {
-        self.producer.send_open();
-        self.transaction.as_mut().map_or(Ok(()), Transaction::check_time)
     }
 
     fn report_delivery(&mut self, delivery: &Delivery) -> Result<(), SendError> {
@@ -447,13 +432,10 @@ impl<'a> Sender<'a> {
         let clock = &self.session.clock;
         let due = pace.schedule(input_bytes, clock.elapsed());
         while let Some(left) = due.checked_sub(clock.elapsed()).filter(|_| !self.is_over()) {
-            if left >= self.linger {
-                self.producer.send_open();
-            } else {
-                self.producer.send_lingering();
-            }
             self.output.flush_all()?;
-            self.session.waker.wait(self.due_in().map_or(left, |commit_in| commit_in.min(left)))?;
+            self.session
+                .waker
+                .wait([self.due_in(), self.linger_left()].into_iter().flatten().fold(left, Duration::min))?;
             self.keep_up()?;
             self.note_time();
             // The record is left to the next transaction, and keeps its turn.

@@ -70,6 +70,7 @@ impl Sender<'_> {
         {
             self.update_policy();
             self.producer.send_open();
+            self.producer.set_send_interval(Duration::ZERO);
             self.transaction.iter_mut().for_each(super::Transaction::commit_soon);
         }
         while let Ok(event) = self.events.try_recv() {

@@ -55,6 +55,8 @@ struct Shipper<'a> {
     notices: Notices,
     held: HeldFiles,
     commits: u64,
+    /// By `--linger`, a follower that has caught up commits no lines before this time.
+    lingers_until: Duration,
 }
 
 /// What one attempt has loaded.
@@ -89,6 +91,7 @@ pub(in crate::produce) fn run<'a>(
         notices: Notices::default(),
         held: HeldFiles::default(),
         commits: 0,
+        lingers_until: Duration::ZERO,
     };
     let outcome = shipper.attempt_until_done();
     shipper.sender.print_summary();
@@ -170,11 +173,7 @@ impl<'a> Shipper<'a> {
             if self.sender.is_over() || (look_time.is_some() && !follows) {
                 return self.commit(positions);
             }
-            // A follower commits whenever it has caught up, unless `--commit-every` asks for larger transactions.
-            if !follows
-                || !self.shipping.has_commit_interval
-                || self.sender.due_in().is_none_or(|it| it.is_zero())
-            {
+            if !follows || self.commit_in().is_none_or(|it| it.is_zero()) {
                 self.commit(positions)?;
             }
             unsettled = if look_time.is_some() { 0 } else { unsettled + 1 };
@@ -182,8 +181,15 @@ impl<'a> Shipper<'a> {
                 return Err(SendError::Permanent(anyhow!("not all lines were sent: {}", FileError::Changed)));
             }
             let pause = look_time.map_or(POLL_INTERVAL / 10, |time| POLL_INTERVAL.max(time * PAUSE_PER_LOOK));
-            self.pause(self.sender.due_in().map_or(pause, |due_in| due_in.min(pause)))?;
+            self.pause(self.commit_in().map_or(pause, |due_in| due_in.min(pause)))?;
         }
+    }
+
+    /// How long a follower that has caught up keeps its lines, if it has any.
+    fn commit_in(&self) -> Option<Duration> {
+        let due_in = self.sender.due_in()?;
+        let linger_left = self.lingers_until.saturating_sub(self.session.clock.elapsed());
+        Some(if self.shipping.has_commit_interval { due_in } else { due_in.min(linger_left) })
     }
 
     /// Aborts the transaction of an earlier run, and reads what has been committed.
@@ -305,7 +311,7 @@ impl<'a> Shipper<'a> {
     }
 
     fn pause(&mut self, length: Duration) -> Result<(), SendError> {
-        self.sender.send_open()?;
+        self.sender.keep_up()?;
         self.sender.output().flush_all()?;
         let Session { clock, waker, .. } = self.session;
         let end = clock.elapsed() + length;
@@ -432,6 +438,9 @@ impl<'a> Shipper<'a> {
         let mut reading = Reading::open(&entry.file, position, ending, self.format)?;
         self.sender.begin_input(&entry.file.path.display().to_string(), position.sent_lines, false);
         self.sender.set_file_name(&self.shipping.log_name(family));
+        if position.sent_bytes == 0 {
+            self.sender.separate_file(entry.file.stamp.size);
+        }
         if let Some(warning) = reading.content_warning.take() {
             self.sender.warn_of_content(warning);
         }
@@ -470,6 +479,9 @@ impl<'a> Shipper<'a> {
         // If every line fails, a flag is probably wrong, and the next run should get the same lines.
         if self.sender.has_only_failures() {
             return self.sender.discard_rejected();
+        }
+        if !marks.is_empty() {
+            self.lingers_until = self.session.clock.elapsed().saturating_add(self.options.linger.interval);
         }
         self.check_log(&marks, positions)?;
         let Positions { topic, stored, topic_id, .. } = positions;

@@ -166,7 +166,7 @@ fn headers_and_joined_records_carry_over_to_the_next_run() {
 fn the_next_writer_aborts_the_transaction_of_a_killed_shipper() {
     let site = Site::new();
     site.append("app.log", &lines(0..100));
-    let slow = "produce t --follow app.log --commit-every 1h -X transaction.timeout.ms=900000";
+    let slow = "produce t --follow app.log --commit-every 1h --linger 0 -X transaction.timeout.ms=900000";
     let mut shipper = Process::start(&mut site.command(slow));
     eventually_blocking("uncommitted lines", || site.run("count t --uncommitted").out == "100\n");
     site.append("other", "other\n");
@@ -183,7 +183,8 @@ fn the_next_writer_aborts_the_transaction_of_a_killed_shipper() {
 fn a_first_run_that_is_killed_before_its_lines_are_committed_counts_as_the_first() {
     let site = Site::new();
     site.append("app.log", &lines(0..100));
-    let mut shipper = Process::start(&mut site.command("produce t --follow app.log --commit-every 1h"));
+    let mut shipper =
+        Process::start(&mut site.command("produce t --follow app.log --commit-every 1h --linger 0"));
     eventually_blocking("uncommitted lines", || site.run("count t --uncommitted").out == "100\n");
     shipper.stop_with(Signal::SIGKILL);
     site.rotate(false);
