@@ -13,7 +13,7 @@ use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_cli_base::times::{parse_local, parse_utc};
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
-use klamm_client::{ClientError, Cluster, IsolationLevel};
+use klamm_client::{ClientError, Cluster, IsolationLevel, UncheckedOffset};
 use klamm_directory::Directory;
 use klamm_directory::erase::has_trimmed_records;
 use klamm_directory::suggestions::directory_flag;
@@ -205,7 +205,8 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             let (mut partitions, complete) = expand_in_cluster(&cluster, &args.partitions, output).await?;
             let mut printer = Printer::new(args);
             for point in &points {
-                let found = cluster.offsets_at(&partitions, point.timestamp, isolation).await;
+                let (found, unchecked) = cluster.records_at(&partitions, point.timestamp, isolation).await;
+                printer.failed |= report_unchecked(&unchecked, output);
                 // Do not wait again for a partition that timed out.
                 partitions.retain(|one| !matches!(found.get(one), Some(Err(error)) if error.is_retriable()));
                 for (partition, found) in found {
@@ -216,6 +217,18 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             printer.finish(complete, output)
         }),
     }
+}
+
+/// Returns whether an offset is known to be wrong. A user who may not read the topic still gets the broker's answer.
+fn report_unchecked(unchecked: &[UncheckedOffset], output: &mut Output) -> bool {
+    for offset in unchecked {
+        if offset.is_marker {
+            output.error(offset);
+        } else {
+            output.warn(offset);
+        }
+    }
+    unchecked.iter().any(|offset| offset.is_marker)
 }
 
 /// Prints JSON rows immediately, and a table at the end.
@@ -383,7 +396,10 @@ async fn plan(
         let bounds = cluster.bounds_of(&partitions).await;
         let mut at_time = match until_ms.filter(|_| trim.before.is_none()) {
             Some(until_ms) => {
-                cluster.offsets_at(&partitions, until_ms, IsolationLevel::ReadUncommitted).await
+                let (found, unchecked) =
+                    cluster.records_at(&partitions, until_ms, IsolationLevel::ReadUncommitted).await;
+                plan.failed |= report_unchecked(&unchecked, output);
+                found
             }
             None => BTreeMap::new(),
         };

@@ -44,6 +44,7 @@ mod producer;
 mod retry;
 mod share;
 pub mod shipping;
+mod time_lookup;
 pub mod transaction_versions;
 
 pub use address::Bootstrap;
@@ -83,3 +84,4 @@ pub use producer::{
 };
 pub use retry::Retry;
 pub use share::{AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent};
+pub use time_lookup::UncheckedOffset;

@@ -20,6 +20,8 @@ pub use directory::{DirectoryReader, state_of};
 pub use klamm_storage::gaps::{CleanupPolicy, CompactionState, GapCause, GapDetector, GapVerdict, State};
 pub use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
 pub use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource};
-pub use log::{LogCursor, LogReader, LogTransactions, OpenTransactions, ReadAhead, Splice, Stretch};
+pub use log::{
+    LogCursor, LogReader, LogTransactions, OpenTransactions, OtherTimes, ReadAhead, Splice, Stretch,
+};
 pub use lone_segments::{LoneSegment, LoneSegments, has_original_name};
 pub use preallocation::is_preallocated;

@@ -48,6 +48,7 @@ fn is_continued(disk: &dyn Disk, path: &Path, next: Offset) -> Option<bool> {
         disk.list(path.parent()?).ok()?.into_iter().filter_map(|entry| parse_file_name(&entry.name));
     let is_followed = files.any(|(other, suffix)| match suffix {
         Suffix::Snapshot => other > next,
+        Suffix::TimeRanges => false,
         _ => other > base,
     });
     let index = OffsetIndexFile::read(disk, &path.with_extension("index"), base).ok();

@@ -4,6 +4,8 @@
 //! Compaction leaves gaps, so offsets only have to increase within the header's range, and there may be fewer records
 //! than offsets, or none.
 
+use std::ops::RangeInclusive;
+
 use thiserror::Error;
 
 use super::batch::BatchRef;
@@ -11,8 +13,8 @@ use super::codec::Codec;
 use super::compression::{DecompressionLimits, Scratch};
 use super::error::{BatchError, RecordErrorKind};
 use super::fast_path::step_fast_path;
-use super::header::BatchHeader;
-use super::validate::{step, step_window};
+use super::header::{BatchHeader, TimestampType};
+use super::validate::{Stepped, step, step_window};
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum StoredBatchError {
@@ -65,15 +67,15 @@ pub fn check_stored(
     scratch: &mut Scratch,
 ) -> Result<(), StoredBatchError> {
     batch.check_crc()?;
-    check_records(batch, limits, scratch)
+    check_records(batch, limits, scratch).map(drop)
 }
 
-/// Checks everything but the CRC.
+/// Checks everything but the CRC. Returns a range that contains the timestamps of the records.
 pub fn check_records(
     batch: &BatchRef<'_>,
     limits: &DecompressionLimits,
     scratch: &mut Scratch,
-) -> Result<(), StoredBatchError> {
+) -> Result<RangeInclusive<i64>, StoredBatchError> {
     let header = &batch.header;
     let codec = header.codec()?;
     check_counts(header)?;
@@ -85,10 +87,10 @@ pub fn check_records(
     let mut deltas = Deltas::new(header);
     for index in 0..header.record_count {
         let stepped = step_window(&mut window)?;
-        deltas.add(index, stepped.map(|record| record.offset_delta))?;
+        deltas.add(index, stepped)?;
     }
     if window.is_at_end()? {
-        return Ok(());
+        return Ok(deltas.timestamps(header));
     }
     Err(BatchError::TrailingBytes { count: header.record_count }.into())
 }
@@ -110,33 +112,62 @@ fn check_counts(header: &BatchHeader) -> Result<(), StoredBatchError> {
 }
 
 #[inline(never)]
-fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<(), StoredBatchError> {
+fn check_plain(header: &BatchHeader, records: &[u8]) -> Result<RangeInclusive<i64>, StoredBatchError> {
     let fast_path = step_fast_path(records, header.record_count);
     let mut rest = &records[fast_path.size..];
     let mut deltas = Deltas { least: fast_path.count, ..Deltas::new(header) };
+    if fast_path.count > 0 {
+        deltas.add_time(0);
+        deltas.add_time(fast_path.latest.0);
+    }
     for index in fast_path.count..header.record_count {
-        deltas.add(index, step(&mut rest).map(|record| record.offset_delta))?;
+        deltas.add(index, step(&mut rest))?;
     }
     if rest.is_empty() {
-        return Ok(());
+        return Ok(deltas.timestamps(header));
     }
     Err(BatchError::TrailingBytes { count: header.record_count }.into())
 }
 
-/// The range of valid offset deltas for the next record.
+/// The range of valid offset deltas for the next record, and that of the timestamps so far.
 struct Deltas {
+    base_ms: i64,
+    min_ms: i64,
+    max_ms: i64,
     least: i32,
     most: i32,
 }
 
 impl Deltas {
     fn new(header: &BatchHeader) -> Self {
-        Self { least: 0, most: header.last_offset_delta }
+        Self {
+            base_ms: header.base_timestamp_ms,
+            min_ms: i64::MAX,
+            max_ms: i64::MIN,
+            least: 0,
+            most: header.last_offset_delta,
+        }
     }
 
     #[inline(always)]
-    fn add(&mut self, index: i32, delta: Result<i32, RecordErrorKind>) -> Result<(), StoredBatchError> {
-        let delta = delta.map_err(|kind| BatchError::Record { index, kind })?;
+    fn add_time(&mut self, delta_ms: i64) {
+        let time_ms = self.base_ms.wrapping_add(delta_ms);
+        self.min_ms = self.min_ms.min(time_ms);
+        self.max_ms = self.max_ms.max(time_ms);
+    }
+
+    fn timestamps(&self, header: &BatchHeader) -> RangeInclusive<i64> {
+        match header.timestamp_type() {
+            TimestampType::CreateTime => self.min_ms..=self.max_ms,
+            TimestampType::LogAppendTime => header.max_timestamp_ms..=header.max_timestamp_ms,
+        }
+    }
+
+    #[inline(always)]
+    fn add(&mut self, index: i32, record: Result<Stepped, RecordErrorKind>) -> Result<(), StoredBatchError> {
+        let Stepped { offset_delta: delta, timestamp_delta, .. } =
+            record.map_err(|kind| BatchError::Record { index, kind })?;
+        self.add_time(timestamp_delta);
         if delta < self.least || delta > self.most {
             return Err(StoredBatchError::OffsetDelta { index, delta, least: self.least, most: self.most });
         }

@@ -19,6 +19,8 @@ use crate::kept::suffixed;
 use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, Suffix, file_name, parse_file_name};
 use crate::options::LogOptions;
 use crate::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
+use crate::source::PartitionFiles;
+use crate::time_ranges::{self, LogId};
 
 const DRAFT_SUFFIX: &str = ".tmp";
 
@@ -133,7 +135,19 @@ impl StoredSegment {
             // The disk may be full. The next start removes the file too.
             let _ = self.disk.remove_file(&draft);
         })?;
-        Ok(self.swap(&draft, indexes).map_err(StorageError::io("replace", &path))?)
+        self.swap(&draft, indexes).map_err(StorageError::io("replace", &path))?;
+        // A stale index is not used, and 'verify --repair' rebuilds it.
+        let _ = self.rebuild_time_ranges();
+        Ok(())
+    }
+
+    fn rebuild_time_ranges(&self) -> io::Result<()> {
+        if self.disk.stat(&self.path(Suffix::TimeRanges))?.is_some()
+            && let Some(id) = LogId::of(&PartitionFiles::new(Arc::clone(&self.disk), &self.dir))
+        {
+            time_ranges::rebuild(&self.disk, &self.dir, self.base, id)?;
+        }
+        Ok(())
     }
 
     /// Returns the offset index and the time index.

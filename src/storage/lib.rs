@@ -44,6 +44,7 @@ mod segment;
 pub mod source;
 pub mod tier_file;
 mod time_index;
+pub mod time_ranges;
 pub mod transaction_index;
 mod verifications;
 

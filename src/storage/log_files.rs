@@ -23,13 +23,21 @@ pub enum Suffix {
     OffsetIndex,
     TimeIndex,
     TransactionIndex,
+    /// `.timerange`, which Kafka does not have: see [`crate::time_ranges`].
+    TimeRanges,
     /// `.snapshot`: the producer state before that offset.
     Snapshot,
 }
 
 impl Suffix {
-    pub const ALL: [Self; 5] =
-        [Self::Log, Self::OffsetIndex, Self::TimeIndex, Self::TransactionIndex, Self::Snapshot];
+    pub const ALL: [Self; 6] = [
+        Self::Log,
+        Self::OffsetIndex,
+        Self::TimeIndex,
+        Self::TransactionIndex,
+        Self::TimeRanges,
+        Self::Snapshot,
+    ];
 
     /// Includes the dot.
     pub const fn as_str(self) -> &'static str {
@@ -38,6 +46,7 @@ impl Suffix {
             Self::OffsetIndex => ".index",
             Self::TimeIndex => ".timeindex",
             Self::TransactionIndex => ".txnindex",
+            Self::TimeRanges => ".timerange",
             Self::Snapshot => ".snapshot",
         }
     }

@@ -31,6 +31,11 @@ pub trait SegmentSource: fmt::Debug + Send + Sync {
     fn file_names(&self) -> Result<Vec<String>, StorageError>;
     /// The segments, oldest first.
     fn segments(&self) -> Result<Vec<SegmentFile>, StorageError>;
+    /// At most `count` segments, from the one that should have `offset` on.
+    fn segments_from(&self, offset: Offset, count: usize) -> Result<Vec<SegmentFile>, StorageError> {
+        Ok(select_from(self.segments()?, offset, count))
+    }
+
     /// `None` if the log has no such file.
     fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn ReadFile>>, StorageError>;
     /// Reads a small file by its name in a partition directory; `None` if there is none.
@@ -51,6 +56,11 @@ pub trait SegmentSource: fmt::Debug + Send + Sync {
     }
 }
 
+fn select_from(segments: Vec<SegmentFile>, offset: Offset, count: usize) -> Vec<SegmentFile> {
+    let first = segments.partition_point(|segment| segment.base <= offset).saturating_sub(1);
+    segments.into_iter().skip(first).take(count).collect()
+}
+
 /// A partition directory, of any name.
 #[derive(Debug, Clone)]
 pub struct PartitionFiles {
@@ -69,6 +79,22 @@ impl PartitionFiles {
 
     pub fn disk(&self) -> &Arc<dyn Disk> {
         &self.disk
+    }
+
+    fn bases(&self) -> Result<BTreeSet<Offset>, StorageError> {
+        let names = self.file_names()?;
+        let files =
+            names.iter().filter_map(|name| parse_file_name(name.strip_suffix(SWAP_SUFFIX).unwrap_or(name)));
+        Ok(files.filter_map(|(base, suffix)| (suffix == Suffix::Log).then_some(base)).collect())
+    }
+
+    fn segment(&self, base: Offset) -> Result<Option<SegmentFile>, StorageError> {
+        for path in self.paths(base, Suffix::Log) {
+            if let Some(stat) = self.disk.stat(&path).map_err(StorageError::io("read", &self.dir))? {
+                return Ok(Some(SegmentFile { base, bytes: stat.len }));
+            }
+        }
+        Ok(None)
     }
 
     /// A file's regular path, and its `.swap` path during compaction.
@@ -97,22 +123,19 @@ impl SegmentSource for PartitionFiles {
     }
 
     fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
-        let mut bases = BTreeSet::new();
-        for name in self.file_names()? {
-            let name = name.strip_suffix(SWAP_SUFFIX).unwrap_or(&name);
-            bases.extend(parse_file_name(name).filter(|(_, suffix)| *suffix == Suffix::Log));
+        // A segment may be deleted after the listing.
+        self.bases()?.into_iter().filter_map(|base| self.segment(base).transpose()).collect()
+    }
+
+    /// Asks only for the sizes of those segments.
+    fn segments_from(&self, offset: Offset, count: usize) -> Result<Vec<SegmentFile>, StorageError> {
+        let bases = self.bases()?;
+        let first = bases.range(..=offset).next_back().copied().unwrap_or(offset);
+        let found = bases.range(first..).take(count).map(|base| self.segment(*base));
+        match found.collect::<Result<_, _>>()? {
+            Some(segments) => Ok(segments),
+            None => Ok(select_from(self.segments()?, offset, count)),
         }
-        let mut segments = Vec::with_capacity(bases.len());
-        for (base, suffix) in bases {
-            // Skip a segment that was deleted after the listing.
-            for path in self.paths(base, suffix) {
-                if let Some(stat) = self.disk.stat(&path).map_err(StorageError::io("read", &self.dir))? {
-                    segments.push(SegmentFile { base, bytes: stat.len });
-                    break;
-                }
-            }
-        }
-        Ok(segments)
     }
 
     fn open(&self, base: Offset, suffix: Suffix) -> Result<Option<Arc<dyn ReadFile>>, StorageError> {

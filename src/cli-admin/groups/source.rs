@@ -238,7 +238,10 @@ impl Source {
     ) -> BTreeMap<TopicPartition, Result<i64, String>> {
         let found: Offsets = match self {
             Self::Cluster(cluster) => {
-                cluster.offsets_at(partitions, point, IsolationLevel::ReadUncommitted).await
+                let (found, unchecked) =
+                    cluster.records_at(partitions, point, IsolationLevel::ReadUncommitted).await;
+                unchecked.iter().for_each(klamm_cli_base::output::warn_directly);
+                found
             }
             Self::Directory(stored) => {
                 let of = |partition: &TopicPartition| {

@@ -31,6 +31,14 @@ impl Selection {
         !(self.filters.is_empty() && self.conditions.is_empty())
     }
 
+    /// The timestamps that can be selected, unless those are all.
+    pub fn times_ms(&self) -> Option<Range<i64>> {
+        self.filters.iter().find_map(|filter| match filter {
+            Filter::Timestamp(window) => Some(window.clone()),
+            Filter::Matches { .. } => None,
+        })
+    }
+
     /// Bytes that every selected record has, before it is decoded with a schema.
     pub fn required_bytes(&self) -> Option<Vec<u8>> {
         // A shorter text is in too many records.

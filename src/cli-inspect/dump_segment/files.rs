@@ -167,6 +167,7 @@ impl<'o> Dump<'o> {
         match target.content {
             Content::OffsetIndex(base) => indexes::offset_index(self, target, base),
             Content::TimeIndex(base) => indexes::time_index(self, target, base),
+            Content::TimeRanges(base) => indexes::time_ranges(self, target, base),
             Content::TransactionIndex(base) => self.transaction_index(target, base),
             Content::ProducerSnapshot(_) => self.producer_snapshot(target),
             _ => self.small_file(target),

@@ -7,6 +7,8 @@ use klamm_record::{BatchError, BatchRef, LegacyMessage, NO_TIMESTAMP, Scratch};
 use klamm_storage::disk::{Access, ReadFile};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{LOOKUP_WINDOW, Scanner};
+use klamm_storage::source::PartitionFiles;
+use klamm_storage::time_ranges::{LogId, TimeRangeIndex};
 use klamm_types::Offset;
 
 use crate::dump_segment::files::{Dump, DumpError, LIMITS};
@@ -93,6 +95,32 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
         previous_ms = entry.timestamp_ms;
     }
     findings.report(dump, target);
+    Ok(())
+}
+
+/// A `.timerange`. Readers ignore the entries that are damaged or stale, so those are only a warning.
+pub(super) fn time_ranges(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
+    let mut index = TimeRangeIndex::read(&*target.open(&*dump.disk)?, base)?;
+    let is_printed = !dump.verify_index_only && !dump.index_sanity_check;
+    for entry in index.entries.iter().filter(|_| is_printed) {
+        let times_ms = entry.timestamps_ms.as_ref();
+        dump.print(
+            target,
+            &[
+                ("firstOffset", Field::Number(entry.offsets.start.0)),
+                ("nextOffset", Field::Number(entry.offsets.end.0)),
+                ("minTimestamp", Field::Number(times_ms.map_or(NO_TIMESTAMP, |it| *it.start()))),
+                ("maxTimestamp", Field::Number(times_ms.map_or(NO_TIMESTAMP, |it| *it.end()))),
+            ],
+        )?;
+    }
+    if let Some(log) = open_log(dump, target, base) {
+        index =
+            index.confirmed_by(&*log, LogId::of(&PartitionFiles::new(Arc::clone(&dump.disk), target.dir())));
+    }
+    if index.has_unused_bytes {
+        dump.output.warn(format_args!("{target}: from entry {} on, it is stale or damaged, and not used; 'klamm verify --repair' rebuilds it", index.entries.len() + 1));
+    }
     Ok(())
 }
 

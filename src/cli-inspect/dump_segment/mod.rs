@@ -53,8 +53,8 @@ const RECORD_FLAGS: [&str; 6] =
 
 /// Print the contents of segments and other files of a log directory.
 ///
-/// Reads files written by klamm or Apache Kafka: .log, .index, .timeindex, .txnindex, .snapshot, metadata snapshots,
-/// checkpoints, partition.metadata, meta.properties and quorum-state. A directory is expanded to all files in it. The
+/// Reads files written by klamm or Apache Kafka: .log, .index, .timeindex, .txnindex, .timerange, .snapshot, metadata
+/// snapshots, checkpoints, partition.metadata, meta.properties and quorum-state. A directory is expanded to all files in it. The
 /// default output matches kafka-dump-log, whose options are accepted. Nothing is locked or written, so the directory
 /// may be in use.
 ///

@@ -10,15 +10,17 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_log_reader::verify::{
     DirectoryInfo, Finding, LogOutcome, RegularFiles, Remedy, RepairAction, repair_checkpoints,
-    repair_directory_files, repair_partition, restore_batches,
+    repair_directory_files, repair_partition, repair_time_ranges, restore_batches,
 };
 use klamm_log_reader::{LogReader, State, state_of};
 use klamm_storage::Disk;
+use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, LOCK_FILE, parse_clean_shutdown, render_clean_shutdown,
 };
 use klamm_storage::disk::{DiskLock, LockError, read_small, replace_file};
 use klamm_storage::last_command::LAST_COMMAND_FILE;
+use klamm_storage::log_files::Suffix;
 use klamm_types::{Clock, SystemClock};
 
 use crate::verify::pass::{Checked, Pass, Target};
@@ -86,6 +88,9 @@ pub(super) fn run(
         }
         found = pass.run(output);
     }
+    for locked in &targets {
+        index_times(disk, locked, &mut found, shown, output)?;
+    }
     // The repaired log no longer shows these, so this is their only report.
     for (target, finding) in undecided {
         output.error(format_args!("{}: {}", finding.file.display(), finding.what));
@@ -96,6 +101,33 @@ pub(super) fn run(
     }
     pass.failed.extend(tiers.failed.into_values());
     report::conclude(&found, &pass, shown, output)
+}
+
+/// Brings the time range indexes up to date, and removes the notes about them.
+fn index_times(
+    disk: &Arc<dyn Disk>,
+    locked: &LockedTarget,
+    found: &mut [Checked],
+    shown: report::ReportOptions,
+    output: &mut Output,
+) -> anyhow::Result<()> {
+    // Only `klamm backup` adds files to a backup.
+    let is_backup = disk.stat(&locked.directory.join(MARKER_FILE))?.is_some();
+    let Some(one) = found.iter_mut().find(|one| one.target == locked.target && !is_backup) else {
+        return Ok(());
+    };
+    for log in &one.outcomes {
+        match repair_time_ranges(disk, log, &one.findings) {
+            Ok(None) => {}
+            Ok(Some(done)) => {
+                report::done(&[done], shown, output)?;
+                let is_index = |file: &Path| file.to_string_lossy().ends_with(Suffix::TimeRanges.as_str());
+                one.findings.retain(|it| it.file.parent() != Some(&*log.dir) || !is_index(&it.file));
+            }
+            Err(error) => output.warn(format_args!("{error}; searches by time are slower without it")),
+        }
+    }
+    Ok(())
 }
 
 /// Leaves out the nodes whose metadata log has lost its end. A repair by its rest would overwrite newer files.

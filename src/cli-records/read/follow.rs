@@ -297,7 +297,9 @@ impl Follower<'_, '_> {
         self.print_all()?;
         self.cursors.remove(&obsolete);
         self.cursors.add_new(listing);
-        if let Source::Directory { directory, .. } = &mut self.reader.source {
+        if let Source::Directory { directory, other_times, .. } = &mut self.reader.source {
+            // A log may have been truncated or replaced since they were found.
+            other_times.clear();
             *directory = Arc::new(directory.reopen()?);
         }
         *consumer = self.start()?;

@@ -144,16 +144,21 @@ impl Held {
         }
     }
 
-    /// Adds the records of `fetched` that `selects` accepts.
+    /// Adds the records of `fetched` that `selects` accepts. Those outside `times_ms` have no effect on the order, since
+    /// the reader may have skipped them.
     pub(super) fn add<E: From<(i64, BatchError)>>(
         &mut self,
         fetched: &Fetched,
         reading: &mut ReadState,
+        times_ms: Option<&Range<i64>>,
         mut selects: impl FnMut(LogRecord<'_>) -> Result<bool, E>,
     ) -> Result<Added, E> {
         let mut added = Added::default();
         let mut open = None::<OpenRun>;
         let _ = fetched.read(reading, |batch, record| {
+            if times_ms.is_some_and(|times_ms| !times_ms.contains(&record.timestamp_ms)) {
+                return Ok(ControlFlow::Continue(()));
+            }
             added.reached_ms = Some(record.timestamp_ms);
             added.newest_ms = added.newest_ms.max(added.reached_ms);
             if selects(LogRecord::of(fetched, batch, record))? {
@@ -385,7 +390,7 @@ mod tests {
             aborted: Vec::new(),
             follows_failure: false,
         };
-        held.add(&fetched, &mut ReadState::default(), |_| Ok::<_, (i64, BatchError)>(true)).unwrap();
+        held.add(&fetched, &mut ReadState::default(), None, |_| Ok::<_, (i64, BatchError)>(true)).unwrap();
     }
 
     /// Timestamp, partition and offset of each record, oldest first.

@@ -151,6 +151,7 @@ impl Reader<'_> {
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
         let spans = self.runtime.block_on(self.source.spans(partitions, range))?;
+        self.skip_other_times(&spans, false)?;
         self.warn_of_hidden(&spans, range);
         Ok(spans)
     }
@@ -162,8 +163,16 @@ impl Reader<'_> {
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
         let spans = self.runtime.block_on(self.source.stable_spans(partitions, range))?;
+        self.skip_other_times(&spans, true)?;
         self.warn_of_hidden(&spans, range);
         Ok(spans)
+    }
+
+    fn skip_other_times(&mut self, spans: &[Span], are_stable: bool) -> anyhow::Result<()> {
+        // The index leaves out markers, and an audit counts the records that are not selected too.
+        let needs_all = self.sink.reading.shows_control || self.sink.tally.is_some();
+        let times_ms = self.sink.renderer.selection.times_ms().filter(|_| !needs_all);
+        times_ms.map_or(Ok(()), |times_ms| self.source.skip_other_times(spans, are_stable, &times_ms))
     }
 
     fn warn_of_hidden(&mut self, spans: &[Span], range: &Range) {

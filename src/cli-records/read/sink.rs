@@ -282,7 +282,8 @@ impl Sink {
     ) -> Result<Added, PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, false);
         let mut reading = std::mem::take(&mut self.reading);
-        let added = held.add(fetched, &mut reading, |record| self.selects(record, writer));
+        let times_ms = self.renderer.selection.times_ms();
+        let added = held.add(fetched, &mut reading, times_ms.as_ref(), |record| self.selects(record, writer));
         self.reading = reading;
         added
     }

@@ -417,8 +417,17 @@ impl Directory {
         (!here.is_empty() && (self.image.is_none() || self.is_metadata_damaged)).then_some(here)
     }
 
-    /// The offset for a timestamp, or for one of ListOffsets' special timestamps. Fails if the partition is not in this
-    /// directory.
+    /// The offset of [`Self::offset_at`], which for either end of a log takes no read of a batch.
+    pub fn position_at(&self, partition: &TopicPartition, timestamp: i64) -> anyhow::Result<Option<Offset>> {
+        Ok(match (self.log(partition)?, timestamp) {
+            (Some(log), EARLIEST) => Some(self.start_offset(&log)?),
+            (Some(log), LATEST) => Some(self.end_offset(partition, &log)?),
+            _ => self.offset_at(partition, timestamp)?.offset,
+        })
+    }
+
+    /// The offset of the first data record at or after a timestamp, or for one of ListOffsets' special timestamps. Fails if
+    /// the partition is not in this directory.
     pub fn offset_at(&self, partition: &TopicPartition, timestamp: i64) -> anyhow::Result<FoundOffset> {
         let log = self.log(partition)?;
         let log = log.with_context(|| self.absence(partition).text)?;
@@ -441,7 +450,7 @@ impl Directory {
                 return Ok(known(end, listed.max(log.epoch_at(end + (-1))?), None));
             }
             MAX_TIMESTAMP => log.max_timestamp()?,
-            time => log.offset_for_timestamp(time)?,
+            time => log.first_record_at(time)?,
         };
         let found = found.filter(|found| found.offset < end);
         // Records that are missing just before this one may have been the correct result.
@@ -451,7 +460,7 @@ impl Directory {
         if let Some(finding) = self.unreachable(&remote).filter(|_| result <= remote.end) {
             self.report(finding.about(&partition.to_string()));
         }
-        let mut damage = log.damage_from(Offset::ZERO)?;
+        let mut damage = log.damage_around(result)?;
         if self.salvage.is_some() && result > log.log_start_offset()? {
             // The lookup has skipped corrupt batches too.
             damage.retain(|damage| damage.offsets.end != result);

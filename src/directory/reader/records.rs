@@ -6,8 +6,9 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, TransactionWait, up_convert};
-use klamm_log_reader::{LogCursor, LogReader, LogTransactions, TransactionOutcome};
+use klamm_log_reader::{LogCursor, LogReader, LogTransactions, OtherTimes, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
+use klamm_storage::scan::SCAN_WINDOW;
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
@@ -37,6 +38,7 @@ pub struct PartitionReader {
     is_of_whole_topic: bool,
     /// Whether a corrupt batch is a notice instead of the end of the partition.
     skips_corrupt: bool,
+    other_times: Arc<OtherTimes>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,12 +84,20 @@ impl PartitionReader {
             notices: VecDeque::new(),
             is_of_whole_topic: false,
             skips_corrupt: directory.skips_damage(),
+            other_times: Arc::default(),
         }
     }
 
     /// Makes the reader report a corrupt batch and continue after it.
     pub fn skip_corrupt(&mut self) {
         self.skips_corrupt = true;
+    }
+
+    /// Lets the reader skip these offsets of the topic that its assignment names. They have no open transaction.
+    pub fn skip_other_times(&mut self, offsets: Arc<OtherTimes>) {
+        if self.topic_id == Some(self.assignment.topic_id) {
+            self.other_times = offsets;
+        }
     }
 
     /// The next event; `None` if a following reader has to wait.
@@ -214,10 +224,18 @@ impl PartitionReader {
                     .0
             }
         };
+        let mut read_bytes = self.read_bytes;
+        let next = self.other_times.skip(Offset(self.position)).min(Offset(end));
+        if next.0 > self.position {
+            self.position = next.0;
+            self.cursor.seek(next);
+            // Often only one entry of the index is to be read.
+            read_bytes = read_bytes.min(SCAN_WINDOW);
+        }
         if self.position >= end {
             return self.follow_truncation(end);
         }
-        let bytes = match self.cursor.read(self.read_bytes, Offset(end)) {
+        let bytes = match self.cursor.read(read_bytes, Offset(end)) {
             Ok(Some(bytes)) => bytes,
             Ok(None) => {
                 // A repair may have replaced the open file.
@@ -276,6 +294,7 @@ impl PartitionReader {
     fn jump(&mut self, to: i64) -> ConsumerEvent {
         self.cursor.seek(Offset(to));
         self.transactions = self.log.transactions();
+        self.other_times = Arc::default();
         ConsumerEvent::PositionReset {
             partition: self.partition(),
             from: std::mem::replace(&mut self.position, to),
@@ -298,7 +317,7 @@ impl PartitionReader {
             let header =
                 batch.map_err(|source| ConsumeError::Damaged { offset: self.position, source })?.header;
             if is_committed_only && header.is_transactional() && !header.is_control() {
-                match self.outcome(&header, Offset(end))? {
+                match self.outcome(bytes, &header, Offset(end))? {
                     TransactionOutcome::Committed => {}
                     // A salvage continues after an open transaction, because its marker will never arrive.
                     TransactionOutcome::Open if self.directory.salvage.is_none() => {
@@ -332,13 +351,18 @@ impl PartitionReader {
         }))
     }
 
-    fn outcome(&mut self, header: &BatchHeader, end: Offset) -> Result<TransactionOutcome, ConsumeError> {
+    fn outcome(
+        &mut self,
+        at_hand: &Bytes,
+        header: &BatchHeader,
+        end: Offset,
+    ) -> Result<TransactionOutcome, ConsumeError> {
         if let Some(salvage) = &self.directory.salvage {
             return salvage.outcome(&self.assignment.partition, header).map_err(unreadable);
         }
         let producer = header.producer_id;
         let offset = header.base_offset;
-        let outcome = self.transactions.outcome(producer, offset, end).map_err(unreadable)?;
+        let outcome = self.transactions.outcome_with(at_hand, producer, offset, end).map_err(unreadable)?;
         if outcome != TransactionOutcome::Open || self.assignment.end.is_none() {
             return Ok(outcome);
         }

@@ -21,6 +21,7 @@ pub enum Content {
     OffsetIndex(Offset),
     TimeIndex(Offset),
     TransactionIndex(Offset),
+    TimeRanges(Offset),
     /// `.snapshot`: the producer state before this offset.
     ProducerSnapshot(Offset),
     /// `.checkpoint`: a metadata snapshot with this end offset and epoch.
@@ -39,7 +40,7 @@ pub enum Content {
 }
 
 impl Content {
-    /// `None` if Kafka writes no file of this name.
+    /// `None` if no broker writes a file of this name.
     pub fn of(name: &str) -> Option<Self> {
         Some(match name {
             "bootstrap.checkpoint" => Self::Bootstrap,
@@ -94,6 +95,7 @@ impl Content {
             "index" => Self::OffsetIndex(offset),
             "timeindex" => Self::TimeIndex(offset),
             "txnindex" => Self::TransactionIndex(offset),
+            "timerange" => Self::TimeRanges(offset),
             "snapshot" => Self::ProducerSnapshot(offset),
             _ => return None,
         })
@@ -106,6 +108,7 @@ impl Content {
             | Self::OffsetIndex(offset)
             | Self::TimeIndex(offset)
             | Self::TransactionIndex(offset)
+            | Self::TimeRanges(offset)
             | Self::ProducerSnapshot(offset) => (false, offset, self),
             _ => (true, Offset::ZERO, self),
         }

@@ -17,6 +17,9 @@ use super::LogReader;
 use super::segment_read::{ReadRequest, ReadResult, SegmentPosition};
 use klamm_storage::gaps::{CleanupPolicy, GapCause, GapVerdict};
 
+/// A reader that waits for a marker reads these bytes a second time.
+const MARKER_READ_BYTES: usize = 16 << 10;
+
 /// At the end of the log, it can be polled again for new batches.
 #[derive(Debug)]
 pub struct LogCursor {
@@ -59,6 +62,11 @@ impl LogCursor {
     #[must_use]
     pub fn checking_segments(self) -> Self {
         Self { checks_segments: true, ..self }
+    }
+
+    /// Saves the cursor a listing of the segments.
+    pub(super) fn with_segments(self, segments: &[SegmentFile]) -> Self {
+        Self { segments: segments.to_vec(), ..self }
     }
 
     /// The offset after the last batch read, or after the last damage reported.
@@ -110,7 +118,8 @@ impl LogCursor {
             self.check_segment()?;
             let Some(current) = &mut self.at else { return Ok(None) };
             let skips_gaps = self.next < self.compacted_until;
-            let request = ReadRequest { offsets: self.next..before, max_bytes, skips_gaps };
+            let is_remote = self.log.source.has_checksums(current.base);
+            let request = ReadRequest { offsets: self.next..before, max_bytes, skips_gaps, is_remote };
             let found = current.read(&request);
             let continues = match found.map_err(|error| self.log.read_error(current.base, error))? {
                 ReadResult::Batches { bytes, next } => {
@@ -143,14 +152,27 @@ impl LogCursor {
         }
     }
 
+    /// Like [`LogCursor::read`], but may leave out batches that are not transaction markers.
+    pub(super) fn read_markers(&mut self, before: Offset) -> Result<Option<Bytes>, StorageError> {
+        // A bucket is read in large blocks anyway.
+        if self.log.source.has_checksums(self.next) || self.next >= before {
+            return self.read(SCAN_WINDOW, before);
+        }
+        if self.at.is_none() {
+            self.find()?;
+        }
+        if let Some(current) = &mut self.at {
+            self.next = current
+                .skip_records(self.next..before)
+                .map_err(|error| self.log.read_error(current.base, error))?;
+        }
+        self.read(MARKER_READ_BYTES, before)
+    }
+
     /// Opens the segment that contains the next offset, at the position from its index.
     fn find(&mut self) -> Result<(), StorageError> {
-        // Only the last listed segment can have grown or been followed by a new one.
-        let mut is_stale = self.segments.last().is_none_or(|last| last.base <= self.next);
         loop {
-            if is_stale {
-                self.segments = self.log.segments()?;
-            }
+            self.list_beyond(self.next)?;
             let slot = self.segments.partition_point(|segment| segment.base <= self.next).saturating_sub(1);
             let Some(segment) = self.segments.get(slot).copied() else { return Ok(()) };
             if let Some(file) = self.log.source.open(segment.base, Suffix::Log)? {
@@ -158,8 +180,25 @@ impl LogCursor {
                 self.at = Some(SegmentPosition::new(segment.base, file, position, self.next));
                 return Ok(());
             }
-            is_stale = true;
+            self.segments.clear();
         }
+    }
+
+    /// Updates the list of segments if `offset` is in the last. Only that one can have grown or been followed by a new one.
+    fn list_beyond(&mut self, offset: Offset) -> Result<(), StorageError> {
+        let last = self.segments.last().map(|last| last.base);
+        if last > Some(offset) {
+            return Ok(());
+        }
+        let from_last = last.map(|base| self.log.source.segments_from(base, usize::MAX)).transpose()?;
+        match from_last.filter(|found| found.first().map(|it| it.base) == last) {
+            Some(found) => {
+                self.segments.pop();
+                self.segments.extend(found);
+            }
+            None => self.segments = self.log.segments()?,
+        }
+        Ok(())
     }
 
     /// Reports the current segment if it is from another log, and moves past it if that is certain.
@@ -190,9 +229,7 @@ impl LogCursor {
 
     /// The segment after the one at `base`.
     fn following(&mut self, base: Offset) -> Result<Option<SegmentFile>, StorageError> {
-        if self.segments.last().is_none_or(|last| last.base <= base) {
-            self.segments = self.log.segments()?;
-        }
+        self.list_beyond(base)?;
         Ok(self.segments.get(self.segments.partition_point(|segment| segment.base <= base)).copied())
     }
 

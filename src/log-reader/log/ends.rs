@@ -55,6 +55,18 @@ impl SegmentEnd {
 impl LogReader {
     /// The damage visible at segment boundaries, starting at `from`.
     pub fn damage_from(&self, from: Offset) -> Result<Vec<Damage>, StorageError> {
+        self.damage_between(from, Offset(i64::MAX))
+    }
+
+    /// Like [`Self::damage_from`], but may leave out what does not reach `offset`.
+    pub fn damage_around(&self, offset: Offset) -> Result<Vec<Damage>, StorageError> {
+        let segments = self.segments()?;
+        // A gap begins in the last segment before it that has a batch.
+        let earlier = segments.iter().rev().filter(|it| it.base < offset && it.bytes > 0).nth(1);
+        self.damage_between(earlier.map_or(Offset::ZERO, |it| it.base), offset)
+    }
+
+    fn damage_between(&self, from: Offset, to: Offset) -> Result<Vec<Damage>, StorageError> {
         // In a bucket, each look would be a request.
         if self.source.has_checksums(Offset(i64::MAX)) {
             return Ok(Vec::new());
@@ -62,10 +74,10 @@ impl LogReader {
         let start = self.log_start_offset()?;
         let mut found = Vec::from_iter(if from <= start { self.damage_at_start()? } else { None });
         let from = from.max(start);
-        let mut cursor = self.cursor(from);
         let segments = self.segments()?;
+        let mut cursor = self.cursor(from).with_segments(&segments);
         let first = segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
-        for (slot, segment) in segments.iter().enumerate().skip(first) {
+        for (slot, segment) in segments.iter().enumerate().skip(first).take_while(|(_, it)| it.base <= to) {
             if self.source.has_checksums(segment.base) {
                 continue;
             }
@@ -102,7 +114,7 @@ impl LogReader {
         let Some((directory, partition)) = self.log_dir.as_ref().filter(|_| !self.is_tiered) else {
             return Ok(None);
         };
-        let Some(first) = self.segments()?.first().map(|first| first.base) else { return Ok(None) };
+        let Some(first) = self.segment_with(Offset::ZERO)?.map(|first| first.base) else { return Ok(None) };
         let first_epoch = || Some(self.leader_epochs().ok()?.first()?.1);
         if first_epoch().is_none_or(|offset| offset == first.max(self.start)) {
             return Ok(None);
@@ -251,7 +263,9 @@ impl LogReader {
         segment_end: impl Fn(SegmentFile) -> Result<SegmentEnd, StorageError>,
     ) -> Result<Option<SegmentEnd>, StorageError> {
         let mut found: Option<SegmentEnd> = None;
-        for segment in self.segments()?.into_iter().rev() {
+        let mut last = Offset(i64::MAX);
+        while let Some(segment) = self.segment_with(last)?.filter(|it| it.base <= last) {
+            last = segment.base + -1;
             let mut end = segment_end(segment)?;
             // No checksum covers a base offset, and no batch follows that would confirm the last one.
             if end.contiguous_next != end.next

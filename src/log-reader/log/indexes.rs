@@ -1,6 +1,7 @@
 //! Lookups by offset and timestamp. An index entry is used only after the log confirms it, so a missing or corrupt
 //! index causes a longer scan, but never hides a record.
 
+use bytes::Bytes;
 use klamm_record::BATCH_HEADER_SIZE;
 use klamm_storage::disk::ReadFile;
 use klamm_storage::gaps::is_filler;
@@ -12,23 +13,41 @@ use klamm_storage::{
 };
 use klamm_types::{LeaderEpoch, Offset};
 
+use super::time_ranges::TimeSearch;
 use super::{LogCursor, LogReader};
 
 const OFFSET_ENTRY_BYTES: u64 = 8;
 const TIME_ENTRY_BYTES: u64 = 12;
 
 impl LogReader {
-    /// The first record with a timestamp at or after `timestamp_ms`.
+    /// The first record with a timestamp at or after `timestamp_ms`. As in ListOffsets, that may be a transaction marker.
     pub fn offset_for_timestamp(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
+        self.find_by_time(timestamp_ms, None)
+    }
+
+    /// Like [`Self::offset_for_timestamp`], without markers: they have the time of their commit, however old its records are.
+    pub fn first_record_at(&self, timestamp_ms: i64) -> Result<Option<TimestampOffset>, StorageError> {
+        self.find_by_time(timestamp_ms, Some(TimeSearch::new(self, timestamp_ms..=i64::MAX)?))
+    }
+
+    /// A `search` is for data records only.
+    fn find_by_time(
+        &self,
+        timestamp_ms: i64,
+        search: Option<TimeSearch<'_>>,
+    ) -> Result<Option<TimestampOffset>, StorageError> {
+        let skips_markers = search.is_some();
         let start = self.log_start_offset()?;
         let matches =
             |record: &TimestampOffset| record.timestamp_ms >= timestamp_ms && record.offset >= start;
         let mut found = None;
         self.visit_by_time(
             timestamp_ms,
+            search,
             |entry_ms| entry_ms < timestamp_ms,
             |batch, bytes| {
-                if batch.max_timestamp_ms >= timestamp_ms {
+                let is_skipped = skips_markers && batch.header.is_some_and(|header| header.is_control());
+                if batch.max_timestamp_ms >= timestamp_ms && !is_skipped {
                     found = record_in(bytes, batch, &matches);
                 }
                 found.is_none()
@@ -44,6 +63,7 @@ impl LogReader {
             self.segments()?.iter().skip(1).filter_map(|it| self.source.max_timestamp_ms(it.base)).max();
         self.visit_by_time(
             known_ms.unwrap_or(i64::MIN),
+            None,
             |_| true,
             |batch, bytes| {
                 if batch.max_timestamp_ms > largest.as_ref().map_or(-1, |(most, _)| most.max_timestamp_ms) {
@@ -60,32 +80,43 @@ impl LogReader {
     }
 
     /// Visits each segment's batches, starting at its last time index entry that satisfies `is_early`, until `visit`
-    /// returns `false`. It may skip segments that end before `timestamp_ms_min`.
+    /// returns `false`. It may skip segments that end before `timestamp_ms_min`, and what `search` excludes.
     fn visit_by_time(
         &self,
         timestamp_ms_min: i64,
+        mut search: Option<TimeSearch<'_>>,
         is_early: impl Fn(i64) -> bool,
         mut visit: impl FnMut(&ScannedBatch, &[u8]) -> bool,
     ) -> Result<(), StorageError> {
         let start = self.log_start_offset()?;
         let segments = self.segments()?;
-        let mut cursor = self.cursor(start);
+        let mut cursor = self.cursor(start).with_segments(&segments);
         for (slot, segment) in segments.iter().enumerate() {
             if self.source.max_timestamp_ms(segment.base).is_some_and(|ms| ms < timestamp_ms_min) {
                 continue;
             }
             let end = segments.get(slot + 1).map_or(Offset(i64::MAX), |next| next.base);
-            let entry = self.last_time_entry(segment, &is_early)?;
-            let entry = entry.filter(|entry| entry.offset < end && is_confirmed(entry, &mut cursor));
-            cursor.seek(entry.map_or(segment.base, |entry| entry.offset).max(start));
+            let is_indexed = search.as_mut().is_some_and(|search| search.add_segment(segment.base));
+            let entry = if is_indexed { None } else { self.last_time_entry(segment, &is_early)? };
+            let entry = entry.filter(|entry| (start..end).contains(&entry.offset));
+            let mut first = entry.and_then(|entry| batch_of(&entry, &mut cursor));
+            if first.is_none() {
+                cursor.seek(segment.base.max(start));
+            }
             loop {
-                let bytes = match cursor.read(SCAN_WINDOW, end) {
-                    Ok(Some(bytes)) => bytes,
-                    Ok(None) => break,
-                    Err(StorageError::Damaged(damage)) if damage.kind != DamageKind::Corrupt => continue,
-                    Err(StorageError::Damaged(_)) if self.is_salvaged => continue,
-                    Err(error) => return Err(error),
-                };
+                let next = search.as_ref().map(|search| search.other.skip(cursor.next_offset()));
+                if let Some(next) = next.filter(|next| *next > cursor.next_offset()) {
+                    cursor.seek(next);
+                }
+                let bytes =
+                    match first.take().map_or_else(|| cursor.read(SCAN_WINDOW, end), |first| Ok(Some(first)))
+                    {
+                        Ok(Some(bytes)) => bytes,
+                        Ok(None) => break,
+                        Err(StorageError::Damaged(damage)) if damage.kind != DamageKind::Corrupt => continue,
+                        Err(StorageError::Damaged(_)) if self.is_salvaged => continue,
+                        Err(error) => return Err(error),
+                    };
                 if !ScannedBatch::all_in(&bytes).all(|(batch, bytes)| visit(&batch, bytes)) {
                     return Ok(());
                 }
@@ -124,7 +155,7 @@ impl LogReader {
 
     /// The first batch that ends at or after `offset`, in the segment that should have it.
     pub fn batch_at(&self, offset: Offset) -> Result<Option<ScannedBatch>, StorageError> {
-        let segment = self.segments()?.into_iter().rfind(|it| it.base <= offset);
+        let segment = self.segment_with(offset)?.filter(|it| it.base <= offset);
         Ok(segment.map(|it| self.header_at(&it, offset)).transpose()?.flatten())
     }
 
@@ -205,7 +236,7 @@ impl LogReader {
         let mut found = None;
         let mut low = 0;
         let mut high = file.len().map_err(read)? / entry_bytes;
-        while low < high {
+        while (high - low) * entry_bytes > LOOKUP_WINDOW as u64 {
             let middle = low + (high - low) / 2;
             let count = file.read_at(&mut entry, middle * entry_bytes).map_err(read)?;
             if count == entry.len() && holds(&entry) {
@@ -215,15 +246,20 @@ impl LogReader {
                 high = middle;
             }
         }
-        Ok(found)
+        let mut rest = vec![0; ((high - low) * entry_bytes) as usize];
+        let filled = file.read_at(&mut rest, low * entry_bytes).map_err(read)?;
+        let rest = Vec::from_iter(rest[..filled].chunks_exact(entry.len()));
+        let last = rest[..rest.partition_point(|entry| holds(entry))].last().filter(|entry| holds(entry));
+        Ok(last.map(|entry| entry.to_vec()).or(found))
     }
 }
 
-/// Whether the batch that an entry points to has the entry's timestamp.
-fn is_confirmed(entry: &TimeEntry, cursor: &mut LogCursor) -> bool {
+/// Reads the batch that an entry points to; `None` unless it has the entry's timestamp.
+fn batch_of(entry: &TimeEntry, cursor: &mut LogCursor) -> Option<Bytes> {
     cursor.seek(entry.offset);
-    let bytes = cursor.read(1, entry.offset.next()).ok().flatten().unwrap_or_default();
-    ScannedBatch::all_in(&bytes).next().is_some_and(|(batch, _)| batch.max_timestamp_ms == entry.timestamp_ms)
+    let bytes = cursor.read(1, entry.offset.next()).ok()??;
+    let (batch, _) = ScannedBatch::all_in(&bytes).next()?;
+    (batch.max_timestamp_ms == entry.timestamp_ms).then_some(bytes)
 }
 
 fn u32_at(bytes: &[u8], at: usize) -> u32 {

@@ -10,6 +10,7 @@ mod indexes;
 mod salvage;
 mod segment_read;
 mod splice;
+mod time_ranges;
 mod transactions;
 
 use std::collections::BTreeSet;
@@ -29,6 +30,7 @@ use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource, bases_in
 use klamm_storage::{Damage, DamageKind, METADATA_TOPIC, StorageError};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use splice::{Splice, Stretch};
+pub use time_ranges::OtherTimes;
 pub use transactions::{LogTransactions, OpenTransactions, ReadAhead};
 
 use crate::directory::{DirectoryReader, parse_file};
@@ -134,13 +136,18 @@ impl LogReader {
         self.source.segments()
     }
 
+    /// The segment that should have `offset`, or else the first.
+    fn segment_with(&self, offset: Offset) -> Result<Option<SegmentFile>, StorageError> {
+        Ok(self.source.segments_from(offset, 1)?.pop())
+    }
+
     /// Bytes of all its `.log` files.
     pub fn size_bytes(&self) -> Result<u64, StorageError> {
         Ok(self.segments()?.iter().map(|segment| segment.bytes).sum())
     }
 
     pub fn log_start_offset(&self) -> Result<Offset, StorageError> {
-        Ok(self.segments()?.first().map_or(self.start, |first| first.base.max(self.start)))
+        Ok(self.segment_with(Offset::ZERO)?.map_or(self.start, |first| first.base.max(self.start)))
     }
 
     /// The offset after the last complete batch.

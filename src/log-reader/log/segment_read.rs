@@ -11,6 +11,9 @@ use klamm_storage::disk::ReadFile;
 use klamm_storage::scan::{LOOKUP_WINDOW, ScanError, ScannedBatch, Scanner};
 use klamm_types::Offset;
 
+/// A smaller batch is read with its neighbors sooner than its header alone. A marker has 78 bytes.
+const SKIPPED_BYTES_MIN: u64 = 1 << 10;
+
 #[derive(Debug)]
 pub(super) struct SegmentPosition {
     pub(super) base: Offset,
@@ -25,6 +28,8 @@ pub(super) struct ReadRequest {
     pub(super) max_bytes: usize,
     /// Whether the returned batches may have offset gaps between them.
     pub(super) skips_gaps: bool,
+    /// The file is in a bucket, where a small read saves nothing.
+    pub(super) is_remote: bool,
 }
 
 pub(super) enum ReadResult {
@@ -52,9 +57,9 @@ impl SegmentPosition {
     /// Skips the batches before the requested offsets, and advances past those that it returns.
     pub(super) fn read(&mut self, request: &ReadRequest) -> io::Result<ReadResult> {
         let file = Arc::clone(&self.file);
-        let read_bytes = request.max_bytes.max(LOOKUP_WINDOW);
+        let read_bytes = if request.is_remote { request.max_bytes.max(LOOKUP_WINDOW) } else { LOOKUP_WINDOW };
         let mut scanner = Scanner::reading(&*file, self.position, file.len()?, read_bytes);
-        let first = match self.first_requested(&mut scanner, request.offsets.start) {
+        let first = match self.first_requested(&mut scanner, request) {
             Ok(Some(first)) if is_after(&first, self.expected(request.offsets.start)) => {
                 return Ok(ReadResult::Gap(first));
             }
@@ -85,12 +90,13 @@ impl SegmentPosition {
         self.floor = batch.last_offset.next();
     }
 
-    /// Advances to the first batch that ends at or after `offset`. Unless a gap precedes it, it is checked and buffered.
+    /// Advances to the first batch that has a requested offset. Unless a gap precedes it, it is checked and buffered.
     fn first_requested(
         &mut self,
         scanner: &mut Scanner<'_>,
-        offset: Offset,
+        request: &ReadRequest,
     ) -> Result<Option<ScannedBatch>, ScanError> {
+        let offset = request.offsets.start;
         while let Some(batch) = scanner.next()? {
             if batch.base_offset < self.floor {
                 let why = format!("the batch's base offset {} is below {}", batch.base_offset, self.floor);
@@ -109,12 +115,57 @@ impl SegmentPosition {
                 continue;
             }
             if !is_after(&batch, self.expected(offset)) {
+                if !request.is_remote {
+                    scanner.buffer(batch.position..self.end_of_read(&batch, scanner.end(), request))?;
+                }
                 scanner.check_crc(&batch)?;
                 scanner.bytes(&batch)?;
             }
             return Ok(Some(batch));
         }
         Ok(None)
+    }
+
+    /// Where a read that begins with `first` should end. Part of a large batch would have to be read again, so the headers
+    /// of such batches are read ahead.
+    fn end_of_read(&self, first: &ScannedBatch, file_end: u64, request: &ReadRequest) -> u64 {
+        let limit = first.position.saturating_add(request.max_bytes as u64);
+        let small_bytes = (request.max_bytes / 32).max(LOOKUP_WINDOW) as u64;
+        let mut header = [0; BATCH_HEADER_SIZE];
+        let mut headers = Scanner::new(&*self.file, first.end(), file_end, &mut header);
+        let mut last = *first;
+        while last.end() < limit && last.last_offset.next() < request.offsets.end {
+            match headers.next() {
+                Ok(Some(next)) if next.end() > limit => break,
+                Ok(Some(next)) if next.size.max(last.size) >= small_bytes => last = next,
+                _ => return limit,
+            }
+        }
+        // The next header confirms a gap.
+        limit.min(last.end() + BATCH_HEADER_SIZE as u64)
+    }
+
+    /// Passes the batches in `offsets` that are too large to be markers, and returns the offset after them. Their checksums are
+    /// not read, so the header of the next batch has to confirm the length and the offsets of each.
+    pub(super) fn skip_records(&mut self, mut offsets: Range<Offset>) -> io::Result<Offset> {
+        let file = Arc::clone(&self.file);
+        let mut header = [0; BATCH_HEADER_SIZE];
+        let mut headers = Scanner::new(&*file, self.position, file.len()?, &mut header);
+        let mut current = headers.next().ok().flatten();
+        while let Some(batch) =
+            current.filter(|it| (self.floor..=self.expected(offsets.start)).contains(&it.base_offset))
+        {
+            let next_offset = batch.last_offset.next();
+            if next_offset >= offsets.end || (batch.size < SKIPPED_BYTES_MIN && next_offset > offsets.start) {
+                break;
+            }
+            current = headers.next().ok().flatten().filter(|next| next.base_offset == next_offset);
+            if current.is_some() {
+                self.pass(&batch);
+                offsets.start = offsets.start.max(next_offset);
+            }
+        }
+        Ok(offsets.start)
     }
 
     /// The batch at the current position, if it has been read, is intact and continues the run.

@@ -24,7 +24,7 @@ pub struct ReadAhead {
 
 impl ReadAhead {
     /// The outcome of the producer's batch at `offset`, which must not decrease from call to call. `read` returns the
-    /// batches from a given offset on, or `None` at the end of the log.
+    /// batches from a given offset on, at least their markers, or `None` at the end of the log.
     pub fn outcome<E>(
         &mut self,
         producer: ProducerId,
@@ -70,9 +70,25 @@ impl LogTransactions {
         offset: Offset,
         end: Offset,
     ) -> Result<TransactionOutcome, StorageError> {
+        self.outcome_with(&Bytes::new(), producer, offset, end)
+    }
+
+    /// Like [`Self::outcome`], for a caller that has read the batches `at_hand`, among them the one at `offset`.
+    pub fn outcome_with(
+        &mut self,
+        at_hand: &Bytes,
+        producer: ProducerId,
+        offset: Offset,
+        end: Offset,
+    ) -> Result<TransactionOutcome, StorageError> {
         let Self { log, cursor, ahead } = self;
+        let mut at_hand = Some(at_hand);
+        let mut read = |from| match at_hand.take().and_then(|batches| rest_of(batches, from)) {
+            Some(rest) => Ok(Some(rest)),
+            None => read_from(cursor, from, end),
+        };
         loop {
-            match ahead.outcome(producer, offset, |from| read_from(cursor, from, end)) {
+            match ahead.outcome(producer, offset, &mut read) {
                 // A marker may be among the damaged offsets, even if their loss is not certain. What else tells its outcome
                 // takes a scan of all files.
                 Err(StorageError::Damaged(damage)) => {
@@ -86,11 +102,18 @@ impl LogTransactions {
     }
 }
 
+/// The batches from the one with the offset `from` on, if there are any.
+fn rest_of(batches: &Bytes, from: Offset) -> Option<Bytes> {
+    let earlier = ScannedBatch::all_in(batches).take_while(|(batch, _)| batch.last_offset < from);
+    let skipped: usize = earlier.map(|(_, bytes)| bytes.len()).sum();
+    (skipped < batches.len()).then(|| batches.slice(skipped..))
+}
+
 fn read_from(cursor: &mut LogCursor, from: Offset, end: Offset) -> Result<Option<Bytes>, StorageError> {
     if cursor.next_offset() != from {
         cursor.seek(from);
     }
-    let bytes = cursor.read(SCAN_WINDOW, end)?;
+    let bytes = cursor.read_markers(end)?;
     if bytes.is_none() {
         // A repair may replace the open file before the next call.
         cursor.seek(from);
@@ -111,9 +134,7 @@ impl LogReader {
         let first_offsets =
             entries.iter().filter_map(|it| Some((it.producer_id, it.transaction_first_offset?)));
         let mut open = OpenTransactions { first_offsets: first_offsets.collect(), next };
-        let segments = self.segments()?;
-        let first = segments.partition_point(|segment| segment.base <= open.next).saturating_sub(1);
-        for segment in &segments[first..] {
+        for segment in &self.source.segments_from(open.next, usize::MAX)? {
             if self.add_headers(segment, end, &mut open).is_none() {
                 break;
             }
@@ -127,6 +148,7 @@ impl LogReader {
         }
         // The headers were read without their checksums, and a marker may be among damaged batches.
         let mut transactions = self.transactions();
+        transactions.ahead.next = next;
         for (producer, first) in open.into_sorted() {
             let first = first.clamp(start.min(end), end);
             if transactions.outcome(producer, first, end)? == TransactionOutcome::Open {

@@ -1,6 +1,7 @@
 //! What is known about a log before its batches are read: its files, its checkpoints, and the state of its log
 //! directory.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -23,6 +24,8 @@ pub(super) struct Context {
     pub(super) segments: Vec<SegmentFile>,
     /// The offsets of the producer snapshots, sorted.
     pub(super) snapshots: Vec<Offset>,
+    /// The base offsets of the time range indexes.
+    pub(super) time_ranges: BTreeSet<Offset>,
     /// From `leader-epoch-checkpoint`; `None` if that is missing, empty or unusable.
     pub(super) epochs: Option<Vec<(LeaderEpoch, Offset)>>,
     /// The partition's leader epoch in the metadata log, after a clean shutdown. No batch has a higher one.

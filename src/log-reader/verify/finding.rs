@@ -63,6 +63,8 @@ pub enum Remedy {
     /// Both adjacent batches and the checkpoint agree on the epoch.
     SetLeaderEpoch(LeaderEpoch),
     RebuildIndex,
+    /// That needs no recovery of the partition, so it does not count as repairable.
+    RebuildTimeRanges,
     RebuildEpochs,
     /// The producer state is rebuilt from the log.
     DropSnapshot,
@@ -121,6 +123,7 @@ impl Remedy {
                 | Self::DirectorySkipped
                 | Self::FixedAtStartup
                 | Self::Unread
+                | Self::RebuildTimeRanges
         );
         !is_left && !matches!(self, Self::Manual(_)) && !self.blocks_repair()
     }
@@ -173,7 +176,7 @@ impl fmt::Display for Remedy {
             Self::SetBaseOffset(offset) => write!(f, "--repair sets it to {offset}"),
             Self::SetLeaderEpoch(epoch) => write!(f, "--repair sets it to {epoch}"),
             Self::RebuildIndex => f.write_str("recovery and --repair rebuild it from the log"),
-            Self::RebuildEpochs => f.write_str("--repair rebuilds it from the batches"),
+            Self::RebuildEpochs | Self::RebuildTimeRanges => f.write_str("--repair rebuilds it from the batches"),
             Self::DropSnapshot => f.write_str("recovery and --repair rebuild it from the log"),
             Self::WriteCheckpoint => f.write_str("--repair rewrites it"),
             Self::WriteTopicId(id) => write!(f, "--repair writes {id}, the topic's id in the metadata log"),

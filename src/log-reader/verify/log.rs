@@ -22,6 +22,7 @@ use super::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded};
 use super::merge::Merger;
 use super::quorum::{self, MetadataSnapshots};
 use super::text::{self, ParsedFile};
+use super::time_ranges;
 use super::unit::{Counts, ScanBuffers, Unit, UnitReport, read_unit};
 use crate::inspect::Content;
 use crate::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, State};
@@ -121,6 +122,7 @@ struct Names {
     segments: Vec<SegmentFile>,
     indexes: Vec<(Offset, Suffix)>,
     snapshots: Vec<Offset>,
+    time_ranges: BTreeSet<Offset>,
     metadata_snapshots: Vec<(Offset, i32, PathBuf)>,
     has_cleaned: bool,
     files: u64,
@@ -161,6 +163,7 @@ impl LogCheck {
             state,
             segments: names.segments.clone(),
             snapshots: names.snapshots.clone(),
+            time_ranges: names.time_ranges.clone(),
             epochs: None,
             epoch_max: replicas.map(|known| known.leader_epoch).filter(|_| state == State::Clean),
             log_start,
@@ -288,6 +291,7 @@ impl Names {
                         // A running broker deleted it.
                         None => {}
                     },
+                    Suffix::TimeRanges => _ = names.time_ranges.insert(base),
                     Suffix::Snapshot => names.snapshots.push(base),
                     _ => names.indexes.push((base, suffix)),
                 }
@@ -455,6 +459,7 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
     if context.state == State::Running {
         return;
     }
+    time_ranges::check_orphans(context, findings);
     let is_orphan = |base: &Offset| context.segments.binary_search_by_key(base, |one| one.base).is_err();
     let orphans = names.indexes.iter().filter(|(base, _)| is_orphan(base));
     let mut missing = BTreeSet::new();

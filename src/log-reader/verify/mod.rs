@@ -29,6 +29,7 @@ mod quorum;
 mod regular;
 mod repair;
 mod text;
+mod time_ranges;
 mod transactions;
 mod unit;
 
@@ -44,4 +45,5 @@ pub use regular::RegularFiles;
 pub use repair::{
     RepairAction, repair_checkpoints, repair_directory_files, repair_partition, restore_batches,
 };
+pub use time_ranges::repair_time_ranges;
 pub use unit::{Counts, ScanBuffers};

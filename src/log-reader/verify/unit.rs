@@ -13,6 +13,7 @@ use klamm_storage::disk::{Access, ReadFile};
 use klamm_storage::gaps::{is_filler, shows_compaction};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{ScanError, ScannedBatch, Scanner, TRUSTED_SIZE_MAX};
+use klamm_storage::time_ranges::TimeRange;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::context::Context;
@@ -20,6 +21,7 @@ use super::finding::{Finding, Findings, Remedy};
 use super::index_check::{IndexCheck, IndexReport};
 use super::order::{Misplaced, Order};
 use super::producers::{Event, ProducerEvents};
+use super::time_ranges::TimeRangeCheck;
 use crate::State;
 
 /// A stored batch may decompress to a large size. It is streamed, so the limit can be high.
@@ -168,6 +170,7 @@ struct Reader<'a> {
     scratch: &'a mut Scratch,
     order: Order,
     index_check: IndexCheck,
+    time_ranges: Option<TimeRangeCheck>,
     producer_events: ProducerEvents,
     /// The producer snapshots that the scan has not reached yet.
     snapshots: &'a [Offset],
@@ -192,7 +195,7 @@ impl<'a> Reader<'a> {
             index_check.skip(unit.start, Some(expected))?;
         }
         let ahead = context.snapshots.partition_point(|offset| *offset <= expected);
-        let report = UnitReport { expected, max_timestamp_ms: i64::MIN, ..UnitReport::default() };
+        let mut report = UnitReport { expected, max_timestamp_ms: i64::MIN, ..UnitReport::default() };
         let order = Order::new(expected);
         let snapshots = &context.snapshots[ahead..];
         Ok(Self {
@@ -204,6 +207,7 @@ impl<'a> Reader<'a> {
             scratch,
             order,
             index_check,
+            time_ranges: TimeRangeCheck::open(context, unit, &mut report.findings),
             producer_events: ProducerEvents::default(),
             snapshots,
             report,
@@ -271,7 +275,12 @@ impl Reader<'_> {
         scanner.check_crc(scanned)?;
         let batch = BatchRef { header: *header, bytes: scanner.bytes(scanned)? };
         let broken = match check_records(&batch, &LIMITS, scratch) {
-            Ok(()) => None,
+            Ok(times_ms) => {
+                if let Some(check) = &mut self.time_ranges {
+                    check.batch(&TimeRange::of_batch(position, header, times_ms), &mut report.findings);
+                }
+                None
+            }
             Err(error) if error.is_of_records() => Some(error),
             Err(error) => return Err(ScanError::invalid(position, error)),
         };

@@ -81,6 +81,8 @@ pub struct ValidatedBatch {
     pub timestamp_type: TimestampType,
     /// The value to store.
     pub max_timestamp_ms: i64,
+    /// No stored record has a lower timestamp.
+    pub min_timestamp_ms: i64,
     /// The offset delta of the first record with the largest timestamp; under LogAppendTime, of the last record.
     pub offset_delta_of_max_timestamp: i32,
     pub decompressed_bytes: u64,
@@ -256,6 +258,7 @@ struct Tally<'r> {
     header: BatchHeader,
     rules: &'r ValidationRules,
     next_index: i32,
+    min_timestamp_ms: i64,
     max_timestamp_ms: i64,
     max_timestamp_delta: i32,
     /// The allowed timestamps; unlimited under LogAppendTime.
@@ -279,6 +282,7 @@ impl<'r> Tally<'r> {
             header: *header,
             rules,
             next_index: 0,
+            min_timestamp_ms: i64::MAX,
             max_timestamp_ms: NO_TIMESTAMP,
             max_timestamp_delta: 0,
             earliest_ms,
@@ -300,6 +304,7 @@ impl<'r> Tally<'r> {
             return 0;
         }
         self.next_index = fast_path.count;
+        self.min_timestamp_ms = base_ms;
         self.max_timestamp_ms = max_ms;
         self.max_timestamp_delta = fast_path.latest.1;
         fast_path.size
@@ -310,6 +315,7 @@ impl<'r> Tally<'r> {
         let index = self.next_index;
         self.next_index += 1;
         let timestamp_ms = self.header.base_timestamp_ms.wrapping_add(record.timestamp_delta);
+        self.min_timestamp_ms = self.min_timestamp_ms.min(timestamp_ms);
         if timestamp_ms > self.max_timestamp_ms {
             self.max_timestamp_ms = timestamp_ms;
             self.max_timestamp_delta = index;
@@ -555,9 +561,11 @@ fn conclude(
     rules: &ValidationRules,
 ) -> ValidatedBatch {
     let header = tally.header;
-    let (max_timestamp_ms, delta) = match rules.timestamp_type {
-        TimestampType::CreateTime => (tally.max_timestamp_ms, tally.max_timestamp_delta),
-        TimestampType::LogAppendTime => (rules.now_ms, header.last_offset_delta),
+    let (min_timestamp_ms, max_timestamp_ms, delta) = match rules.timestamp_type {
+        TimestampType::CreateTime => {
+            (tally.min_timestamp_ms, tally.max_timestamp_ms, tally.max_timestamp_delta)
+        }
+        TimestampType::LogAppendTime => (rules.now_ms, rules.now_ms, header.last_offset_delta),
     };
     let is_stamped =
         header.timestamp_type() == rules.timestamp_type && header.max_timestamp_ms == max_timestamp_ms;
@@ -571,6 +579,7 @@ fn conclude(
         codec,
         timestamp_type: rules.timestamp_type,
         max_timestamp_ms,
+        min_timestamp_ms,
         offset_delta_of_max_timestamp: delta,
         decompressed_bytes,
         rewrite,

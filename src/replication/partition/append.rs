@@ -29,6 +29,19 @@ impl Partition {
         current_leader_epoch: i32,
         now_ms: i64,
     ) -> Result<Accepted, PartitionError> {
+        self.append_validated(writer, batch, i64::MIN, acks, current_leader_epoch, now_ms)
+    }
+
+    /// Like [`Self::append_by`], for a batch that is known to have no record before `min_timestamp_ms`.
+    pub fn append_validated(
+        &self,
+        writer: Writer,
+        batch: &[u8],
+        min_timestamp_ms: i64,
+        acks: Acks,
+        current_leader_epoch: i32,
+        now_ms: i64,
+    ) -> Result<Accepted, PartitionError> {
         let mut locked = self.lock_in_epoch(current_leader_epoch)?;
         if writer.ends_transactions()
             && let Some(accepted) = Self::skip_marker(&locked, batch)
@@ -37,6 +50,7 @@ impl Partition {
         }
         let admission = self.admit(&locked, acks)?;
         let appended = writer.append(&mut locked.log, batch, admission.leader_epoch, now_ms)?;
+        locked.log.index_appended(&[batch], &[min_timestamp_ms], &[appended], admission.leader_epoch);
         self.notify_append(locked, admission, writer, appended.size);
         Ok(self.accepted(admission, &appended))
     }
@@ -46,6 +60,7 @@ impl Partition {
     pub fn append_joined(
         &self,
         batches: &[Cow<'_, [u8]>],
+        min_timestamps_ms: &[i64],
         acks: Acks,
         now_ms: i64,
     ) -> Result<Option<Vec<Accepted>>, PartitionError> {
@@ -55,6 +70,7 @@ impl Partition {
         let Some(each) = locked.log.append_joined(batches, admission.leader_epoch, now_ms)? else {
             return Ok(None);
         };
+        locked.log.index_appended(batches, min_timestamps_ms, &each, admission.leader_epoch);
         self.notify_append(
             locked,
             admission,

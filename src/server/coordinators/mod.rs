@@ -156,7 +156,7 @@ impl<S: Shard> Coordinators<S> {
         load::load_all(fresh);
     }
 
-    fn all(&self) -> Vec<Arc<Slot<S>>> {
+    pub fn all(&self) -> Vec<Arc<Slot<S>>> {
         self.slots.read().values().cloned().collect()
     }
 

@@ -104,7 +104,11 @@ impl<S: Shard> Slot<S> {
         self.run_side_effects(taken);
     }
 
-    pub(super) fn look<T>(&self, look: impl FnOnce(&S) -> T) -> Option<T> {
+    pub fn is_loading(&self) -> bool {
+        matches!(*self.state.lock(), State::Loading)
+    }
+
+    pub fn look<T>(&self, look: impl FnOnce(&S) -> T) -> Option<T> {
         match &*self.state.lock() {
             State::Active(active) => Some(look(&active.shard)),
             State::Loading | State::Gone(_) => None,

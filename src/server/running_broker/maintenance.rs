@@ -52,13 +52,14 @@ impl RunningBroker {
         })
     }
 
-    /// Housekeeping for a broker that is about to stop: retention, a bounded amount of compaction, a metadata snapshot
-    /// if one is due, and removal of deleted files.
+    /// Housekeeping for a broker that is about to stop: retention, a bounded amount of compaction and pruning, a metadata
+    /// snapshot if one is due, and removal of deleted files.
     pub fn maintain(&mut self, expiry: Expiry) -> Work<()> {
         self.work(move |broker| async move {
             settle(&broker).await?;
             let core = Arc::clone(&broker.core);
             core.controller.maintain();
+            broker.share_states.prune_now().await;
             cleaner::catch_up(Arc::clone(&core), COMPACTION_TIME, COMPACTION_BYTES_MAX).await;
             spawn_blocking(move || housekeeping::free_space(&core, Some(expiry))).await.ok()
         })

@@ -2,6 +2,7 @@
 //! partitions.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_config::BrokerConfig;
@@ -10,8 +11,9 @@ use klamm_coordinator::share::state::{self, Request, Response, StepContext, batc
 use klamm_metadata::authorization::named;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_replication::PartitionError;
+use klamm_storage::Log;
 use klamm_types::Offset;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::coordinators::{
     Coordinators, Effects, MIN_IN_SYNC, PendingOutcome, Shard, ShardContext, ShardRequest, Slot, Step,
@@ -24,7 +26,35 @@ pub type ShareCoordinator = Coordinators<state::Shard>;
 /// The log below this offset may be deleted.
 pub struct Prune(Offset);
 
+/// Asks for a new snapshot of every share partition, which makes the log before them redundant.
+pub struct SnapshotAll;
+
+/// A command leaves a log of at most this many redundant records for the next one to replay.
+const COMMAND_RECORDS_MAX: i64 = 1_000;
+const LOADING_POLL_INTERVAL: Duration = Duration::from_millis(5);
+
 impl ShareCoordinator {
+    /// Prunes the long logs. The broker of a command seldom runs until that is due.
+    pub async fn prune_now(&self) {
+        for slot in self.all() {
+            let end = || slot.partition.peek_log(Log::log_end_offset);
+            let records = end() - slot.partition.peek_log(Log::log_start_offset);
+            if records <= COMMAND_RECORDS_MAX || self.core.directories.holds_records() {
+                continue;
+            }
+            while slot.is_loading() && !self.core.is_stopping() {
+                self.core.clock.wait(LOADING_POLL_INTERVAL).await;
+            }
+            if slot.look(|shard| records > COMMAND_RECORDS_MAX + 2 * shard.count() as i64) == Some(true) {
+                slot.hear(SnapshotAll);
+                let end = end();
+                if let Some(offset) = slot.look(|shard| shard.needed_from(end)) {
+                    let _ = start_pruning(&slot, offset).await;
+                }
+            }
+        }
+    }
+
     /// Handles a request from this broker or another one. `id` is the share key as text.
     pub fn submit_operation(&self, id: &str, request: Request) -> PendingOutcome<Response> {
         self.submit_as_broker(id, 0, request)
@@ -37,7 +67,7 @@ impl Shard for state::Shard {
     type Named = named::Group;
     type Request = Request;
     type Response = Response;
-    type Event = std::convert::Infallible;
+    type Event = SnapshotAll;
     type SideEffect = Prune;
     type Services = ();
 
@@ -85,6 +115,10 @@ impl Shard for state::Shard {
                 records.extend(record);
                 responses.push((token, response));
             }
+            Step::Hear(SnapshotAll) => {
+                self.loaded(&around);
+                records = self.tick(&around);
+            }
             Step::Tick => records = self.tick(&around),
             Step::Follow(changes) if changes.gone.is_empty() => {}
             Step::Follow(_) => records = self.forget_deleted(&around),
@@ -119,15 +153,19 @@ impl Shard for state::Shard {
             return;
         };
         for Prune(offset) in side_effects.into_iter().filter(|prune| prune.0 > start) {
-            let slot = Arc::clone(slot);
-            spawn_blocking(move || {
-                // The next round retries, here or on the next leader.
-                if let Err(error) = prune(&slot, offset) {
-                    slot.core.note_failure(&slot.partition, &error);
-                }
-            });
+            start_pruning(slot, offset);
         }
     }
+}
+
+fn start_pruning(slot: &Arc<Slot<state::Shard>>, offset: Offset) -> JoinHandle<()> {
+    let slot = Arc::clone(slot);
+    spawn_blocking(move || {
+        // The next round retries, here or on the next leader.
+        if let Err(error) = prune(&slot, offset) {
+            slot.core.note_failure(&slot.partition, &error);
+        }
+    })
 }
 
 fn prune(slot: &Slot<state::Shard>, offset: Offset) -> Result<Offset, PartitionError> {

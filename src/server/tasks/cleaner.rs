@@ -22,6 +22,10 @@ use crate::core::Core;
 /// Half a thread's share of `log.cleaner.io.buffer.size` is read at a time, within these bounds.
 const BUFFER_BYTES: (u64, u64) = (16 << 10, 16 << 20);
 
+/// Every command that writes replays the coordinators' logs, whose active segments are not compacted. It therefore rolls them at
+/// this size.
+const COMMAND_ACTIVE_BYTES_MAX: u64 = 128 << 10;
+
 struct Cleaner {
     core: Arc<Core>,
     throttle: Mutex<Throttle>,
@@ -169,7 +173,15 @@ impl Cleaner {
             }
             let rules = CompactionRules::from(&*config);
             let now_ms = self.core.clock.now_ms();
+            let is_replayed = self.core.command_start.is_some() && partition.id().topic.is_internal();
             let looked = partition.with_log(-1, |log| {
+                let active_bytes = log.active_segment_bytes();
+                if is_replayed
+                    && active_bytes > COMMAND_ACTIVE_BYTES_MAX
+                    && log.disk().has_space(active_bytes, Some(now_ms))
+                {
+                    log.roll(now_ms)?;
+                }
                 let dirtiness = log.dirtiness(&rules, now_ms)?;
                 Ok(dirtiness.is_due(&rules).then_some(dirtiness))
             });

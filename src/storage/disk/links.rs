@@ -9,9 +9,12 @@ use std::io;
 use std::os::fd::{AsFd as _, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
 
 use nix::unistd::{self, Gid, Uid, geteuid, getgrouplist, getgroups, setfsgid, setfsuid};
-use rustix::fs::{FileType, Mode, OFlags, PROC_SUPER_MAGIC, Stat, fstat, fstatfs, openat, readlinkat};
+use rustix::fs::{
+    FileType, Mode, OFlags, PROC_SUPER_MAGIC, ResolveFlags, Stat, fstat, fstatfs, openat, openat2, readlinkat,
+};
 use rustix::io::Errno;
 
 use super::set_thread_groups;
@@ -107,6 +110,25 @@ pub(super) enum LastLink {
     Itself,
 }
 
+/// The process never changes its effective user.
+pub(super) fn is_root() -> bool {
+    static IS_ROOT: LazyLock<bool> = LazyLock::new(|| geteuid().is_root());
+    *IS_ROOT
+}
+
+/// Opens a path that has no symbolic link with one system call. `None` leaves it to [`resolve`], as before Linux 5.6.
+pub(super) fn open_without_links(
+    start: BorrowedFd<'_>,
+    path: &Path,
+    flags: OFlags,
+) -> Option<io::Result<OwnedFd>> {
+    match openat2(start, path, flags | OFlags::CLOEXEC, Mode::empty(), ResolveFlags::NO_SYMLINKS) {
+        Ok(opened) => Some(Ok(opened)),
+        Err(Errno::NOENT) => Some(Err(Errno::NOENT.into())),
+        Err(_) => None,
+    }
+}
+
 /// Runs `operation` on `path`, which is relative to `start`. `owner` controls the links that belong to root: the owner
 /// of a directory can give them any name.
 pub(super) fn resolve<T>(
@@ -116,7 +138,7 @@ pub(super) fn resolve<T>(
     owner: Option<User>,
     operation: impl FnOnce(Entry<'_>) -> io::Result<T>,
 ) -> io::Result<T> {
-    if !geteuid().is_root() {
+    if !is_root() {
         return operation(Entry::unchecked(start, path));
     }
     let mut pending: Vec<OsString> = path.iter().rev().map(OsStr::to_owned).collect();

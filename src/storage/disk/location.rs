@@ -9,15 +9,17 @@ use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-use nix::unistd::geteuid;
 use parking_lot::RwLock;
 use rustix::fs::{
-    AtFlags, CWD, Dir, FileType, Mode, OFlags, Stat, fstat, linkat, mkdirat, renameat, statat, unlinkat,
+    AtFlags, CWD, FileType, Mode, OFlags, RawDir, Stat, fstat, linkat, mkdirat, renameat, statat, unlinkat,
 };
 use rustix::io::Errno;
 
 use super::links::{self, Entry, LastLink, Link, User};
 use super::owner::NewEntry;
+
+/// The buffer for one read of a directory.
+const LISTING_BYTES: usize = 64 << 10;
 
 /// By the path that each was opened with. Like the working directory, they apply to the whole process.
 static KEPT: RwLock<Vec<(PathBuf, Weak<OpenDirectory>)>> = RwLock::new(Vec::new());
@@ -57,7 +59,7 @@ impl OpenDirectory {
             let found = fstat(&descriptor)?;
             Ok(Self {
                 descriptor,
-                owner: User::owning(&found).filter(|_| geteuid().is_root()),
+                owner: User::owning(&found).filter(|_| links::is_root()),
                 foreign_link: entry.link.filter(|link| link.user.uid != found.st_uid).cloned(),
             })
         })
@@ -133,8 +135,19 @@ impl<'a> Location<'a> {
         }
     }
 
+    /// The directory, if this process is root and no user owns it or has led root to it.
+    fn own_directory_of_root(&self) -> Option<BorrowedFd<'_>> {
+        let directory = self.directory.as_deref().filter(|_| links::is_root())?;
+        (directory.owner.is_none() && directory.foreign_link.is_none()).then(|| directory.as_fd())
+    }
+
     /// Opens an existing file.
     pub(super) fn open(&self, flags: OFlags) -> io::Result<fs::File> {
+        if let Some(start) = self.own_directory_of_root()
+            && let Some(opened) = links::open_without_links(start, self.path, flags)
+        {
+            return Ok(opened?.into());
+        }
         self.resolve(LastLink::Target, |entry| self.open_existing(entry, flags))
     }
 
@@ -181,8 +194,12 @@ impl<'a> Location<'a> {
 
     /// `None` if the file does not exist. Follows links.
     pub(super) fn stat(&self) -> io::Result<Option<Stat>> {
-        let found =
-            self.resolve(LastLink::Target, |entry| Ok(statat(entry.parent, entry.name, AtFlags::empty())?));
+        let stat = |entry: Entry<'_>| Ok(statat(entry.parent, entry.name, AtFlags::empty())?);
+        let found = match self.own_directory_of_root() {
+            // A size and a time give a user nothing. Links are checked when the file is opened.
+            Some(start) => stat(Entry::unchecked(start, self.path)),
+            None => self.resolve(LastLink::Target, stat),
+        };
         match found {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             found => found.map(Some),
@@ -265,8 +282,15 @@ fn is_directory(file: &Stat) -> bool {
 
 fn entries(directory: BorrowedFd<'_>) -> io::Result<Vec<(CString, FileType)>> {
     let mut found = Vec::new();
-    for entry in Dir::new(directory.try_clone_to_owned()?)? {
-        let entry = entry?;
+    let mut buffer = Vec::with_capacity(LISTING_BYTES);
+    let mut entries = RawDir::new(directory, buffer.spare_capacity_mut());
+    while let Some(entry) = entries.next() {
+        let entry = match entry {
+            Err(Errno::INTR) => continue,
+            // The directory has been removed.
+            Err(Errno::NOENT) => break,
+            entry => entry?,
+        };
         if ![c".", c".."].contains(&entry.file_name()) {
             found.push((entry.file_name().to_owned(), entry.file_type()));
         }

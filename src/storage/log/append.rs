@@ -325,6 +325,7 @@ impl Log {
         if self.has_unsynced_dir_changes() {
             self.sync_dir()?;
         }
+        self.write_time_ranges(true);
         self.segments[slot].seal(&self.location)?;
         if self.flushed_offset >= self.log_end_offset {
             // Recovery may start at the new segment, and no later flush covers this one.

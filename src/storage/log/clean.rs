@@ -91,8 +91,8 @@ impl Replacement {
 }
 
 /// A segment replaced under the same base offset keeps its producer snapshot.
-const WITHOUT_SNAPSHOT: [Suffix; 4] =
-    [Suffix::Log, Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex];
+const WITHOUT_SNAPSHOT: [Suffix; 5] =
+    [Suffix::Log, Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex, Suffix::TimeRanges];
 
 impl Log {
     /// The first dirty offset, as stored in `cleaner-offset-checkpoint`.

@@ -94,6 +94,8 @@ impl Log {
             aborts: AbortChecks::default(),
             cleaner_point: None,
             cleaning: Weak::new(),
+            time_ranges: None,
+            header_scan_bytes: 0,
             copy_mode: CopyMode::None,
             mirror: None,
             losses: None,
@@ -175,6 +177,8 @@ impl Log {
             aborts: AbortChecks::below(loaded.log_end_offset),
             cleaner_point: None,
             cleaning: Weak::new(),
+            time_ranges: None,
+            header_scan_bytes: 0,
             copy_mode: CopyMode::None,
             mirror: loaded.mirror.map(Box::new),
             losses: has_losses.then(|| Box::new(loaded.losses)),
@@ -244,6 +248,7 @@ impl Log {
         self.abort_cleaning();
         self.remove_obsolete_orphans()?;
         if self.is_modified {
+            self.write_time_ranges(false);
             let slot = self.segments.len() - 1;
             self.segments[slot].finish(&self.location)?;
             self.unsynced_indexes.push(self.segments[slot].base);

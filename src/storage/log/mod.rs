@@ -16,6 +16,7 @@ mod aborted;
 mod append;
 mod clean;
 mod flush;
+mod for_readers;
 mod invariants;
 mod lifecycle;
 mod losses;
@@ -56,6 +57,7 @@ use super::options::LogOptions;
 use super::producer_state::{ActiveProducer, ProducerStateManager};
 use super::recovery::KnownLosses;
 use super::segment::Segment;
+use super::time_ranges::PendingRanges;
 
 #[derive(Debug)]
 pub struct Log {
@@ -106,6 +108,10 @@ pub struct Log {
     mirror: Option<Box<MirrorCheckpoint>>,
     /// Set if startup found segments missing.
     losses: Option<Box<KnownLosses>>,
+    /// Of the active segment.
+    time_ranges: Option<Box<PendingRanges>>,
+    /// What a reader of the files takes for the batch headers since the last interim snapshot.
+    header_scan_bytes: u64,
 }
 
 impl Log {
@@ -207,6 +213,10 @@ impl Log {
 
     pub fn size_bytes(&self) -> u64 {
         self.segments.iter().map(|segment| segment.size).sum()
+    }
+
+    pub fn active_segment_bytes(&self) -> u64 {
+        self.segments.last().map_or(0, |active| active.size)
     }
 
     pub fn segment_count(&self) -> usize {

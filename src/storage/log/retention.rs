@@ -75,8 +75,7 @@ impl Log {
     /// is reached.
     pub fn is_active_segment_over_retention(&self) -> bool {
         let limit = u64::try_from(self.options.retention_bytes);
-        let size = self.segments.last().map_or(0, |active| active.size);
-        self.options.delete_old_segments && limit.is_ok_and(|limit| size > limit)
+        self.options.delete_old_segments && limit.is_ok_and(|limit| self.active_segment_bytes() > limit)
     }
 
     /// Deletes the segments below the log start offset.

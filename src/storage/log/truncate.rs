@@ -12,6 +12,7 @@ use crate::damage::describe_offsets;
 use crate::error::StorageError;
 use crate::kept::save_range;
 use crate::log_files::Suffix;
+use crate::time_ranges::discard_stale;
 
 impl Log {
     /// The log end offset after a truncation to `offset`, rounded down to a batch boundary. An end offset inside a
@@ -52,6 +53,8 @@ impl Log {
         self.forget_interruptions_from(offset);
         self.remove_segments(slot + 1..self.segments.len(), now_ms)?;
         self.segments[slot].truncate_to(&self.location, offset, now_ms)?;
+        self.time_ranges = None;
+        discard_stale(&self.location, &self.segments[slot]);
         if !self.options.is_replicated {
             // Its recovery would take a mix of old and new sectors for damage, and keep the batches after it.
             let path = self.location.file(self.segments[slot].base, Suffix::Log);
@@ -114,6 +117,7 @@ impl Log {
         self.remove_orphans(|_| true)?;
         self.forget_interruptions_from(Offset::ZERO);
         self.losses = None;
+        self.time_ranges = None;
         self.remove_segments(0..self.segments.len(), now_ms)
     }
 

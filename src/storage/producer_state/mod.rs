@@ -184,6 +184,8 @@ pub(super) struct ProducerStateManager {
     unreplicated: BTreeMap<Offset, Offset>,
     verifications: Verifications,
     snapshots: BTreeSet<Offset>,
+    /// The unsynced snapshots since the last regular one, oldest first. They are only for readers of the files.
+    interim_snapshots: Vec<Offset>,
     /// The state covers all batches before this offset.
     end_offset: Offset,
     last_snapshot_offset: Offset,

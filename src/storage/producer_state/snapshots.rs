@@ -24,6 +24,7 @@ impl ProducerStateManager {
         expiration_ms: i64,
     ) -> Result<(), StorageError> {
         self.clear();
+        self.remove_interim_snapshots(location, 0)?;
         // The snapshot at the log end offset is retained even if all records are deleted, because it confirms that
         // offset.
         let is_outside = |offset: Offset| offset > end || (offset <= start && offset != end);
@@ -38,7 +39,12 @@ impl ProducerStateManager {
             match producer_snapshot::parse(&bytes.unwrap_or_default()) {
                 Ok(entries) => {
                     entries.iter().for_each(|entry| self.load_entry(entry));
-                    let stat = location.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
+                    let has_expired = self.producers.values().any(|it| it.is_expired(now_ms, expiration_ms));
+                    let stat = if has_expired {
+                        location.disk.stat(&path).map_err(StorageError::io("stat", &path))?
+                    } else {
+                        None
+                    };
                     if stat.is_some_and(|stat| stat.modified_ms.abs_diff(now_ms) < RETRY_WINDOW_MS) {
                         self.expire_all_but_the_latest(now_ms, expiration_ms);
                     } else {
@@ -109,16 +115,41 @@ impl ProducerStateManager {
         if self.end_offset <= self.last_snapshot_offset {
             return Ok(None);
         }
+        self.write_snapshot(location)?;
+        self.interim_snapshots.retain(|offset| *offset != self.end_offset);
+        self.remove_interim_snapshots(location, 0)?;
+        self.snapshots.insert(self.end_offset);
+        self.last_snapshot_offset = self.end_offset;
+        Ok(Some(self.end_offset))
+    }
+
+    /// Writes a snapshot that the next regular one removes. The previous one stays, for a reader that has already chosen its
+    /// end offset.
+    pub(crate) fn take_interim_snapshot(&mut self, location: &LogLocation) -> Result<(), StorageError> {
+        if self.end_offset <= self.last_snapshot_offset {
+            return Ok(());
+        }
+        self.remove_interim_snapshots(location, 1)?;
+        self.interim_snapshots.push(self.end_offset);
+        self.write_snapshot(location)
+    }
+
+    fn remove_interim_snapshots(&mut self, location: &LogLocation, kept: usize) -> Result<(), StorageError> {
+        while self.interim_snapshots.len() > kept {
+            let oldest = self.interim_snapshots.remove(0);
+            self.remove_snapshot(location, oldest)?;
+        }
+        Ok(())
+    }
+
+    fn write_snapshot(&self, location: &LogLocation) -> Result<(), StorageError> {
         let path = location.file(self.end_offset, Suffix::Snapshot);
         let bytes = producer_snapshot::render(self.entries());
         let written = location
             .disk
             .open(&path, Access::Replace)
             .and_then(|file| file.write_at(&mut [std::io::IoSlice::new(&bytes)], 0));
-        written.map_err(StorageError::io("write", &path))?;
-        self.snapshots.insert(self.end_offset);
-        self.last_snapshot_offset = self.end_offset;
-        Ok(Some(self.end_offset))
+        written.map_err(StorageError::io("write", &path))
     }
 
     /// Writes a snapshot at `end`, the log end offset, even if one exists.
@@ -162,6 +193,7 @@ impl ProducerStateManager {
     /// Removes all state and snapshots. The next batch is expected at `offset`.
     pub(crate) fn reset(&mut self, location: &LogLocation, offset: Offset) -> Result<(), StorageError> {
         self.clear();
+        self.remove_interim_snapshots(location, 0)?;
         while let Some(&snapshot) = self.snapshots.last() {
             self.remove_snapshot(location, snapshot)?;
         }

@@ -12,7 +12,9 @@ use crate::disk::Access;
 use crate::error::StorageError;
 use crate::gaps::has_time_entries;
 use crate::kept::rename_to_kept;
-use crate::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, parse_file_name};
+use crate::log_files::{
+    CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
+};
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
 use crate::segment::Segment;
@@ -25,6 +27,7 @@ pub(super) struct Files {
     pub(super) offset_indexes: BTreeSet<Offset>,
     pub(super) time_indexes: BTreeSet<Offset>,
     pub(super) transaction_indexes: BTreeSet<Offset>,
+    pub(super) time_ranges: BTreeSet<Offset>,
     pub(super) snapshots: BTreeSet<Offset>,
     /// Indexes whose `.log` is missing.
     pub(super) orphans: BTreeSet<Offset>,
@@ -38,7 +41,7 @@ pub(super) struct Files {
 }
 
 /// Lists the directory once, removes temporary files, and completes swaps.
-pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> {
+pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>), StorageError> {
     let dir = &location.dir;
     let entries = location.disk.list(dir).map_err(StorageError::io("list", dir))?;
     let remove = |name: &str| {
@@ -78,12 +81,17 @@ pub(super) fn list_files(location: &LogLocation) -> Result<Files, StorageError> 
         swap_in(location, &swaps, &mut files)?;
     }
     correct_names(location, &mut files)?;
-    files.lost_last = lost_last(location, &files)?;
+    // Apache Kafka leaves them behind when it deletes a segment.
+    for base in files.time_ranges.difference(&files.logs) {
+        remove(&file_name(*base, Suffix::TimeRanges))?;
+    }
+    let segments = list_segments(location, &files)?;
+    files.lost_last = lost_last(location, &files, segments.last());
     for bases in [&mut files.offset_indexes, &mut files.time_indexes, &mut files.transaction_indexes] {
         files.orphans.extend(bases.difference(&files.logs));
         bases.retain(|base| files.logs.contains(base));
     }
-    Ok(files)
+    Ok((files, segments))
 }
 
 /// Removes the indexes of a segment whose `.log` is missing.
@@ -95,17 +103,14 @@ pub(crate) fn remove_indexes(location: &LogLocation, base: Offset) -> Result<(),
     Ok(())
 }
 
-fn lost_last(location: &LogLocation, files: &Files) -> Result<Option<Offset>, StorageError> {
-    let last = files.time_indexes.last().filter(|base| files.logs.last() <= Some(*base));
-    let Some(&base) = last else { return Ok(None) };
-    let path = location.file(base, Suffix::Log);
-    let stat = location.disk.stat(&path).map_err(StorageError::io("stat", &path))?;
-    let is_lost = match stat {
-        Some(stat) if stat.len > 0 => false,
+fn lost_last(location: &LogLocation, files: &Files, active: Option<&Segment>) -> Option<Offset> {
+    let base = *files.time_indexes.last().filter(|base| files.logs.last() <= Some(*base))?;
+    let is_lost = match active.filter(|active| active.base == base) {
+        Some(active) if active.size > 0 => false,
         None if files.logs.is_empty() => true,
         _ => has_time_entries(&PartitionFiles::at(location), base),
     };
-    Ok(is_lost.then_some(base))
+    is_lost.then_some(base)
 }
 
 /// Undoes manual renames and copies of segments, detected as a `.log` without an index. A renamed segment gets its name
@@ -160,6 +165,7 @@ impl Files {
             Suffix::OffsetIndex => &mut self.offset_indexes,
             Suffix::TimeIndex => &mut self.time_indexes,
             Suffix::TransactionIndex => &mut self.transaction_indexes,
+            Suffix::TimeRanges => &mut self.time_ranges,
             Suffix::Snapshot => &mut self.snapshots,
         }
     }
@@ -221,7 +227,7 @@ fn end_of_swap(location: &LogLocation, path: &Path, base: Offset) -> Result<Offs
     Ok(end)
 }
 
-pub(super) fn list_segments(location: &LogLocation, files: &Files) -> Result<Vec<Segment>, StorageError> {
+fn list_segments(location: &LogLocation, files: &Files) -> Result<Vec<Segment>, StorageError> {
     let mut segments = Vec::with_capacity(files.logs.len());
     for &base in &files.logs {
         let path = location.file(base, Suffix::Log);

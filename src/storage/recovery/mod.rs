@@ -27,7 +27,7 @@ use std::io;
 use std::ops::Range;
 
 pub(crate) use files::remove_indexes;
-use files::{Files, list_files, list_segments};
+use files::{Files, list_files};
 use klamm_config::Tiering;
 use klamm_record::BatchRef;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
@@ -49,6 +49,7 @@ use super::partition_dir::{DirKind, METADATA_TOPIC, PartitionDir};
 use super::producer_state::{Marker, ProducerStateManager};
 use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
 use super::segment::{RecoveryRules, Segment};
+use super::time_ranges::discard_stale;
 use super::transaction_index::AbortedTransaction;
 
 /// The checkpointed state of a log that is being opened.
@@ -119,12 +120,11 @@ pub(super) fn load(
     unsynced_from: Offset,
     now_ms: i64,
 ) -> Result<LoadedLog, StorageError> {
-    let files = list_files(location)?;
+    let (files, mut segments) = list_files(location)?;
     let topic_id = match hints.topic_id {
         None if files.has_metadata => read_topic_id(location)?,
         known => known,
     };
-    let mut segments = list_segments(location, &files)?;
     let (epochs, is_readable) =
         if files.has_epochs { LeaderEpochs::load(location)? } else { (LeaderEpochs::default(), true) };
     let log_start_offset = start_of(&segments, options, hints);
@@ -314,6 +314,9 @@ impl LogLoader<'_> {
             if slot < last {
                 loaded.segments[slot].seal(self.location)?;
             }
+        }
+        if let Some(active) = loaded.segments.last().filter(|it| files.time_ranges.contains(&it.base)) {
+            discard_stale(self.location, active);
         }
         losses::complete_end(self, loaded, files)?;
         for offset in later.into_iter().filter(|offset| !loaded.producers.snapshots().contains(offset)) {

@@ -155,6 +155,11 @@ impl<'a> Scanner<'a> {
         if bytes.len() < size { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(bytes) }
     }
 
+    /// Reads as much of `range` as the file has, for [`Scanner::buffered_from`].
+    pub fn buffer(&mut self, range: Range<u64>) -> io::Result<()> {
+        self.window.bytes(range.start, (range.end - range.start) as usize).map(drop)
+    }
+
     /// Checks a batch's checksum. A batch above [`TRUSTED_SIZE_MAX`] is read in chunks.
     pub fn check_crc(&mut self, scanned: &ScannedBatch) -> Result<(), ScanError> {
         let ScannedBatch { position, size, header, .. } = *scanned;

@@ -97,8 +97,9 @@ impl<'a> Window<'a> {
         let kept = self.buffered_from(position).len();
         let kept_from = self.filled - kept;
         if length > self.lent.len().max(self.owned.len()) {
-            let spare = if length == BULK_READ_BYTES { SPARE_BUFFERS.lock().pop() } else { None };
-            let mut larger = spare.unwrap_or_else(|| vec![0; length]);
+            let is_bulk = (BULK_READ_BYTES / 2..=BULK_READ_BYTES).contains(&length);
+            let spare = if is_bulk { SPARE_BUFFERS.lock().pop() } else { None };
+            let mut larger = spare.unwrap_or_else(|| vec![0; if is_bulk { BULK_READ_BYTES } else { length }]);
             larger[..kept].copy_from_slice(self.buffered_from(position));
             self.owned = larger;
         } else if self.owned.is_empty() {

@@ -15,6 +15,7 @@ mod shell;
 mod shippers;
 mod state;
 mod steps;
+mod times;
 mod world;
 mod writers;
 
@@ -248,4 +249,15 @@ fn pipes_keep_what_a_file_keeps_in_a_sample_of_histories() {
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn pipes_keep_what_a_file_keeps_in_a_long_run() {
     run_long::<programs::Plan>(programs::run);
+}
+
+#[test]
+fn times_are_found_with_and_without_indexes_in_a_sample_of_histories() {
+    run_sample::<times::Plan>(times::run, &Vec::from_iter(1..=12), 1);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn times_are_found_with_and_without_indexes_in_a_long_run() {
+    run_long::<times::Plan>(times::run);
 }

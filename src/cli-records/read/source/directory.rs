@@ -7,13 +7,14 @@
 //! Missing records are reported at their position and reading continues; a corrupt batch ends its partition. When
 //! following, a recreated topic is picked up by name, as `tail -F` does with a file.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
 use klamm_directory::{Directory, PartitionReader, added_readers, note_whole_topics};
+use klamm_log_reader::OtherTimes;
 use klamm_storage::scan::BULK_READ_BYTES;
-use klamm_types::{Clock, task};
+use klamm_types::{Clock, TopicPartition, task};
 use tokio::sync::mpsc;
 
 use super::watch::{Changes, Watch};
@@ -23,18 +24,24 @@ const WAITING_MAX: usize = 4;
 
 /// Starts reading on the current runtime. A reader that merges partitions gets at most `share` of each at a time.
 pub(super) fn start(
-    directory: Arc<Directory>,
+    directory: &Arc<Directory>,
     assignments: Vec<Assignment>,
     share: Option<usize>,
     is_committed_only: bool,
     skips_corrupt: bool,
+    other_times: &BTreeMap<TopicPartition, Arc<OtherTimes>>,
     clock: Arc<dyn Clock>,
 ) -> anyhow::Result<Consumer> {
     let follows = assignments.iter().any(|assignment| assignment.end.is_none());
     let location = directory.location().clone();
     let is_in_order = !follows && share.is_none() && location.is_bucket();
     let bytes_max = share.map_or(BULK_READ_BYTES, |share| share.min(BULK_READ_BYTES));
-    let open = move |assignment| PartitionReader::open(&directory, assignment, bytes_max);
+    let open = |assignment: Assignment| {
+        let skipped = other_times.get(&assignment.partition).cloned();
+        let mut reader = PartitionReader::open(directory, assignment, bytes_max)?;
+        reader.skip_other_times(skipped.unwrap_or_default());
+        Ok(reader)
+    };
     let mut readers = assignments.into_iter().map(open).collect::<anyhow::Result<Vec<_>>>()?;
     note_whole_topics(&mut readers);
     if skips_corrupt {

@@ -22,7 +22,7 @@ use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
 };
 use klamm_directory::Directory;
-use klamm_log_reader::LogReader;
+use klamm_log_reader::{LogReader, OtherTimes};
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
@@ -37,6 +37,8 @@ pub(crate) enum Source {
         directory: Arc<Directory>,
         is_committed_only: bool,
         skips_corrupt: bool,
+        /// See [`Source::skip_other_times`].
+        other_times: BTreeMap<TopicPartition, Arc<OtherTimes>>,
         clock: Arc<dyn Clock>,
     },
 }
@@ -106,7 +108,13 @@ impl Source {
 
     pub(crate) fn directory(directory: Directory, isolation: IsolationLevel, clock: Arc<dyn Clock>) -> Self {
         let is_committed_only = isolation == IsolationLevel::ReadCommitted;
-        Self::Directory { directory: Arc::new(directory), is_committed_only, skips_corrupt: false, clock }
+        Self::Directory {
+            directory: Arc::new(directory),
+            is_committed_only,
+            skips_corrupt: false,
+            other_times: BTreeMap::new(),
+            clock,
+        }
     }
 
     pub(crate) fn with_isolation(mut self, isolation: IsolationLevel) -> Self {
@@ -125,6 +133,28 @@ impl Source {
             Self::Cluster { options, .. } => options.skips_corrupt = true,
             Self::Directory { skips_corrupt, .. } => *skips_corrupt = true,
         }
+    }
+
+    /// Lets the consumers of a directory skip the parts of `spans` that have none of these timestamps. Skipping ends at an open
+    /// transaction, where a read has to stop; `are_stable` spans have none.
+    pub(super) fn skip_other_times(
+        &mut self,
+        spans: &[Span],
+        are_stable: bool,
+        times_ms: &std::ops::Range<i64>,
+    ) -> anyhow::Result<()> {
+        let Self::Directory { directory, is_committed_only, other_times, .. } = self else { return Ok(()) };
+        for Span { partition, start, latest, .. } in spans.iter().filter(|span| span.start < span.latest) {
+            let Some(log) = directory.log(partition)? else { continue };
+            let mut offsets =
+                log.other_times(Offset(*start), times_ms.start..=times_ms.end.saturating_sub(1))?;
+            offsets.truncate(Offset(*latest));
+            if *is_committed_only && !are_stable && !offsets.is_empty() {
+                offsets.truncate(directory.last_stable_offset(partition, Offset(*latest))?);
+            }
+            other_times.insert(partition.clone(), Arc::new(offsets));
+        }
+        Ok(())
     }
 
     pub(crate) async fn no_such_topic(&self, topic: &TopicName) -> String {
@@ -269,14 +299,17 @@ impl Source {
                     assignments,
                 ))
             }
-            Self::Directory { directory, is_committed_only, skips_corrupt, clock } => directory::start(
-                Arc::clone(directory),
-                assignments,
-                share.map(usize::try_from).transpose()?,
-                *is_committed_only,
-                *skips_corrupt,
-                Arc::clone(clock),
-            ),
+            Self::Directory { directory, is_committed_only, skips_corrupt, other_times, clock } => {
+                directory::start(
+                    directory,
+                    assignments,
+                    share.map(usize::try_from).transpose()?,
+                    *is_committed_only,
+                    *skips_corrupt,
+                    other_times,
+                    Arc::clone(clock),
+                )
+            }
         }
     }
 
@@ -317,16 +350,17 @@ impl Source {
         let mut found = BTreeMap::new();
         match self {
             Self::Cluster { cluster, options } => {
-                for (partition, outcome) in cluster.offsets_at(partitions, timestamp, options.isolation).await
-                {
+                // The read that follows reports a log that cannot be read.
+                let (offsets, _) = cluster.records_at(partitions, timestamp, options.isolation).await;
+                for (partition, outcome) in offsets {
                     let found_here = outcome.map_err(|error| anyhow!(error.naming(&partition)))?;
                     found.extend(found_here.offset.map(|offset| (partition, offset.0)));
                 }
             }
             Self::Directory { directory, .. } => {
                 for partition in partitions {
-                    let offset = directory.offset_at(partition, timestamp);
-                    let offset = offset.with_context(|| partition.to_string())?.offset;
+                    let offset = directory.position_at(partition, timestamp);
+                    let offset = offset.with_context(|| partition.to_string())?;
                     found.extend(offset.map(|offset| (partition.clone(), offset.0)));
                 }
             }

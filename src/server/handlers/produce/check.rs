@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::cell::RefCell;
 
-use klamm_record::{BatchHeader, Rewrite, Scratch, ValidationRules, rewrite, validate};
+use klamm_record::{Rewrite, Scratch, ValidatedBatch, ValidationRules, rewrite, validate};
 use klamm_replication::Partition;
 
 use super::error::ProduceError;
@@ -28,8 +28,8 @@ pub(super) struct Check<'a> {
     delays_delivery: bool,
 }
 
-/// The batch to store, and its header as received.
-type Checked<'a> = (Cow<'a, [u8]>, BatchHeader);
+/// The batch to store, and what its validation has found.
+type Checked<'a> = (Cow<'a, [u8]>, ValidatedBatch);
 
 impl<'a> Check<'a> {
     pub(super) fn new(
@@ -73,6 +73,6 @@ impl<'a> Check<'a> {
         {
             return Err(failure);
         }
-        Ok((bytes, walked.header))
+        Ok((bytes, walked))
     }
 }

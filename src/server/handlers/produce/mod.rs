@@ -28,7 +28,7 @@ use klamm_protocol::messages::produce_response::{
     TopicProduceResponse,
 };
 use klamm_protocol::{DecodeError, ErrorCode, Records, Str};
-use klamm_record::BatchHeader;
+use klamm_record::{BatchHeader, ValidatedBatch};
 use klamm_replication::{Accepted, Acks, Partition, PartitionError, Topic, Writer};
 use klamm_security::authorization::Operation;
 use klamm_storage::{AppendError, VerificationGuard, VerificationRequest};
@@ -116,6 +116,7 @@ enum State {
 struct Batch {
     partition: Arc<Partition>,
     bytes: Bytes,
+    min_timestamp_ms: i64,
     /// Set if the batch is transactional.
     opening: Option<VerificationRequest>,
     guard: Option<VerificationGuard>,
@@ -197,13 +198,19 @@ impl Job {
 
     fn walk(&self, broker: &Broker, partition: &Arc<Partition>, batch: &Bytes) -> State {
         let check = Check::new(&broker.schemas, partition, self.call.version, broker.core.clock.now_ms());
-        let (bytes, header) = match check.batch(batch) {
-            Ok((Cow::Borrowed(bytes), header)) => (batch.slice_ref(bytes), header),
-            Ok((Cow::Owned(bytes), header)) => (bytes.into(), header),
+        let (bytes, ValidatedBatch { header, min_timestamp_ms, .. }) = match check.batch(batch) {
+            Ok((Cow::Borrowed(bytes), found)) => (batch.slice_ref(bytes), found),
+            Ok((Cow::Owned(bytes), found)) => (bytes.into(), found),
             Err(failure) => return State::Rejected(failure),
         };
         let opening = verification::opening(self.call.version, &header);
-        State::Ready(Batch { partition: Arc::clone(partition), bytes, opening, guard: None })
+        State::Ready(Batch {
+            partition: Arc::clone(partition),
+            bytes,
+            min_timestamp_ms,
+            opening,
+            guard: None,
+        })
     }
 
     /// The ordering keys of the `chosen` parts.
@@ -390,12 +397,19 @@ fn acks_of(acks: i16) -> Acks {
 }
 
 fn append_one(broker: &Broker, batch: &Batch, version: i16, acks: Acks) -> State {
-    let Batch { partition, bytes, opening, guard } = batch;
+    let Batch { partition, bytes, min_timestamp_ms, opening, guard } = batch;
     let writer = match opening {
         Some(_) if verification::is_due(broker, version) => Writer::Transaction(*guard),
         _ => Writer::Producer,
     };
-    match partition.append_by(writer, bytes, acks, ANY_EPOCH, broker.core.clock.now_ms()) {
+    match partition.append_validated(
+        writer,
+        bytes,
+        *min_timestamp_ms,
+        acks,
+        ANY_EPOCH,
+        broker.core.clock.now_ms(),
+    ) {
         Ok(accepted) => State::Appended(Arc::clone(partition), accepted),
         Err(PartitionError::Append(AppendError::Unverified { .. })) if guard.is_none() => {
             State::Unverified(batch.clone())

@@ -180,15 +180,21 @@ impl Run {
         let now_ms = broker.core.clock.now_ms();
         let check = Check::new(&broker.schemas, &self.partition, self.target.version, now_ms);
         let mut batches = Vec::with_capacity(requests.len());
+        let mut min_timestamps_ms = Vec::with_capacity(requests.len());
         let rejection = requests.iter().try_for_each(|request| {
             if !batches.is_empty() {
                 // The audit log has an entry for each request.
                 authorization.topic(Operation::Write, &self.target.topic)?;
             }
-            batches.push(check.batch(&request.batch)?.0);
+            let (batch, validated) = check.batch(&request.batch)?;
+            batches.push(batch);
+            min_timestamps_ms.push(validated.min_timestamp_ms);
             Ok::<_, ProduceError>(())
         });
-        let outcomes = self.append(broker, &batches, now_ms).into_iter().chain(rejection.err().map(Err));
+        let outcomes = self
+            .append(broker, &batches, &min_timestamps_ms, now_ms)
+            .into_iter()
+            .chain(rejection.err().map(Err));
         self.outcomes = requests.iter().map(|request| request.correlation_id).zip(outcomes).collect();
     }
 
@@ -196,6 +202,7 @@ impl Run {
         &self,
         broker: &Broker,
         batches: &[Cow<'_, [u8]>],
+        min_timestamps_ms: &[i64],
         now_ms: i64,
     ) -> Vec<Result<Accepted, ProduceError>> {
         let partition = &*self.partition;
@@ -204,13 +211,19 @@ impl Run {
             broker.core.note_failure(partition, &error);
             ProduceError::from(error)
         };
-        let joined =
-            if batches.len() > 1 { partition.append_joined(batches, acks, now_ms) } else { Ok(None) };
+        let joined = if batches.len() > 1 {
+            partition.append_joined(batches, min_timestamps_ms, acks, now_ms)
+        } else {
+            Ok(None)
+        };
         match joined.map_err(failed) {
             Ok(Some(accepted)) => accepted.into_iter().map(Ok).collect(),
             Ok(None) => batches
                 .iter()
-                .map(|batch| partition.append_by(Writer::Producer, batch, acks, ANY_EPOCH, now_ms))
+                .zip(min_timestamps_ms)
+                .map(|(batch, min_ms)| {
+                    partition.append_validated(Writer::Producer, batch, *min_ms, acks, ANY_EPOCH, now_ms)
+                })
                 .map(|outcome| outcome.map_err(|error| counted(partition, failed(error))))
                 .collect(),
             Err(failure) => batches.iter().map(|_| Err(counted(partition, failure.clone()))).collect(),

@@ -1,6 +1,7 @@
 //! What `consume`, `tail`, `get` and `pipe` print, and what they outlast: terminals, odd records, damage, and brokers, topics and readers
 //! that go away.
 
+mod aged;
 mod answers;
 mod cursor;
 mod damaged;
