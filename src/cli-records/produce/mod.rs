@@ -276,7 +276,11 @@ fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyh
 
 /// A transaction is committed after half of its timeout at the latest.
 fn shipping_timeout(args: &Args) -> Duration {
-    args.linger.unwrap_or_default().saturating_mul(2).clamp(ship::TRANSACTION_TIMEOUT, INPUT_TIMEOUT)
+    let interval = match args.commit_every {
+        Some(CommitInterval::Time(time)) => time,
+        _ => args.linger.unwrap_or_default(),
+    };
+    interval.saturating_mul(2).clamp(ship::TRANSACTION_TIMEOUT, INPUT_TIMEOUT)
 }
 
 fn topic(args: &Args) -> Option<&str> {

@@ -11,7 +11,7 @@ use crate::produce::error::SendError;
 
 const COMPRESSED_INTERVAL: Duration = Duration::from_secs(1);
 /// A smaller file is not worth batches of its own.
-const SEPARATE_FILE_BYTES_MIN: u64 = 32 << 10;
+const SEPARATE_FILE_BYTES_MIN: u64 = 16 << 10;
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(in crate::produce) struct Linger {
@@ -26,11 +26,13 @@ pub(in crate::produce) struct Linger {
 
 impl Linger {
     pub(in crate::produce) fn new(args: &Args, producer: &ProducerOptions) -> Self {
-        let gathers = producer.codec != Codec::None && producer.linger.is_none() && !args.report;
+        let waits_for_commit = args.ships() && args.linger.or(producer.linger) != Some(Duration::ZERO);
+        let gathers =
+            producer.codec != Codec::None && (waits_for_commit || producer.linger.is_none()) && !args.report;
         Self {
             interval: args.linger.or(gathers.then_some(COMPRESSED_INTERVAL)).unwrap_or_default(),
             is_given: args.linger.is_some(),
-            waits_for_commit: args.ships() && args.linger.or(producer.linger) != Some(Duration::ZERO),
+            waits_for_commit,
             has_own_times: args.timestamp_field.is_some() || args.format.is_some() || args.reads_json(),
         }
     }

@@ -274,9 +274,18 @@ impl<'a> Shipper<'a> {
         Ok(topic_id)
     }
 
-    /// Waits until `work` is done or a signal arrives, and says so if a partition that it needs has no leader.
+    /// Waits until `work` is done or a signal arrives.
     fn wait_for<T>(&self, work: impl Future<Output = Result<T, SendError>>) -> Result<T, SendError> {
-        let Session { runtime, clock, interrupt, .. } = self.session;
+        self.wait_until(work, self.session.interrupt.ended())
+    }
+
+    /// Says so if a partition that `work` needs has no leader.
+    fn wait_until<T>(
+        &self,
+        work: impl Future<Output = Result<T, SendError>>,
+        stop: impl Future<Output = ()>,
+    ) -> Result<T, SendError> {
+        let Session { runtime, clock, .. } = self.session;
         let mut work = pin!(work);
         runtime.block_on(async {
             let mut explanation = pin!(async {
@@ -286,7 +295,7 @@ impl<'a> Shipper<'a> {
             });
             tokio::select! {
                 done = &mut work => done,
-                () = interrupt.ended() => Err(SendError::Interrupted),
+                () = stop => Err(SendError::Interrupted),
                 () = &mut explanation => Err(SendError::Interrupted),
             }
         })
@@ -517,7 +526,9 @@ impl<'a> Shipper<'a> {
             last_lines.get(partition).is_some_and(|it| mark.offset <= it.offset)
         };
         if (self.shipping.follows && idle >= UNCHECKED_MAX) || sent.iter().any(is_reused) {
-            let found = self.wait_for(async { Ok(self.source().mismatches(last_lines).await?) })?;
+            // The first signal asks for this commit, so only a later one ends the wait.
+            let check = async { Ok(self.source().mismatches(last_lines).await?) };
+            let found = self.wait_until(check, self.session.interrupt.reached(1))?;
             if let Some((partition, mismatch)) = found.first_key_value() {
                 return Err(SendError::Spoiled(format!("{partition}: {mismatch}")));
             }
