@@ -8,7 +8,6 @@ use bytes::Bytes;
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, TransactionWait, up_convert};
 use klamm_log_reader::{LogCursor, LogReader, LogTransactions, OtherTimes, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
-use klamm_storage::scan::SCAN_WINDOW;
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid};
 
@@ -224,17 +223,15 @@ impl PartitionReader {
                     .0
             }
         };
-        let mut read_bytes = self.read_bytes;
         let next = self.other_times.skip(Offset(self.position)).min(Offset(end));
         if next.0 > self.position {
             self.position = next.0;
             self.cursor.seek(next);
-            // Often only one entry of the index is to be read.
-            read_bytes = read_bytes.min(SCAN_WINDOW);
         }
         if self.position >= end {
             return self.follow_truncation(end);
         }
+        let read_bytes = self.other_times.read_size(Offset(self.position), self.read_bytes);
         let bytes = match self.cursor.read(read_bytes, Offset(end)) {
             Ok(Some(bytes)) => bytes,
             Ok(None) => {

@@ -96,7 +96,8 @@ impl LogReader {
                 continue;
             }
             let end = segments.get(slot + 1).map_or(Offset(i64::MAX), |next| next.base);
-            let is_indexed = search.as_mut().is_some_and(|search| search.add_segment(segment.base));
+            let covered = search.as_mut().map_or(0, |search| search.add_segment(segment.base));
+            let is_indexed = covered > 0 && segment.bytes <= covered + SCAN_WINDOW as u64;
             let entry = if is_indexed { None } else { self.last_time_entry(segment, &is_early)? };
             let entry = entry.filter(|entry| (start..end).contains(&entry.offset));
             let mut first = entry.and_then(|entry| batch_of(&entry, &mut cursor));

@@ -10,13 +10,18 @@ use klamm_types::Offset;
 
 use super::LogReader;
 
-/// Offsets whose records all have other timestamps than those of a search. The ranges are in order, and not adjacent.
+/// Offsets whose records all have other timestamps than those of a search.
 #[derive(Debug, Clone, Default)]
-pub struct OtherTimes(Vec<Range<Offset>>);
+pub struct OtherTimes {
+    /// In order, and not adjacent.
+    ranges: Vec<Range<Offset>>,
+    /// The entries between them, with their sizes.
+    wanted: Vec<(Range<Offset>, usize)>,
+}
 
 impl OtherTimes {
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.ranges.is_empty()
     }
 
     /// The first offset from `offset` on that has to be read.
@@ -24,13 +29,38 @@ impl OtherTimes {
         self.around(offset).map_or(offset, |range| range.end)
     }
 
+    /// The end of the last offsets before `end` that have to be read.
+    pub fn skip_back(&self, end: Offset) -> Offset {
+        self.around(Offset(end.0 - 1)).map_or(end, |range| range.start)
+    }
+
+    /// How much to read at `offset`: `bytes_max`, or less if skipped offsets follow before that.
+    pub fn read_size(&self, mut offset: Offset, bytes_max: usize) -> usize {
+        let mut size = 0;
+        for (offsets, bytes) in
+            &self.wanted[self.wanted.partition_point(|(offsets, _)| offsets.end <= offset)..]
+        {
+            size += bytes;
+            if offsets.start > offset || size >= bytes_max {
+                break;
+            }
+            offset = offsets.end;
+            if self.around(offset).is_some() {
+                return size;
+            }
+        }
+        bytes_max
+    }
+
     fn around(&self, offset: Offset) -> Option<&Range<Offset>> {
-        self.0.get(self.0.partition_point(|range| range.end <= offset)).filter(|range| range.start <= offset)
+        self.ranges
+            .get(self.ranges.partition_point(|range| range.end <= offset))
+            .filter(|range| range.start <= offset)
     }
 
     /// Keeps the offsets before `end`.
     pub fn truncate(&mut self, end: Offset) {
-        self.0.retain_mut(|range| {
+        self.ranges.retain_mut(|range| {
             range.end = range.end.min(end);
             range.start < end
         });
@@ -54,20 +84,26 @@ impl<'a> TimeSearch<'a> {
         Ok(Self { log, times_ms, id, indexed, other: OtherTimes::default() })
     }
 
-    /// Adds the index of the next segment. Returns whether it begins at the segment's start, and has no holes.
-    pub(super) fn add_segment(&mut self, base: Offset) -> bool {
+    /// Adds the index of the next segment. Returns how many of the segment's bytes it covers.
+    pub(super) fn add_segment(&mut self, base: Offset) -> u64 {
         let id = self.id.filter(|_| self.indexed.contains(&base));
         let Some(index) = id.and_then(|id| TimeRangeIndex::load(&*self.log.source, base, id)) else {
-            return false;
+            return 0;
         };
-        for entry in index.entries.iter().filter(|entry| !entry.overlaps(&self.times_ms)) {
-            match self.other.0.last_mut() {
+        for entry in &index.entries {
+            if entry.overlaps(&self.times_ms) {
+                self.other
+                    .wanted
+                    .push((entry.offsets.clone(), (entry.bytes.end - entry.bytes.start) as usize));
+                continue;
+            }
+            match self.other.ranges.last_mut() {
                 Some(last) if last.end == entry.offsets.start => last.end = entry.offsets.end,
                 Some(last) if last.end > entry.offsets.start => {}
-                _ => self.other.0.push(entry.offsets.clone()),
+                _ => self.other.ranges.push(entry.offsets.clone()),
             }
         }
-        index.entries.last().is_some_and(|last| last.bytes.end == index.covered_bytes())
+        index.covered_bytes()
     }
 }
 

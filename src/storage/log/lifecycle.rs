@@ -171,7 +171,7 @@ impl Log {
             unsynced_indexes: loaded.unsynced_indexes,
             // Any earlier flush has synced it.
             has_unsynced_topic_id: loaded.topic_id.is_some() && hints.recovery_point == Offset::ZERO,
-            unflushed_since_ms: None,
+            unflushed_since_ms: (loaded.flushed_offset < loaded.log_end_offset).then_some(now_ms),
             needs_flush,
             is_modified: false,
             aborts: AbortChecks::below(loaded.log_end_offset),
@@ -183,9 +183,6 @@ impl Log {
             mirror: loaded.mirror.map(Box::new),
             losses: has_losses.then(|| Box::new(loaded.losses)),
         };
-        if log.flushed_offset < log.log_end_offset {
-            log.unflushed_since_ms = Some(now_ms);
-        }
         if log.log_end_offset < hints.recovery_point {
             // Flushed data was lost. The recovery point must not cover the new records at those offsets.
             log.checkpoints.lower(&*log.location.disk, &log.partition, log.log_end_offset)?;
