@@ -72,6 +72,7 @@ const RECORD_FLAGS: [&str; 6] =
 #[command(group = clap::ArgGroup::new("view").conflicts_with_all(["summary", "verify_index_only", "index_sanity_check"]))]
 #[command(after_help = "\
 Examples:
+  klamm dump-segment orders --summary -d data
   klamm dump-segment /var/lib/klamm/orders-0/00000000000000000000.log --print-data-log
   klamm dump-segment /var/lib/klamm/orders-0 --summary
   klamm dump-segment -d /var/lib/klamm orders --summary
@@ -125,6 +126,10 @@ pub struct Args {
     /// selects the batch [default: the first damaged one, or else the first]
     #[arg(long, group = "view", conflicts_with_all = RECORD_FLAGS, conflicts_with_all = ["to", "max_bytes"])]
     hex: bool,
+
+    /// With --hex, print all of a damaged batch on a terminal too, and not only its header and the bytes around the damage
+    #[arg(long, requires = "hex", hide_short_help = true)]
+    whole: bool,
 
     /// Print each damaged range of bytes with the next intact batch, at which 'klamm verify --repair' would continue
     #[arg(long, group = "view", conflicts_with_all = RECORD_FLAGS, conflicts_with_all = ["from", "to"])]
@@ -279,6 +284,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
             &paths,
             hex::Requested { position: args.position, from: range.from },
             args.json,
+            args.whole,
             output,
         );
     }

@@ -23,6 +23,7 @@ pub(super) fn run(
     paths: &[PathBuf],
     requested: Requested,
     json: bool,
+    is_whole: bool,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let disk: Arc<dyn Disk> = RegularFiles::on(disk);
@@ -44,7 +45,7 @@ pub(super) fn run(
     if json {
         print::json(&sections, target, output)?;
     } else {
-        print::text(&sections, target, output)?;
+        print::text(&sections, target, is_whole || !output.is_terminal(), output)?;
     }
     let marks = sections.iter().flat_map(|section| &section.fields).flat_map(|field| &field.marks);
     match marks.map(|mark| &mark.why).next() {

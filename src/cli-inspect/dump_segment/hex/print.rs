@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 
 use klamm_cli_base::output::Output;
+use klamm_record::BATCH_HEADER_SIZE;
 use klamm_types::plural;
 use serde_json::json;
 
@@ -15,6 +16,10 @@ const LINE_BYTES: usize = 8;
 const HEX_WIDTH: usize = LINE_BYTES * 3 - 1;
 const NAME_WIDTH: usize = 19;
 const SCREEN_COLUMNS: usize = 80;
+/// An excerpt has this many bytes on each side of a mark.
+const MARGIN_BYTES: usize = 32;
+/// A section of at most this size is always printed whole.
+const SHORT_BYTES: usize = 160;
 
 pub(super) fn json(sections: &[Section<'_>], target: &Target, output: &mut Output) -> io::Result<()> {
     for section in sections {
@@ -34,7 +39,15 @@ pub(super) fn json(sections: &[Section<'_>], target: &Target, output: &mut Outpu
     Ok(())
 }
 
-pub(super) fn text(sections: &[Section<'_>], target: &Target, output: &mut Output) -> io::Result<()> {
+/// Prints an excerpt of a damaged batch, unless `is_whole`.
+pub(super) fn text(
+    sections: &[Section<'_>],
+    target: &Target,
+    is_whole: bool,
+    output: &mut Output,
+) -> io::Result<()> {
+    let is_intact = sections.iter().flat_map(|section| &section.fields).all(|field| field.marks.is_empty());
+    let mut has_omitted = false;
     for section in sections {
         let size = plural(section.bytes.len(), "byte");
         match section.position {
@@ -43,16 +56,40 @@ pub(super) fn text(sections: &[Section<'_>], target: &Target, output: &mut Outpu
         }
         let first = section.position.unwrap_or(0);
         let width = (first + section.bytes.len() as u64).to_string().len();
-        let mut printer = Printer { bytes: &section.bytes, first, width, output };
-        let mut record = None;
-        for field in &section.fields {
-            if let Some(index) = field.record.filter(|index| record.replace(*index) != Some(*index)) {
-                printer.output.line(format_args!("record {index}"))?;
-            }
-            printer.field(field)?;
-        }
+        let excerpt =
+            (!is_whole && !is_intact && section.bytes.len() > SHORT_BYTES).then(|| excerpt(section));
+        let mut printer = Printer {
+            bytes: &section.bytes,
+            first,
+            width,
+            excerpt,
+            end: 0,
+            has_omitted: &mut has_omitted,
+            record: None,
+            output,
+        };
+        section.fields.iter().try_for_each(|field| printer.field(field))?;
+        printer.skip_to(section.bytes.len())?;
+    }
+    if has_omitted {
+        output.line("'--whole' prints all bytes of the batch")?;
     }
     Ok(())
+}
+
+/// The header, the place where decoding first fails, and the byte that the CRC points to.
+fn excerpt(section: &Section<'_>) -> Vec<Range<usize>> {
+    let header = 0..section.position.map_or(0, |_| BATCH_HEADER_SIZE);
+    let marked = || {
+        section
+            .fields
+            .iter()
+            .filter(|field| field.bytes.end > header.end)
+            .flat_map(|field| field.marks.iter().map(move |mark| (field, mark)))
+    };
+    let failure = marked().find(|(_, mark)| mark.byte.is_none()).map(|(field, _)| field.bytes.start);
+    let places = failure.into_iter().chain(marked().find_map(|(_, mark)| mark.byte));
+    places.map(|at| at.saturating_sub(MARGIN_BYTES)..at + MARGIN_BYTES).chain([header]).collect()
 }
 
 struct Printer<'a> {
@@ -60,6 +97,12 @@ struct Printer<'a> {
     /// The position of the first byte, and the digits of the last position.
     first: u64,
     width: usize,
+    /// The bytes whose lines are printed, unless those are all.
+    excerpt: Option<Vec<Range<usize>>>,
+    /// The end and the record of the last line.
+    end: usize,
+    record: Option<i64>,
+    has_omitted: &'a mut bool,
     output: &'a mut Output,
 }
 
@@ -70,6 +113,19 @@ impl Printer<'_> {
         let mut is_repeating = false;
         for start in field.bytes.clone().step_by(LINE_BYTES) {
             let line = start..field.bytes.end.min(start + LINE_BYTES);
+            if self
+                .excerpt
+                .as_ref()
+                .is_some_and(|excerpt| !excerpt.iter().any(|shown| shown.contains(&start)))
+            {
+                previous = &[];
+                continue;
+            }
+            self.skip_to(start)?;
+            self.end = line.end;
+            if let Some(index) = field.record.filter(|index| self.record.replace(*index) != Some(*index)) {
+                self.output.line(format_args!("record {index}"))?;
+            }
             let is_here = |mark: &&Mark| line.contains(&mark.byte.unwrap_or(field.bytes.start));
             let bytes = &self.bytes[line.clone()];
             let is_repeated = std::mem::replace(&mut previous, bytes) == bytes
@@ -85,6 +141,15 @@ impl Printer<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Says how many bytes before `start` the excerpt leaves out.
+    fn skip_to(&mut self, start: usize) -> io::Result<()> {
+        if self.excerpt.is_none() || start <= self.end {
+            return Ok(());
+        }
+        *self.has_omitted = true;
+        self.output.line(format_args!("… {} left out", plural(start - self.end, "byte")))
     }
 
     fn line(&mut self, field: &Field, line: &Range<usize>) -> io::Result<()> {
