@@ -16,7 +16,15 @@ use crate::output::Output;
 pub struct Partitions {
     pub topic: TopicName,
     /// Inclusive ranges; none means all.
-    ranges: Vec<(i32, i32)>,
+    pub ranges: Vec<(i32, i32)>,
+}
+
+/// A topic on the command line: [`Partitions`], or a position as `tail` prints it, `orders:0@3000`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TopicArgument {
+    pub partitions: Partitions,
+    /// What follows the `@`.
+    pub offset: Option<String>,
 }
 
 impl Partitions {
@@ -36,16 +44,24 @@ impl FromStr for Partitions {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let (topic, ranges) = match text.split_once(':') {
-            Some((topic, ranges)) => (topic, Some(ranges)),
-            None => (text, None),
-        };
-        let topic = TopicName::new(topic).map_err(|error| error.to_string())?;
-        let ranges = match ranges {
-            Some(ranges) => parse_ranges(ranges)?,
-            None => Vec::new(),
-        };
-        Ok(Self { topic, ranges })
+        match text.parse()? {
+            TopicArgument { partitions, offset: None } => Ok(partitions),
+            _ => Err(format!(
+                "a list of partitions is expected; 'klamm consume {text}' reads from that position"
+            )),
+        }
+    }
+}
+
+impl FromStr for TopicArgument {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let (name, rest) = text.split_once(':').map_or((text, None), |(name, rest)| (name, Some(rest)));
+        let topic = TopicName::new(name).map_err(|error| error.to_string())?;
+        let (partition, offset) = rest.and_then(split_position).unzip();
+        let ranges = partition.or(rest).map(parse_ranges).transpose()?.unwrap_or_default();
+        Ok(Self { partitions: Partitions { topic, ranges }, offset: offset.map(str::to_owned) })
     }
 }
 

@@ -57,7 +57,8 @@ pub use config::{
 };
 pub use connection_check::{ConnectionCheck, FailedStep, PassedStep, ReachedBroker, Step};
 pub use consumer::{
-    Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, ReadState, TransactionWait, up_convert,
+    Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, Prefilter, ReadState, Required,
+    TransactionWait, up_convert,
 };
 pub use controller::ControllerResponse;
 pub use coordinator::{Coordinator, group_coordinator_at};

@@ -1,5 +1,6 @@
 //! jq's language on records: conditions (`--where`), fields (`%s{.price}`) and programs (`--jq`).
 
+mod diagnosis;
 mod fast_path;
 mod functions;
 mod limits;
@@ -19,6 +20,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+pub use diagnosis::{Diagnosis, Explanation};
 use fast_path::{FastPath, Members};
 use jaq_core::data::HasLut;
 use jaq_core::load::parse::Def;

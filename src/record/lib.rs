@@ -43,6 +43,7 @@ mod excerpt;
 mod fast_path;
 mod header;
 mod legacy;
+mod list;
 mod not_before;
 mod reader;
 mod rewrite;
@@ -67,6 +68,7 @@ pub use header::{
     TimestampType, advance_sequence, assign_offsets, claimed_offsets,
 };
 pub use legacy::{LegacyMessage, first_replicated};
+pub use list::RecordList;
 pub use not_before::{InvalidNotBefore, NOT_BEFORE_HEADER};
 pub use reader::{Header, HeaderRef, Headers, HeadersIter, OwnedRecords, Record, RecordReader, RecordRef};
 pub use rewrite::{assign_producer, empty_batch, recompress, rewrite, stamp};

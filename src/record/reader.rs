@@ -55,8 +55,8 @@ pub struct HeaderRef<'a> {
 /// The validated headers of one record.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Headers<'a> {
-    count: usize,
-    bytes: &'a [u8],
+    pub(super) count: usize,
+    pub(super) bytes: &'a [u8],
 }
 
 impl<'a> Headers<'a> {
@@ -231,16 +231,24 @@ impl<'s> RecordReader<'s> {
     pub fn skip_to(&mut self, find: impl FnOnce(&[u8]) -> Option<usize>) {
         let Source::Plain(rest) = &mut self.source else { return };
         let left_min = find(rest).map_or(0, |position| rest.len() - position);
-        while self.next_index < self.count {
-            let mut after = *rest;
-            // `next` reports an invalid length.
-            let is_valid = take_length(&mut after).and_then(|length| take_bytes(&mut after, length)).is_ok();
-            if !is_valid || after.len() < left_min {
-                return;
-            }
-            *rest = after;
-            self.next_index += 1;
-        }
+        self.next_index += step_over(rest, self.count - self.next_index, left_min);
+    }
+
+    /// The number of records that [`Self::skip_to`] would step over.
+    #[inline]
+    pub fn count_to(&self, find: impl FnOnce(&[u8]) -> Option<usize>) -> i32 {
+        let Source::Plain(mut rest) = self.source else { return 0 };
+        find(rest).map_or(self.remaining(), |position| {
+            let left_min = rest.len() - position;
+            step_over(&mut rest, self.remaining(), left_min)
+        })
+    }
+
+    /// Like [`Self::skip_to`], for a number of records.
+    #[inline]
+    pub fn skip(&mut self, count: i32) {
+        let Source::Plain(rest) = &mut self.source else { return };
+        self.next_index += step_over(rest, count.min(self.count - self.next_index), 0);
     }
 
     /// The number of unread records, according to the header.
@@ -358,6 +366,20 @@ impl Iterator for OwnedRecords {
         self.failed = record.is_err();
         Some(record)
     }
+}
+
+/// Removes records from `rest`, as long as `left_min` bytes remain, and returns their number. It stops at an invalid length.
+#[inline]
+fn step_over(rest: &mut &[u8], count_max: i32, left_min: usize) -> i32 {
+    for count in 0..count_max {
+        let mut after = *rest;
+        let is_valid = take_length(&mut after).and_then(|length| take_bytes(&mut after, length)).is_ok();
+        if !is_valid || after.len() < left_min {
+            return count;
+        }
+        *rest = after;
+    }
+    count_max.max(0)
 }
 
 #[inline(always)]

@@ -55,6 +55,10 @@ def jobs(shape: str) -> Iterator[Job]:
     literal = LITERALS[shape]
     yield Job("`--grep` for a literal", f"klamm consume plain -d data -e --grep '{literal.replace('.', '[.]')}'", "`grep -c`",
               f"grep -c -F {literal} lines", is_compared=False)
+    search = f"klamm consume plain -d data -e --fixed-strings --grep {literal}"
+    yield Job("`--grep -i`", f"{search} -i", "`grep -i`", f"grep -F -i {literal} lines")
+    yield Job("`--grep --context 3`", f"{search} --context 3", "`grep -C 3`", f"grep -F -C 3 --no-group-separator {literal} lines")
+    yield Job("`--reverse`", "klamm consume plain -d data -r", "`tac`", "tac lines")
     if shape == "access":
         yield Job("`count --parse combined --by`", "klamm count plain -d data --parse combined --by .status", "mawk",
                   "mawk '{n[$9]++} END {for (status in n) print status, n[status]}' lines")

@@ -34,6 +34,8 @@ const IGNORED: &[&str] = &[
     "key_size",
     "value_size",
     "control",
+    "match",
+    "group_start",
 ];
 
 /// The nesting that serde_json reads.

@@ -1,6 +1,7 @@
 //! Input and output formats of records: delimiters, format strings and JSON. Output can be read back unchanged.
 
 pub mod escape;
+pub mod highlight;
 pub mod input;
 pub mod json;
 pub mod output;

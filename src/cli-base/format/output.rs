@@ -13,6 +13,7 @@ use klamm_query::{Query, QueryError};
 use klamm_record::{HeaderRef, TimestampType};
 
 use super::RecordView;
+use super::highlight::Highlighter;
 use super::terminal::{escape_from, escape_json, escape_text};
 use super::verbs::{NumberForm, Piece, TextForm, pieces};
 
@@ -35,13 +36,14 @@ impl From<String> for FormatError {
 }
 
 /// A compiled format string.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct OutputFormat {
     steps: Vec<Step>,
     /// Printed for a null key or value.
     null: &'static [u8],
     /// Whether control characters in records are escaped.
     is_for_terminal: bool,
+    pub(crate) highlighter: Highlighter,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -108,7 +110,7 @@ impl OutputFormat {
     /// encoding.
     pub fn compile(format: &str, show_null: bool) -> Result<Self, String> {
         let steps = pieces(format)?.into_iter().map(Step::new).collect::<Result<_, _>>()?;
-        Ok(Self { steps, null: if show_null { b"NULL" } else { b"" }, is_for_terminal: false })
+        Ok(Self::of(steps, show_null))
     }
 
     /// Prints the key and `key_delimiter` if one is given, then the value and `delimiter`.
@@ -122,7 +124,16 @@ impl OutputFormat {
         if !delimiter.is_empty() {
             steps.push(Step::Literal(delimiter.to_vec()));
         }
-        Self { steps, null: if show_null { b"NULL" } else { b"" }, is_for_terminal: false }
+        Self::of(steps, show_null)
+    }
+
+    fn of(steps: Vec<Step>, show_null: bool) -> Self {
+        Self {
+            steps,
+            null: if show_null { b"NULL" } else { b"" },
+            is_for_terminal: false,
+            highlighter: Highlighter::default(),
+        }
     }
 
     /// Escapes control characters in keys, values and headers. Literals and binary numbers of the format itself are
@@ -182,13 +193,10 @@ impl OutputFormat {
         for step in &self.steps {
             match step {
                 Step::Literal(bytes) => out.extend_from_slice(bytes),
+                Step::Text(text, TextForm::Raw) => self.write_raw(*text, text.of(record), out)?,
                 Step::Text(text, form) => self.write_text(text.of(record), *form, out)?,
                 Step::Field(text, query) => {
-                    self.write_text(
-                        query.find(text.of(record), record.timestamp_ms)?.as_deref(),
-                        TextForm::Raw,
-                        out,
-                    )?;
+                    self.write_raw(*text, query.find(text.of(record), record.timestamp_ms)?.as_deref(), out)?;
                 }
                 Step::Number(number, form) => form.write(number.of(record, iteration), out)?,
                 Step::Time(form) => form.write(record.timestamp_ms, out)?,
@@ -208,7 +216,16 @@ impl OutputFormat {
         Ok(())
     }
 
-    /// All bytes that a producer controls pass through here.
+    fn write_raw(&self, text: Text, bytes: Option<&[u8]>, out: &mut Vec<u8>) -> Result<(), String> {
+        match (text, bytes.filter(|_| self.is_for_terminal)) {
+            (Text::Key, Some(key)) => self.highlighter.write_key(key, out),
+            (Text::Value, Some(value)) => self.highlighter.write_value(value, out),
+            _ => self.write_text(bytes, TextForm::Raw, out)?,
+        }
+        Ok(())
+    }
+
+    /// All bytes that a producer controls pass through here, or through the highlighter.
     fn write_text(&self, bytes: Option<&[u8]>, form: TextForm, out: &mut Vec<u8>) -> Result<(), String> {
         let start = out.len();
         match bytes {

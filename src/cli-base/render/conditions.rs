@@ -1,6 +1,9 @@
 //! `--where`: filters records by conditions, and counts the records that cannot be evaluated.
 
-use klamm_query::{LineFormat, Outcome, Query, QueryError};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use klamm_query::{Diagnosis, Explanation, LineFormat, Outcome, Query, QueryError};
 use klamm_record::RecordRef;
 use klamm_types::{MessageLimit, plural};
 
@@ -12,9 +15,12 @@ pub const NOT_JSON_REMEDY: &str = "'--parse json' expects such lines in a JSON l
     and '--schemas' decodes Avro and Protobuf";
 
 /// Conditions that must all match.
-#[derive(Debug, Default, Clone)]
+#[derive(Default, Clone)]
 pub struct Conditions {
     queries: Vec<Query>,
+    diagnoses: Arc<[Diagnosis]>,
+    /// Set once a record is selected, or the reason for the lack of one is reported. Clones share it.
+    is_explained: Arc<AtomicBool>,
     /// Since the last report.
     pub skipped: Skipped,
     early_reports: MessageLimit,
@@ -63,7 +69,7 @@ impl Conditions {
         if let Some((text, _)) = texts.iter().zip(&queries).find(|(_, query)| query.tests_assignment()) {
             warn_directly(format_args!("'--where {text}': '=' assigns, which is always true; '==' compares"));
         }
-        Ok(Self { queries, ..Self::default() })
+        Ok(Self { diagnoses: queries.iter().map(Diagnosis::of).collect(), queries, ..Self::default() })
     }
 
     #[inline]
@@ -108,9 +114,37 @@ impl Conditions {
                 Err(QueryError::Misfit) => self.skipped.add_misfit(topic, partition, record.offset.0),
                 Err(error) => return Err(error),
             }
+            if !self.is_explained.load(Ordering::Relaxed) {
+                for form in with_numbers.iter().chain([&printed]) {
+                    self.diagnoses.iter().for_each(|diagnosis| diagnosis.observe(form));
+                }
+            }
             return Ok(false);
         }
+        if !self.is_explained.load(Ordering::Relaxed) {
+            self.is_explained.store(true, Ordering::Relaxed);
+        }
         Ok(true)
+    }
+
+    /// Warns once if no record has been selected, and a condition does not fit the records.
+    pub fn report_mistakes(&self, output: &mut Output) {
+        if self.is_explained.load(Ordering::Relaxed) {
+            return;
+        }
+        for Explanation { causes, corrected } in
+            self.diagnoses.iter().filter_map(|it| it.explain(&similar_name))
+        {
+            self.is_explained.store(true, Ordering::Relaxed);
+            let remedy = match corrected {
+                Some(condition) => format!("try --where '{}'", condition.replace('\'', "'\\''")),
+                None => {
+                    "'klamm count' lists the fields with --by 'keys[]', and a field's values with --by FIELD"
+                        .to_owned()
+                }
+            };
+            output.warn(format_args!("'--where' selected nothing: {}; {remedy}", causes.join("; ")));
+        }
     }
 
     /// Warns about the records skipped since the last report.
@@ -178,6 +212,13 @@ impl Conditions {
             "'--where' skipped {left_out} at {first}; if such records are expected, write '(CONDITION)?'"
         ));
     }
+}
+
+fn similar_name(name: &str, known: &[&str]) -> Option<String> {
+    // Any two names of two letters are similar.
+    let near =
+        || klamm_config::suggest(name, known.iter().copied()).filter(|near| name.len().max(near.len()) > 3);
+    known.iter().copied().find(|it| it.eq_ignore_ascii_case(name)).or_else(near).map(str::to_owned)
 }
 
 #[cold]

@@ -122,10 +122,7 @@ impl Failures {
 }
 
 impl Counter {
-    /// The periods follow the clock of `zone`.
-    pub fn new(by: Vec<Query>, measures: Vec<Measure>, per: Option<Duration>, zone: TimeZone) -> Self {
-        let length_ms = per.map(|per| i64::try_from(per.as_millis()).unwrap_or(i64::MAX).max(1));
-        let periods = length_ms.map(|length_ms| Periods { length_ms, zone, last: 0..0 });
+    pub fn new(by: Vec<Query>, measures: Vec<Measure>, periods: Option<Periods>) -> Self {
         let results = vec![Values::default(); by.len() + measures.len()];
         Self { by, measures, periods, counts: Counts::default(), results, key: Vec::new() }
     }
@@ -179,8 +176,10 @@ impl Counter {
 /// Returns a result that is neither a number nor null.
 fn add_numbers<'a>(results: &'a Values, measure: &Measure, numbers: &mut Numbers) -> Option<Printed<'a>> {
     let mut other = None;
-    for (result, _) in Values::split(&results.0).filter(|(result, _)| *result != Printed::NULL) {
-        if !matches!(result, Printed::Json(json) if numbers.add(json, &measure.statistics)) {
+    for (result, encoded) in Values::split(&results.0).filter(|(result, _)| *result != Printed::NULL) {
+        if measure.statistics.contains(&Statistic::Distinct) {
+            numbers.add_distinct(encoded);
+        } else if !matches!(result, Printed::Json(json) if numbers.add(json, &measure.statistics)) {
             other = Some(result);
         }
     }
@@ -240,8 +239,9 @@ impl Counts {
     }
 }
 
+/// Periods that follow the clock of a zone.
 #[derive(Clone)]
-struct Periods {
+pub struct Periods {
     length_ms: i64,
     zone: TimeZone,
     /// The period of the last record, which is mostly that of the next.
@@ -249,6 +249,10 @@ struct Periods {
 }
 
 impl Periods {
+    pub fn new(length: Duration, zone: TimeZone) -> Self {
+        Self { length_ms: i64::try_from(length.as_millis()).unwrap_or(i64::MAX).max(1), zone, last: 0..0 }
+    }
+
     fn start_of(&mut self, time_ms: i64) -> i64 {
         if !self.last.contains(&time_ms) {
             // A time beyond the calendar is a period by itself.
@@ -257,7 +261,8 @@ impl Periods {
         self.last.start
     }
 
-    fn around(&self, time_ms: i64) -> Option<Range<i64>> {
+    /// The period of a time; `None` beyond the calendar.
+    pub fn around(&self, time_ms: i64) -> Option<Range<i64>> {
         let time = Timestamp::from_millisecond(time_ms).ok()?;
         if self.length_ms % DAY_MS != 0 {
             return self.on_the_clock(time);

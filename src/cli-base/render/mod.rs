@@ -4,7 +4,9 @@
 
 mod conditions;
 mod counts;
+mod groups;
 mod record;
+mod required;
 mod rows;
 mod selection;
 mod statistics;
@@ -12,15 +14,17 @@ mod table;
 mod view;
 
 pub use conditions::{Conditions, NOT_JSON_REMEDY, Skipped};
-pub use counts::{Counter, Counts, Group, Measure};
+pub use counts::{Counter, Counts, Group, Measure, Periods};
+pub use groups::{CONTEXT_MARGIN, Role};
 use klamm_query::{Query, QueryError};
 pub use record::LogRecord;
 pub use rows::TableStyle;
-pub use selection::{Filter, Selection};
+pub use selection::{Filter, PatternFlags, Selection};
 pub use statistics::{Numbers, Statistic};
 pub use table::CsvTable;
-pub use view::{LongValues, View};
+pub use view::{LongValues, View, has_colors};
 
+use crate::format::highlight::Highlighter;
 use crate::format::output::FormatError;
 use crate::format::terminal::{escape_from, escape_text};
 use crate::format::{RecordFormat, RecordView};
@@ -31,7 +35,10 @@ use crate::schemas::Decoded;
 #[derive(Clone)]
 pub struct Renderer {
     pub selection: Selection,
+    /// Whether a person reads the output, and is shown which records are context.
+    pub shows_groups: bool,
     layout: Layout,
+    highlighter: Highlighter,
 }
 
 #[derive(Clone)]
@@ -67,16 +74,20 @@ impl Renderer {
             RecordFormat::Format(format) => format.value_only().map(<[u8]>::to_vec),
             RecordFormat::Json { .. } => None,
         };
-        Self { selection, layout: delimiter.map_or(Layout::Format(format), Layout::Value) }
+        Self::of(delimiter.map_or(Layout::Format(format), Layout::Value), selection)
+    }
+
+    fn of(layout: Layout, selection: Selection) -> Self {
+        Self { selection, shows_groups: false, layout, highlighter: Highlighter::default() }
     }
 
     /// Prints each result of `program` on a line.
     pub fn of_program(program: Query, is_for_terminal: bool, selection: Selection) -> Self {
-        Self { selection, layout: Layout::Program { program, is_for_terminal } }
+        Self::of(Layout::Program { program, is_for_terminal }, selection)
     }
 
     pub fn of_table(table: CsvTable, is_for_terminal: bool, selection: Selection) -> Self {
-        Self { selection, layout: Layout::Csv { table, is_for_terminal } }
+        Self::of(Layout::Csv { table, is_for_terminal }, selection)
     }
 
     /// From now on, selected records are only counted: in groups, if there is a `counter`.
@@ -112,6 +123,7 @@ impl Renderer {
     /// Warns of what was left out since the last report.
     pub fn report(&mut self, output: &mut Output) {
         self.selection.conditions.report(output);
+        self.selection.conditions.report_mistakes(output);
         if let Layout::Csv { table, .. } = &mut self.layout {
             table.report_left_out(output);
             table.report_unused_columns(output);
@@ -146,6 +158,14 @@ impl Renderer {
     /// Replaces the format that the flags select.
     pub fn set_view(&mut self, view: View) {
         self.layout = Layout::View(view);
+    }
+
+    /// It applies to text that is escaped for a terminal.
+    pub fn set_highlighter(&mut self, highlighter: Highlighter) {
+        if let Layout::Format(RecordFormat::Format(format)) = &mut self.layout {
+            format.highlighter = highlighter.clone();
+        }
+        self.highlighter = highlighter;
     }
 
     pub fn is_json(&self) -> bool {
@@ -232,12 +252,16 @@ impl Renderer {
                 out.extend_from_slice(delimiter);
             }
             Layout::Format(format) => format.write(record, iteration, out)?,
-            Layout::View(view) => view.write(record, out),
+            Layout::View(view) => view.write(record, &self.highlighter, out),
             // As for `--where`, a tombstone is no input.
             Layout::Program { program, .. } if record.value.is_none() && program.reads_value() => {}
-            Layout::Program { program, .. } => {
+            Layout::Program { program, is_for_terminal } => {
                 let evaluated = program.each(&record.input(), |result| {
-                    out.extend_from_slice(result.bytes());
+                    if *is_for_terminal {
+                        self.highlighter.write_value(result.bytes(), out);
+                    } else {
+                        out.extend_from_slice(result.bytes());
+                    }
                     out.push(b'\n');
                 })?;
                 evaluated.map_err(|why| FormatError::Record(format!("'--jq': {why}")))?;
@@ -246,9 +270,7 @@ impl Renderer {
             Layout::Counter(counter) => counter.count(&record.input())?,
             Layout::Nothing => {}
         }
-        if let Layout::Program { is_for_terminal: true, .. } | Layout::Csv { is_for_terminal: true, .. } =
-            self.layout
-        {
+        if let Layout::Csv { is_for_terminal: true, .. } = self.layout {
             escape_from(out, start, escape_text);
         }
         Ok(())

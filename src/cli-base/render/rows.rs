@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use klamm_observe::printable;
 
+use super::CONTEXT_MARGIN;
 use crate::csv::cell_between;
 use crate::output::columns_of;
 
@@ -35,12 +36,14 @@ pub(super) struct Rows {
     /// For each aligned column: its width so far, and whether it has had a number.
     columns: Vec<(usize, bool)>,
     /// The aligned rows that wait for the widths of later ones; `None` if rows are written at once.
-    held: Option<Vec<Vec<String>>>,
+    held: Option<Vec<(&'static str, Vec<String>)>>,
+    /// What precedes the next row that is no heading.
+    pub(super) margin: &'static str,
 }
 
 impl Rows {
     pub(super) fn new(style: TableStyle) -> Self {
-        Self { style, columns: Vec::new(), held: None }
+        Self { style, columns: Vec::new(), held: None, margin: "" }
     }
 
     /// Lets aligned rows wait for [`Self::release`].
@@ -50,8 +53,8 @@ impl Rows {
 
     /// Writes the rows that have waited. Later ones do not wait.
     pub(super) fn release(&mut self, out: &mut Vec<u8>) {
-        for row in self.held.take().into_iter().flatten() {
-            self.write_aligned(&row, out);
+        for (margin, row) in self.held.take().into_iter().flatten() {
+            self.write_aligned(margin, &row, out);
         }
     }
 
@@ -59,9 +62,12 @@ impl Rows {
         if std::mem::take(&mut self.style.has_byte_order_mark) {
             out.extend_from_slice("\u{feff}".as_bytes());
         }
+        let is_heading = matches!(cells.first(), Some(Cell::Heading(_)));
+        let margin = if is_heading && !self.margin.is_empty() { CONTEXT_MARGIN } else { self.margin };
         if self.style.is_aligned {
-            return self.align(cells, out);
+            return self.align(margin, cells, out);
         }
+        out.extend_from_slice(margin.as_bytes());
         let start = out.len();
         for (index, cell) in cells.iter().enumerate() {
             out.extend((index > 0).then_some(self.style.separator as u8));
@@ -92,7 +98,7 @@ impl Rows {
         }
     }
 
-    fn align(&mut self, cells: &[Cell<'_>], out: &mut Vec<u8>) {
+    fn align(&mut self, margin: &'static str, cells: &[Cell<'_>], out: &mut Vec<u8>) {
         self.columns.resize(cells.len(), (0, false));
         let text = |cell: &Cell<'_>| match cell {
             Cell::Empty => String::new(),
@@ -104,15 +110,15 @@ impl Rows {
             *width = columns_of(text).min(COLUMN_WIDTH_MAX).max(*width);
             *has_number |= matches!(cell, Cell::Number(_));
         }
-        let Some(held) = &mut self.held else { return self.write_aligned(&row, out) };
-        held.push(row);
+        let Some(held) = &mut self.held else { return self.write_aligned(margin, &row, out) };
+        held.push((margin, row));
         if held.len() > HELD_ROWS_MAX {
             self.release(out);
         }
     }
 
-    fn write_aligned(&self, row: &[String], out: &mut Vec<u8>) {
-        let mut line = String::new();
+    fn write_aligned(&self, margin: &str, row: &[String], out: &mut Vec<u8>) {
+        let mut line = margin.to_owned();
         for (text, (width, has_number)) in row.iter().zip(&self.columns) {
             let padding = " ".repeat(width.saturating_sub(columns_of(text)));
             line.extend(if *has_number { [&padding, text, "  "] } else { [text, &*padding, "  "] });

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Once;
 
+use klamm_client::Required;
 use klamm_query::QueryError;
 use klamm_record::RecordRef;
 use regex::bytes::Regex;
-use regex_syntax::ParserBuilder;
-use regex_syntax::hir::literal::Extractor;
 
-use super::{Conditions, LogRecord};
+use super::{Conditions, LogRecord, required};
+use crate::format::highlight::Highlighter;
 use crate::output::warn_directly;
 use crate::schemas::Decoded;
 
@@ -39,12 +39,27 @@ impl Selection {
         })
     }
 
-    /// Bytes that every selected record has, before it is decoded with a schema.
-    pub fn required_bytes(&self) -> Option<Vec<u8>> {
-        // A shorter text is in too many records.
-        const LENGTH_MIN: usize = 3;
-        let required = self.filters.iter().filter_map(Filter::required_bytes);
-        required.max_by_key(Vec::len).filter(|bytes| bytes.len() >= LENGTH_MIN)
+    /// What every selected record contains, before it is decoded with a schema.
+    pub fn required(&self) -> Option<Required> {
+        required::bytes(self.patterns(|field| !matches!(field, Field::Topic)))
+            .or_else(|| required::pattern(self.patterns(|field| matches!(field, Field::Value))))
+    }
+
+    /// Highlights what the filters find.
+    pub fn highlighter(&self) -> Highlighter {
+        Highlighter {
+            key_patterns: self.patterns(|field| matches!(field, Field::Key)).cloned().collect(),
+            value_patterns: self.patterns(|field| matches!(field, Field::Value)).cloned().collect(),
+            keeps_colors: false,
+        }
+    }
+
+    /// The patterns that must be found in those fields.
+    fn patterns(&self, is_wanted: fn(&Field) -> bool) -> impl Iterator<Item = &Regex> {
+        self.filters.iter().filter_map(move |filter| match filter {
+            Filter::Matches { is_negated: false, what, pattern, .. } if is_wanted(what) => Some(pattern),
+            _ => None,
+        })
     }
 
     /// Whether all filters and conditions hold.
@@ -82,10 +97,32 @@ pub enum Field {
     Topic,
 }
 
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub struct PatternFlags {
+    /// Let --grep match upper and lower case alike
+    #[arg(short, long, requires = "grep", overrides_with = "ignore_case")]
+    ignore_case: bool,
+
+    /// Only records that --grep does not match. With several patterns, those that match none
+    #[arg(short = 'v', long, requires = "grep", overrides_with = "invert_match")]
+    invert_match: bool,
+
+    /// Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:
+    #[arg(long, requires = "grep")]
+    fixed_strings: bool,
+}
+
 impl Filter {
     /// Parses `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`. Without a prefix, the pattern applies to the value.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let (is_negated, rest) = text.strip_prefix('!').map_or((false, text), |rest| (true, rest));
+        Self::parse_with(text, PatternFlags::default())
+    }
+
+    pub fn parse_with(text: &str, flags: PatternFlags) -> Result<Self, String> {
+        let escaped = flags.fixed_strings.then(|| format!("v:{}", regex::escape(text)));
+        let whole = escaped.as_deref().unwrap_or(text);
+        let rest = whole.strip_prefix('!').unwrap_or(whole);
+        let is_negated = whole.starts_with('!') != flags.invert_match;
         let (what, pattern) = match rest.split_once(':') {
             Some(("k", pattern)) => (Field::Key, pattern),
             Some(("v", pattern)) => (Field::Value, pattern),
@@ -99,19 +136,13 @@ impl Filter {
             }
             _ => (Field::Value, rest),
         };
-        let pattern = Regex::new(pattern).map_err(|error| format!("{text:?}: {error}"))?;
-        let has_anchor = pattern.as_str().starts_with('^') || pattern.as_str().ends_with('$');
+        let has_anchor = pattern.starts_with('^') || pattern.ends_with('$');
+        let case = if flags.ignore_case { "(?i)" } else { "" };
+        let pattern = Regex::new(&format!("{case}{pattern}"))
+            .map_err(|error| format!("{text:?}: {}", Regex::new(pattern).err().unwrap_or(error)))?;
         let by_line =
             (has_anchor && !is_negated).then(|| Regex::new(&format!("(?m){pattern}")).ok()).flatten();
         Ok(Self::Matches { is_negated, what, pattern, by_line })
-    }
-
-    /// What every match begins with.
-    fn required_bytes(&self) -> Option<Vec<u8>> {
-        let Self::Matches { is_negated: false, what, pattern, .. } = self else { return None };
-        let parsed = ParserBuilder::new().utf8(false).build().parse(pattern.as_str()).ok()?;
-        let start = Extractor::new().extract(&parsed).longest_common_prefix()?.to_vec();
-        (!matches!(what, Field::Topic)).then_some(start)
     }
 
     fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
@@ -194,14 +225,20 @@ mod tests {
             ("^error.*disk", Some("error")),
             ("k:user-(1|2)", Some("user-")),
             ("time(out)?", Some("time")),
-            ("error|warn", None),
-            ("(?i)error", None),
+            ("error|warn", Some("(?:(?:error)|(?:warn))")),
+            ("(?i)\\boom.*x", Some("(?:[Oo][Oo][Mm])")),
+            ("(?:error|warn)(?:[0-9]{3})?:", None),
+            ("a+|warn", None),
             ("(error)?", None),
             ("!error", None),
             ("t:orders", None),
         ] {
             let selection = Selection { filters: vec![Filter::parse(text).unwrap()], ..Selection::default() };
-            assert_eq!(selection.required_bytes(), required.map(Vec::from), "{text}");
+            let found = selection.required().map(|found| match found {
+                Required::Bytes(finder) => String::from_utf8(finder.needle().to_vec()).unwrap(),
+                Required::Pattern(pattern) => pattern.to_string(),
+            });
+            assert_eq!(found.as_deref(), required, "{text}");
         }
     }
 

@@ -1,6 +1,6 @@
 //! What `count` computes of the numbers in one group.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use klamm_json::{DecimalRef, Sum};
 
@@ -17,6 +17,8 @@ pub enum Statistic {
     Mean,
     /// From 0 to 100.
     Percentile(f64),
+    /// The number of different values, which need not be numbers.
+    Distinct,
 }
 
 /// The numbers of one field. Only what a [`Statistic`] needs is kept.
@@ -28,6 +30,7 @@ pub struct Numbers {
     least: Vec<u8>,
     greatest: Vec<u8>,
     buckets: BTreeMap<i64, Bucket>,
+    distinct: HashSet<Box<[u8]>, foldhash::fast::RandomState>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -58,6 +61,12 @@ impl Numbers {
         true
     }
 
+    pub(super) fn add_distinct(&mut self, value: &[u8]) {
+        if !self.distinct.contains(value) {
+            self.distinct.insert(value.into());
+        }
+    }
+
     fn add_extreme(&mut self, json: &[u8]) {
         let Some(number) = DecimalRef::parse(json) else { return };
         for (known, order) in
@@ -78,16 +87,22 @@ impl Numbers {
 
     pub(super) fn merge(&mut self, other: Self) {
         self.count += other.count;
+        self.distinct.extend(other.distinct);
         self.sum.add(&other.sum);
         self.add_extreme(&other.least);
         self.add_extreme(&other.greatest);
         other.buckets.into_iter().for_each(|(key, bucket)| self.add_bucket(key, bucket));
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.count == 0 && self.distinct.is_empty()
+    }
+
     /// As JSON; null without any number.
     pub fn result(&self, statistic: Statistic) -> String {
         let finite = |number: f64| number.clamp(f64::MIN, f64::MAX).to_string();
         match statistic {
+            Statistic::Distinct => self.distinct.len().to_string(),
             _ if self.count == 0 => "null".to_owned(),
             Statistic::Sum => self.sum.to_string(),
             Statistic::Min => String::from_utf8_lossy(&self.least).into_owned(),

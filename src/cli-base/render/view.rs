@@ -15,7 +15,8 @@ use serde::de::IgnoredAny;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use crate::format::RecordView;
-use crate::format::terminal::{escape_json, escape_text};
+use crate::format::highlight::{Highlighter, Matches};
+use crate::format::terminal::escape_json;
 
 // The 16 basic colors depend on the theme, and each is illegible on some common background. These have a contrast of
 // at least 3.8 to 1 against both black and white.
@@ -58,6 +59,15 @@ pub struct View {
     key_columns: usize,
 }
 
+/// Whether a terminal gets colors.
+pub fn has_colors(color: ColorChoice) -> bool {
+    let variable = |name| std::env::var_os(name).unwrap_or_default();
+    match color {
+        ColorChoice::Auto => variable("NO_COLOR").is_empty() && variable("TERM") != "dumb",
+        choice => choice == ColorChoice::Always,
+    }
+}
+
 impl View {
     /// The end offsets of the partitions determine the width of the offsets.
     pub fn new<'a>(
@@ -65,16 +75,11 @@ impl View {
         shows_topic: bool,
         color: ColorChoice,
     ) -> Self {
-        let variable = |name| std::env::var_os(name).unwrap_or_default();
-        let has_colors = match color {
-            ColorChoice::Auto => variable("NO_COLOR").is_empty() && variable("TERM") != "dumb",
-            choice => choice == ColorChoice::Always,
-        };
         let mut view = Self {
             long_values: LongValues::Whole,
             clock: SystemClock::new(),
             zone: crate::zones::local().clone(),
-            has_colors,
+            has_colors: has_colors(color),
             shows_topic,
             position_columns: 0,
             key_columns: 0,
@@ -86,9 +91,9 @@ impl View {
         view
     }
 
-    pub(super) fn write(&mut self, record: &RecordView<'_>, out: &mut Vec<u8>) {
+    pub(super) fn write(&mut self, record: &RecordView<'_>, highlighter: &Highlighter, out: &mut Vec<u8>) {
         let start = out.len();
-        self.write_at(self.clock.now_ms(), record, out);
+        self.write_at(self.clock.now_ms(), record, highlighter, out);
         if let LongValues::Cut(columns) = self.long_values {
             let line = cut_line(&String::from_utf8_lossy(&out[start..]), columns);
             out.truncate(start);
@@ -104,7 +109,13 @@ impl View {
         }
     }
 
-    fn write_at(&mut self, now_ms: i64, record: &RecordView<'_>, out: &mut Vec<u8>) {
+    fn write_at(
+        &mut self,
+        now_ms: i64,
+        record: &RecordView<'_>,
+        highlighter: &Highlighter,
+        out: &mut Vec<u8>,
+    ) {
         let RecordView { topic, partition, offset, .. } = *record;
         self.paint(GRAY, self.time(record.timestamp_ms, now_ms).as_bytes(), out);
         out.push(b' ');
@@ -114,17 +125,26 @@ impl View {
         self.position_columns = self.position_columns.max(position.len());
         pad(self.position_columns - position.len(), out);
         if record.key.is_some() || self.key_columns > 0 {
-            let key = record.key.map(|key| String::from_utf8_lossy(&escape_text(key)).into_owned());
+            let key = record.key.map(|key| {
+                let mut shown = Vec::new();
+                highlighter.write_key(key, &mut shown);
+                String::from_utf8_lossy(&shown).into_owned()
+            });
             let key = key.map(|key| key.replace('\n', "\\n").replace('\t', "\\t"));
             let (style, key) = key.as_deref().map_or((GRAY, "-"), |key| (KEY, key));
             self.paint(style, key.as_bytes(), out);
-            self.key_columns = self.key_columns.max(key.width().clamp(1, KEY_COLUMNS_MAX));
-            pad(self.key_columns.saturating_sub(key.width()), out);
+            let columns: usize = anstream::adapter::strip_str(key).map(str::width).sum();
+            self.key_columns = self.key_columns.max(columns.clamp(1, KEY_COLUMNS_MAX));
+            pad(self.key_columns.saturating_sub(columns), out);
         }
         match record.value {
             None => self.paint(GRAY, b"(tombstone)", out),
-            Some(value) if is_json(value) => self.write_json(value.trim_ascii(), out),
-            Some(value) => write_lines(&escape_text(value.strip_suffix(b"\n").unwrap_or(value)), out),
+            Some(value) if is_json(value) => self.write_json(value.trim_ascii(), highlighter, out),
+            Some(value) => {
+                let mut shown = Vec::new();
+                highlighter.write_value(value.strip_suffix(b"\n").unwrap_or(value), &mut shown);
+                write_lines(&shown, out);
+            }
         }
         out.push(b'\n');
     }
@@ -142,7 +162,10 @@ impl View {
     }
 
     /// Writes valid JSON with its own spacing, unless it is to be indented.
-    fn write_json(&self, mut json: &[u8], out: &mut Vec<u8>) {
+    fn write_json(&self, mut json: &[u8], highlighter: &Highlighter, out: &mut Vec<u8>) {
+        let matches = Matches::find(&highlighter.value_patterns, json);
+        let mut token = Vec::new();
+        let mut at = 0;
         let mut depth = 0;
         while let Some(first) = json.first() {
             let is_literal = |byte: &u8| byte.is_ascii_alphanumeric() || b"+-.".contains(byte);
@@ -151,17 +174,20 @@ impl View {
                 first if is_literal(first) => json.iter().take_while(|byte| is_literal(byte)).count(),
                 _ => 1,
             };
-            let (token, rest) = json.split_at(length);
+            let rest = &json[length..];
+            token.clear();
+            matches.write(at..at + length, escape_json, &mut token);
+            at += length;
             match first {
                 b'"' if rest.trim_ascii_start().starts_with(b":") => {
-                    self.paint(BLUE, &escape_json(token), out);
+                    self.paint(BLUE, &token, out);
                 }
-                b'"' => self.paint(GREEN, &escape_json(token), out),
-                b't' | b'f' | b'n' => self.paint(PURPLE, token, out),
-                b'-' | b'0'..=b'9' => self.paint(ORANGE, token, out),
+                b'"' => self.paint(GREEN, &token, out),
+                b't' | b'f' | b'n' => self.paint(PURPLE, &token, out),
+                b'-' | b'0'..=b'9' => self.paint(ORANGE, &token, out),
                 b'\r' => {}
                 _ if self.long_values == LongValues::Indented => write_indented(*first, &mut depth, out),
-                _ => write_lines(token, out),
+                _ => write_lines(&token, out),
             }
             json = rest;
         }
@@ -274,7 +300,7 @@ mod tests {
             ..RecordView::default()
         };
         let mut out = Vec::new();
-        view.write_at(NOW_MS, &record, &mut out);
+        view.write_at(NOW_MS, &record, &Highlighter::default(), &mut out);
         String::from_utf8(out).unwrap()
     }
 

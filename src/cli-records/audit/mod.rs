@@ -54,9 +54,9 @@ use crate::read::source::read_to_end;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm produce orders --audit audit < orders.txt
-  klamm consume orders -g billing --audit audit | ./bill
-  klamm audit audit
+  seq 100 | klamm produce orders --audit audit -d data
+  klamm consume orders -e -g billing --audit audit -d data | wc -l
+  klamm audit audit -d data
   klamm audit audit --topic orders --from -1h --json")]
 pub struct Args {
     /// The topic that contains the audit counts

@@ -8,15 +8,15 @@ use klamm_client::{Assignment, ClientConfig};
 use klamm_directory::Directory;
 use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
 
-use super::{Args, ReadOptions, read_options};
+use super::{Args, ReadOptions, has_view, read_options};
 use crate::read::cursor_file::CursorFile;
 use crate::read::discovery::Discovery;
 use crate::read::held::Order;
 use crate::read::range::Range;
 use crate::read::reader::Reader;
 use crate::read::sink::Sink;
-use crate::read::source::{Source, Span, from_beginning};
-use crate::read::{backward, follow, topics};
+use crate::read::source::{Source, from_beginning};
+use crate::read::{backward, follow, reverse, topics};
 
 /// How often a following consumer looks for new partitions, and for records that `--where` has skipped.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -44,22 +44,36 @@ pub(super) fn run(
     }
     Reader::run(&args.connection, files, config, sink, output, |reader| {
         reader.idle = args.idle;
-        consume(options, reader)
+        consume(args, options, reader)
     })
 }
 
-fn consume(options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> {
     let mut partitions = topics::required(&options.requested, options.ends, reader)?;
     let mut assignments = take_offline(&options, &mut partitions, reader);
+    let mut spans = if args.search.reverse || options.tail.is_some() {
+        reader.stable_spans(partitions, &options.range)?
+    } else {
+        reader.spans(partitions, &options.range)?
+    };
+    if has_view(args, reader.output.is_terminal()) {
+        reader.sink.renderer.set_view(args.search.view(
+            options.requested.may_have_several_topics(),
+            &spans,
+            reader.output,
+        ));
+    }
+    if args.search.reverse {
+        spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
+        return reverse::print(reader, &spans, options.tail);
+    }
     if let Some(count) = options.tail {
-        let spans = reader.stable_spans(partitions, &options.range)?;
         backward::print_last(reader, &spans, count, Order::Timestamp)?;
         if options.ends || reader.sink.is_done() {
             return Ok(());
         }
         assignments.extend(spans.iter().map(|span| span.assignment(span.latest, None)));
     } else {
-        let mut spans = reader.spans(partitions, &options.range)?;
         if let Some(cursor) = &mut reader.sink.cursor {
             let resumed = cursor.resume(&reader.source, &mut spans, &mut reader.notices, reader.output);
             reader.skipped.extend(reader.runtime.block_on(resumed)?);
@@ -74,8 +88,9 @@ fn consume(options: ReadOptions, reader: &mut Reader<'_>) -> anyhow::Result<()> 
                 }
             }
         }
-        for span in &spans {
-            assignments.push(assignment_of(span, options.ends, reader.output)?);
+        for span in &mut spans {
+            span.check_start(reader.output)?;
+            assignments.push(span.assignment(span.start, span.end.or(options.ends.then_some(span.latest))));
         }
     }
     let may_grow = !matches!(&reader.source, Source::Directory { directory, .. } if directory.is_salvage());
@@ -111,16 +126,4 @@ fn take_offline(
     }
     reader.skip(offline);
     Vec::new()
-}
-
-fn assignment_of(span: &Span, ends: bool, output: &mut Output) -> anyhow::Result<Assignment> {
-    let Span { partition, earliest, latest, start, end, .. } = span;
-    if start < earliest {
-        output.warn(format_args!(
-            "{partition}: offset {start} is already deleted: the log begins at {earliest}"
-        ));
-    } else if start > latest {
-        anyhow::bail!("{partition}: offset {start} does not exist yet: the log ends at {latest}");
-    }
-    Ok(span.assignment(*start.max(earliest), end.or(ends.then_some(*latest))))
 }

@@ -95,7 +95,7 @@ fn open_topics(args: &Args, dir: Option<&Location>) -> anyhow::Result<Option<Dir
             Err(usage(format!("name a topic; 'klamm topics list -d {}' lists them", dir.path().display())))
         }
         Some(dir) if args.skip_damaged => {
-            let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
+            let (requested, _) = topics::parse_with_position(&args.topics, args.partitions.as_deref())?;
             if let Some(pattern) = requested.pattern_texts.first() {
                 return Err(usage(format!("{pattern}: '--skip-damaged' needs the names of the topics")));
             }

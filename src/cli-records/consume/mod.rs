@@ -8,13 +8,13 @@ mod assigned;
 mod files;
 mod group;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::exit::{Exit, Usage, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::partitions::split_position;
+use klamm_cli_base::partitions::{no_such_topic, split_position};
 use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
@@ -27,6 +27,7 @@ use crate::read::decoding::Decoder;
 use crate::read::discovery::Requested;
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup};
 use crate::read::range::Range;
+use crate::read::search_flags::{SearchFlags, UNRESUMABLE};
 use crate::read::sink::Sink;
 use crate::read::times::TimeFlags;
 use crate::read::topics;
@@ -37,6 +38,12 @@ const POSITION_HEADING: &str = "Position";
 #[derive(Debug, clap::Args)]
 #[command(
     override_usage = "klamm consume [OPTIONS] <TOPICS>...",
+    mut_args(|arg| match arg.get_id().as_str() {
+        id if UNRESUMABLE.contains(&id) => arg.conflicts_with_all(["group", "cursor", "audit"]),
+        "color" => arg.help("Show times, positions and colors, as tail does. Without WHEN, also in a pipe"),
+        "cut" | "indent" | "ansi" => arg.hide_short_help(true),
+        _ => arg,
+    }),
     after_help = "\
 Formats (-f): %s or %v value, %k key, %h headers (%h{…} formats each one with %k and %v), %t topic, %p partition,
 %o offset, %T timestamp, %S %K %H value length, key length and header count, %e %x %y leader epoch, producer id and
@@ -55,7 +62,8 @@ when its standard output is closed.
 Exit codes: 0 success, 1 failure or a record was skipped, 3 damage was found, 130 interrupted.
 
 Examples:
-  klamm consume orders -e
+  klamm consume orders -e -d data
+  klamm consume logs -e -i --grep error --context 3 -d data
   klamm consume orders -o -10 -e -f '%T{rfc3339} %k: %s\\n'
   klamm consume orders -o @-15m --grep 'k:^user-7$' --json
   klamm consume orders -o '@2026-01-01T00:00:00Z:@2026-01-02T00:00:00Z'
@@ -102,6 +110,13 @@ pub struct Args {
 
     #[command(flatten)]
     filters: FilterFlags,
+
+    #[command(flatten)]
+    search: SearchFlags,
+
+    /// kcat's flag for consuming, which has no effect
+    #[arg(short = 'C', hide = true, overrides_with = "kcat_consumer")]
+    kcat_consumer: bool,
 
     /// Stop at the current end of the topics
     #[arg(short, long, help_heading = SELECTION_HEADING)]
@@ -169,19 +184,28 @@ pub struct Args {
     connection: Connection,
 }
 
-pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    // `-C 3` works if 3 is a topic, so only the error can tell that grep's flag was meant.
+    let number = args.topics.iter().find(|topic| args.kcat_consumer && topic.parse::<u32>().is_ok()).cloned();
+    consume(args, output).map_err(|error| match number {
+Some(number) if error.is::<Usage>() || error.to_string().contains(&no_such_topic(&number)) => usage(format!(
+"'-C' is kcat's flag here, so {number} is taken for a topic; write '--context {number}' for the records around each match")),
+_ => error, })
+}
+
+fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     take_position(&mut args)?;
     let input = files::open(&mut args, output)?;
     let args = &args;
-    setup(args).run(sink(args, output.is_terminal())?, output, |mut config, sink, output| {
+    setup(args, output.is_terminal()).run(sink(args, output.is_terminal())?, output, |mut config, sink, output| {
         config.consumer.skips_corrupt = args.skip_damaged;
         if args.decode {
             sink.decoder = Some(Decoder::with_internal_topics(sink.decoder.take(), &topic_names(args))?);
         }
         let group_id = args.group.clone().or_else(|| config.group.id.clone());
         let is_assigned =
-            input.files.is_some() || args.skip_damaged || args.cursor.is_some() || args.times.is_given();
+            input.files.is_some() || args.skip_damaged || args.cursor.is_some() || args.times.is_given() || args.search.reverse || args.search.has_context();
         let group = group_id.as_deref().filter(|_| !is_assigned);
         if let Some(topic) =
             args.topics.iter().find(|it| group.is_some() && it.contains(':') && !it.starts_with('^'))
@@ -201,7 +225,11 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
             sink.decoder.iter_mut().for_each(Decoder::store_positions);
         }
         let outcome = match group {
-            Some(group) => group::run(args, group, config, sink, output),
+            Some(group) => {
+if has_view(args, output.is_terminal()) {
+let shows_topic = args.topics.len() > 1 || args.topics.iter().any(|topic| topic.starts_with('^'));
+sink.renderer.set_view(args.search.view(shows_topic, &[], output)); }
+group::run(args, group, config, sink, output) }
             None => assigned::run(args, input.directory()?, config, sink, output),
         };
         // Write the audit counts even if consuming failed.
@@ -210,32 +238,22 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-/// Turns `orders:0@3000`, or `-o 0@3000`, into a partition and an offset.
+/// Moves the position of `-o 0@3000` to the topics, and refuses a position beside another start.
 fn take_position(args: &mut Args) -> anyhow::Result<()> {
-    let is_position = |text: &&String| split_position(text).is_some() && !Path::new(text).exists();
-    let mut given =
-        args.topics.iter().filter(|text| text.contains(':')).chain(&args.offset).filter(is_position);
-    let Some(text) = given.next().cloned() else { return Ok(()) };
-    let Some((place, offset)) = split_position(&text) else { return Ok(()) };
-    let has_other_start = args.times.is_given() || args.tail.is_some() || args.group.is_some();
-    if given.next().is_some()
-        || args.topics.len() > 1
-        || args.offset.iter().any(|it| *it != text)
-        || has_other_start
+    if let [offset] = args.offset.as_slice()
+        && let Some((place, _)) = split_position(offset)
     {
-        return Err(usage(format!(
-            "{text} is a position in one partition, so it takes no other topic or start"
-        )));
+        if place.contains(':') && args.topics.len() == 1 && topics::position_in(&args.topics).is_none() {
+            args.topics.clear();
+        }
+        args.topics.append(&mut args.offset);
     }
-    match place.split_once(':') {
-        Some(_) => args.topics = vec![place.to_owned()],
-        None => args
-            .topics
-            .iter_mut()
-            .for_each(|topic| *topic = format!("{}:{place}", topic.split(':').next().unwrap_or_default())),
+    let has_other_start =
+        !args.offset.is_empty() || args.times.is_given() || args.tail.is_some() || args.group.is_some();
+    match topics::position_in(&args.topics) {
+        Some(position) if has_other_start => Err(topics::other_start(position)),
+        _ => Ok(()),
     }
-    args.offset = vec![offset.to_owned()];
-    Ok(())
 }
 
 struct ReadOptions {
@@ -248,9 +266,9 @@ struct ReadOptions {
 }
 
 fn read_options(args: &Args, now_ms: i64, output: &mut Output) -> anyhow::Result<ReadOptions> {
-    let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
+    let (requested, offset) = topics::parse_with_position(&args.topics, args.partitions.as_deref())?;
     let times = args.times.parse(output)?;
-    let range = match args.offset.as_slice() {
+    let range = match offset.as_ref().map_or(&*args.offset, std::slice::from_ref) {
         [] => Range::beginning_at(times.start()),
         given => Range::parse_all(given, now_ms).map_err(|error| usage(format!("'--offset': {error}")))?,
     };
@@ -265,7 +283,7 @@ fn read_options(args: &Args, now_ms: i64, output: &mut Output) -> anyhow::Result
             "with '--cursor', '--offset' can only say where to start; '-e' and '-c N' end a run",
         ));
     }
-    let ends = args.exit || range.end.is_some() || times.until_ms.is_some();
+    let ends = args.exit || args.search.reverse || range.end.is_some() || times.until_ms.is_some();
     // A cursor would move past the records that a filter drops.
     let window =
         range.window().map(Filter::Timestamp).or_else(|| times.filter()).filter(|_| args.cursor.is_none());
@@ -283,21 +301,26 @@ fn last(text: &str) -> Result<usize, String> {
     count.parse().map_err(|_| "expected a number of records".to_owned())
 }
 
-fn setup(args: &Args) -> Setup<'_> {
+fn has_view(args: &Args, is_terminal: bool) -> bool {
+    args.search.has_view(&args.format, is_terminal && args.search.color.is_some())
+}
+
+fn setup(args: &Args, is_terminal: bool) -> Setup<'_> {
     Setup {
         format: &args.format,
         filters: &args.filters,
+        patterns: args.search.patterns,
         registry: &args.registry,
         connection: &args.connection,
         count: args.count,
         is_uncommitted: args.uncommitted,
-        is_for_people: false,
+        is_for_people: has_view(args, is_terminal),
         reads_json: false,
     }
 }
 
 fn sink(args: &Args, is_terminal: bool) -> anyhow::Result<Sink> {
-    let mut sink = setup(args).sink(is_terminal)?;
+    let mut sink = args.search.sink(&setup(args, is_terminal), is_terminal)?;
     sink.is_unbuffered = args.unbuffered;
     sink.reading.shows_control = args.control_records;
     Ok(sink)

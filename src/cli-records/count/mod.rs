@@ -1,5 +1,6 @@
 //! `klamm count`: prints the number of selected records and statistics of their fields, in all or for each group.
 
+mod empty;
 mod print;
 
 use std::collections::BTreeSet;
@@ -10,18 +11,19 @@ use jiff::tz::TimeZone;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{Counter, Counts, Group, Measure, Statistic};
+use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Periods, Statistic};
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_query::{LineFormat, Printed};
 use klamm_storage::disk::explain_lack_of_memory;
 use klamm_types::{Order as _, parse_duration, plural};
 
+use self::empty::EmptyPeriods;
 use self::print::{Column, Report};
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup, compile_query};
 use crate::read::range::Range;
 use crate::read::reader::Reader;
-use crate::read::times::TimeFlags;
+use crate::read::times::{TimeFlags, Times};
 use crate::read::{follow, topics};
 
 const PERCENTILES: [f64; 4] = [50.0, 90.0, 95.0, 99.0];
@@ -32,8 +34,8 @@ const PERCENTILES: [f64; 4] = [50.0, 90.0, 95.0, 99.0];
 /// records as 'klamm consume' and 'klamm tail' do.
 ///
 /// With --by or --per, a terminal gets a bar chart, and with statistics a table. A pipe gets one row for each group,
-/// without a header: the period, the values, the count, and then the sums, minima, maxima, means and percentiles,
-/// separated by tabs. Groups without records are left out.
+/// without a header: the period, the values, the count, and then the sums, minima, maxima, means, percentiles and numbers of
+/// different values, separated by tabs. It gets periods without records only with --empty-periods.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 TIME is as for 'klamm tail'.
@@ -41,7 +43,7 @@ TIME is as for 'klamm tail'.
 Exit codes: 0 success, 1 failure or a record was skipped, 3 damage was found and no count is printed, 130 interrupted.
 
 Examples:
-  klamm count orders
+  klamm count orders -d data
   klamm count logs --by .level --since 1h
   klamm count '^logs-' --where '.level == \"error\"' --per 1m
   klamm count web --parse combined --by .method --by .path --top 10 --sum .bytes
@@ -61,11 +63,16 @@ pub struct Args {
     #[arg(long, value_name = "DURATION", value_parser = parse_period, help_heading = OUTPUT_HEADING)]
     per: Option<Duration>,
 
+    /// With --per, also print periods without records. A terminal shows them anyway. They reach from --since, or else from the
+    /// first record, to --until; without that, to now if --since is given, and otherwise to the last record
+    #[arg(long, alias = "empty", requires = "per", help_heading = OUTPUT_HEADING)]
+    empty_periods: bool,
+
     /// Only the N most frequent values of each period. Without --by, the N periods with the most records
     #[arg(long, value_name = "N", value_parser = RangedU64ValueParser::<usize>::new().range(1..), help_heading = OUTPUT_HEADING)]
     top: Option<usize>,
 
-    /// Also print the exact sum of a field. Like the next four flags, it may be repeated, and leaves out null
+    /// Also print the exact sum of a field. Like the next five flags, it may be repeated, and leaves out null
     #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
     sum: Vec<String>,
 
@@ -86,7 +93,11 @@ pub struct Args {
     #[arg(long, alias = "percentile", value_name = "[LIST=]FIELD", help_heading = OUTPUT_HEADING)]
     percentiles: Vec<String>,
 
-    /// Print one JSON object per line. It has time, value (values for several --by), count, and sum, min, max, mean, p50
+    /// Also print how many different values a field has. The number is exact, so all of them are kept in memory
+    #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
+    distinct: Vec<String>,
+
+    /// Print one JSON object per line. It has time, value (values for several --by), count, and sum, min, max, mean, distinct, p50
     /// and so on; one that is given for several fields is named like sum(.a)
     #[arg(long, help_heading = OUTPUT_HEADING)]
     json: bool,
@@ -100,6 +111,9 @@ pub struct Args {
 
     #[command(flatten)]
     filters: FilterFlags,
+
+    #[command(flatten, next_help_heading = SELECTION_HEADING)]
+    patterns: PatternFlags,
 
     /// Include open and aborted transactions. This is isolation.level=read_uncommitted
     #[arg(long, help_heading = SELECTION_HEADING)]
@@ -138,9 +152,13 @@ fn measures(args: &Args, lines: Option<&LineFormat>) -> anyhow::Result<(Vec<Meas
             percents.into_iter().map(|percent| ("--percentiles", field, Statistic::Percentile(percent))),
         );
     }
+    wanted.extend(args.distinct.iter().map(|field| ("--distinct", field.as_str(), Statistic::Distinct)));
     let (mut measures, mut columns) = (Vec::<Measure>::new(), Vec::<Column>::new());
     for (flag, field, statistic) in wanted {
-        let known = columns.iter().find(|column| column.field == field).map(|column| column.measure);
+        let known = columns
+            .iter()
+            .find(|column| column.field == field && statistic != Statistic::Distinct)
+            .map(|column| column.measure);
         let measure = known.unwrap_or(measures.len());
         if known.is_none() {
             measures.push(Measure { query: compile_query(flag, field, lines)?, statistics: Vec::new() });
@@ -172,13 +190,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         .map(|text| compile_query("--by", text, lines.as_ref()))
         .collect::<anyhow::Result<Vec<_>>>()?;
     let (measures, columns) = measures(args, lines.as_ref())?;
-    if args.top.is_some() && by.is_empty() && args.per.is_none() {
-        return Err(usage("'--top' chooses among groups: give '--by FIELD' or '--per DURATION'"));
-    }
     let has_fields = !(by.is_empty() && measures.is_empty());
     let setup = Setup {
         format: &FormatFlags::default(),
         filters: &args.filters,
+        patterns: args.patterns,
         registry: &args.registry,
         connection: &args.connection,
         count: None,
@@ -186,17 +202,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         is_for_people: false,
         reads_json: has_fields || !args.filters.grep.is_empty(),
     };
-    let report = Report {
-        by: &args.by,
-        per: args.per,
-        columns,
-        zone: args.per.map_or(TimeZone::UTC, |_| zones::local().clone()),
-        is_json: args.json,
-    };
+    let report = report(args, columns, times, output.is_terminal())?;
     let is_grouped = has_fields || args.per.is_some();
     let mut sink = setup.sink(false)?;
     sink.renderer.selection.filters.extend(times.filter());
-    sink.renderer.set_counter(is_grouped.then(|| Counter::new(by, measures, args.per, report.zone.clone())));
+    let periods = args.per.map(|per| Periods::new(per, report.zone.clone()));
+    sink.renderer.set_counter(is_grouped.then(|| Counter::new(by, measures, periods)));
     explain_lack_of_memory(
         "error: not enough memory for the groups; count by fewer or coarser values, or in parts with '--since', '--until' or \
          '--where'\n",
@@ -230,6 +241,21 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         Ok(exit)
     })
+}
+
+fn report(args: &Args, columns: Vec<Column>, times: Times, is_terminal: bool) -> anyhow::Result<Report<'_>> {
+    if args.top.is_some() && args.by.is_empty() && args.per.is_none() {
+        return Err(usage("'--top' chooses among groups: give '--by FIELD' or '--per DURATION'"));
+    }
+    let is_ranking = args.top.is_some() && args.by.is_empty();
+    if is_ranking && args.empty_periods {
+        return Err(usage("'--top' chooses the fullest periods, so omit it or '--empty-periods'"));
+    }
+    let zone = args.per.map_or(TimeZone::UTC, |_| zones::local().clone());
+    let has_empty = args.empty_periods || (is_terminal && !args.json && !is_ranking);
+    let empty =
+        args.per.filter(|_| has_empty).map(|per| EmptyPeriods::new(Periods::new(per, zone.clone()), times));
+    Ok(Report { by: &args.by, per: args.per, columns, zone, is_json: args.json, empty })
 }
 
 fn print_groups(
@@ -275,14 +301,10 @@ fn warnings(report: &Report<'_>, counts: &Counts, groups: &[Group<'_>]) -> Vec<S
         }
     }
     let mut seen = BTreeSet::new();
-    for Column { field, measure, statistic } in
-        report.columns.iter().filter(|column| seen.insert(column.measure))
-    {
+    for Column { field, measure, .. } in report.columns.iter().filter(|column| seen.insert(column.measure)) {
         if let Some((records, first)) = failed(report.by.len() + measure) {
             warnings.push(format!("the statistics of {field} leave out {records}, first at {first}"));
-        } else if !groups.is_empty()
-            && groups.iter().all(|it| it.numbers()[*measure].result(*statistic) == "null")
-        {
+        } else if !groups.is_empty() && groups.iter().all(|it| it.numbers()[*measure].is_empty()) {
             warnings.push(format!("{field} is null for every record"));
         }
     }

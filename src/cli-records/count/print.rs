@@ -10,10 +10,14 @@ use klamm_cli_base::render::{Group, Numbers, Statistic};
 use klamm_json::write_string;
 use klamm_query::{Printed, tsv_cell};
 
+use super::empty::EmptyPeriods;
+
 /// The last character of a bar, by eighths.
 const BAR_ENDS: [&str; 8] = ["", "▏", "▎", "▍", "▌", "▋", "▊", "▉"];
 /// A terminal gets a mean with so many significant digits, or with all before the point.
 const MEAN_DIGITS: i32 = 6;
+/// More empty periods in a row take one line of a terminal.
+const LISTED_EMPTY_MAX: usize = 5;
 
 pub(super) struct Report<'a> {
     pub(super) by: &'a [String],
@@ -21,6 +25,8 @@ pub(super) struct Report<'a> {
     pub(super) columns: Vec<Column>,
     pub(super) zone: TimeZone,
     pub(super) is_json: bool,
+    /// `None` if they are left out.
+    pub(super) empty: Option<EmptyPeriods>,
 }
 
 pub(super) struct Column {
@@ -37,23 +43,23 @@ struct Row<'a> {
     count: u64,
     /// As JSON.
     results: Vec<String>,
+    /// If the row stands for several empty periods: the start of the last one.
+    last_ms: Option<i64>,
 }
 
 impl Report<'_> {
     pub(super) fn print(&self, groups: &[Group<'_>], output: &mut Output) -> io::Result<()> {
-        let has_groups = !self.by.is_empty() || self.per.is_some();
-        let of_nothing = (groups.is_empty() && !has_groups).then(|| {
-            let results =
-                self.columns.iter().map(|column| Numbers::default().result(column.statistic)).collect();
-            Row { start_ms: 0, values: Vec::new(), count: 0, results }
-        });
-        let rows = groups.iter().map(|group| self.row(*group)).chain(of_nothing);
         if output.is_terminal() && !self.is_json {
-            return self.show(&rows.collect::<Vec<_>>(), output);
+            let mut rows = Vec::new();
+            self.each_row(groups, true, |row| {
+                rows.push(row);
+                Ok(())
+            })?;
+            return self.show(&rows, output);
         }
         let names = self.names();
         let mut line = Vec::new();
-        for row in rows {
+        self.each_row(groups, false, |row| {
             line.clear();
             let time = self.per.map(|_| self.time(row.start_ms, "%FT%T%.f%:z").replace("+00:00", "Z"));
             if self.is_json {
@@ -62,12 +68,41 @@ impl Report<'_> {
                 write_row(time.as_deref(), &row, &mut line)?;
             }
             if output.is_terminal() {
-                output.line(String::from_utf8_lossy(line.trim_ascii_end()))?;
+                output.line(String::from_utf8_lossy(line.trim_ascii_end()))
             } else {
-                output.write_all(&line)?;
+                output.write_all(&line)
             }
+        })
+    }
+
+    /// The rows of the groups, and those of the empty periods around them.
+    fn each_row<'g>(
+        &self,
+        groups: &[Group<'g>],
+        folds: bool,
+        mut each: impl FnMut(Row<'g>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        if groups.is_empty() && self.by.is_empty() && self.per.is_none() {
+            return each(self.empty_row(0));
+        }
+        let mut empty = self.empty.clone();
+        for group in groups.iter().copied().map(Some).chain([None]) {
+            if let Some(empty) = &mut empty {
+                let gap = empty.gap_before(group.map(Group::start_ms));
+                if folds && empty.starts(&gap).nth(LISTED_EMPTY_MAX).is_some() {
+                    each(Row { last_ms: Some(empty.last_start(&gap)), ..self.empty_row(gap.start) })?;
+                } else {
+                    empty.starts(&gap).try_for_each(|start_ms| each(self.empty_row(start_ms)))?;
+                }
+            }
+            group.map_or(Ok(()), |group| each(self.row(group)))?;
         }
         Ok(())
+    }
+
+    fn empty_row(&self, start_ms: i64) -> Row<'static> {
+        let results = self.columns.iter().map(|column| Numbers::default().result(column.statistic)).collect();
+        Row { start_ms, values: vec![Printed::NULL; self.by.len()], count: 0, results, last_ms: None }
     }
 
     fn row<'g>(&self, group: Group<'g>) -> Row<'g> {
@@ -78,6 +113,7 @@ impl Report<'_> {
             values: group.values().collect(),
             count: group.count(),
             results: results.collect(),
+            last_ms: None,
         }
     }
 
@@ -89,6 +125,7 @@ impl Report<'_> {
                 Statistic::Min => "min".to_owned(),
                 Statistic::Max => "max".to_owned(),
                 Statistic::Mean => "mean".to_owned(),
+                Statistic::Distinct => "distinct".to_owned(),
                 Statistic::Percentile(percent) => format!("p{percent}"),
             };
             let is_only = self.columns.iter().filter(|it| it.statistic == column.statistic).count() == 1;
@@ -102,19 +139,25 @@ impl Report<'_> {
         time.map_or_else(|_| time_ms.to_string(), |time| time.strftime(format).to_string())
     }
 
-    /// The period and the values, for a person.
-    fn labels(&self, row: &Row<'_>) -> Vec<String> {
+    /// A period, for a person.
+    fn period(&self, start_ms: i64) -> Option<String> {
         let time_format = self.per.map(|per| match per.as_millis() {
             ms if ms.is_multiple_of(86_400_000) => "%F",
             ms if ms.is_multiple_of(60_000) => "%F %R",
             ms if ms.is_multiple_of(1_000) => "%F %T",
             _ => "%F %T%.3f",
         });
+        time_format.map(|format| self.time(start_ms, format))
+    }
+
+    /// The period and the values, for a person.
+    fn labels(&self, row: &Row<'_>) -> Vec<String> {
         let values = row.values.iter().map(|value| match value.bytes() {
+            _ if row.count == 0 => "-".to_owned(),
             b"" => "\"\"".to_owned(),
             text => String::from_utf8_lossy(text).into_owned(),
         });
-        time_format.map(|format| self.time(row.start_ms, format)).into_iter().chain(values).collect()
+        self.period(row.start_ms).into_iter().chain(values).collect()
     }
 
     fn show(&self, rows: &[Row<'_>], output: &mut Output) -> io::Result<()> {
@@ -140,7 +183,11 @@ impl Report<'_> {
                     Ok(mean) if column.statistic == Statistic::Mean => rounded(mean),
                     _ => result.clone(),
                 });
-            table.row(self.labels(row).into_iter().chain([row.count.to_string()]).chain(results));
+            let mut labels = self.labels(row);
+            if row.last_ms.is_some() {
+                labels[0] += " …";
+            }
+            table.row(labels.into_iter().chain([row.count.to_string()]).chain(results));
         }
         output.table(&table)
     }
@@ -150,14 +197,18 @@ impl Report<'_> {
         let labels: Vec<String> =
             rows.iter().map(|row| cut(&self.labels(row).join("  "), screen / 2)).collect();
         let label_columns = labels.iter().map(|label| columns_of(label)).max().unwrap_or(0);
-        let most = rows.iter().map(|row| row.count).max().unwrap_or(1);
+        let most = rows.iter().map(|row| row.count).fold(1, u64::max);
         let count_columns = most.to_string().len();
         let bar_columns = screen.saturating_sub(label_columns + count_columns + 4) as u64;
         let line = |(label, row): (&String, &Row<'_>)| {
             let eighths = (row.count * bar_columns * 8 / most).max(1) as usize;
             let padding = " ".repeat(label_columns - columns_of(label));
-            let bar = "█".repeat(eighths / 8) + BAR_ENDS[eighths % 8];
-            format!("{label}{padding}  {:>count_columns$} {bar}", row.count)
+            let bar = match row.last_ms.and_then(|last_ms| self.period(last_ms)) {
+                Some(last) => format!(" … no records through {last}"),
+                None if row.count == 0 => String::new(),
+                None => format!(" {}{}", "█".repeat(eighths / 8), BAR_ENDS[eighths % 8]),
+            };
+            format!("{label}{padding}  {:>count_columns$}{bar}", row.count)
         };
         labels.iter().zip(rows).map(line).collect()
     }

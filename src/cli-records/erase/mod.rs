@@ -14,6 +14,7 @@ use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, Tar
 use klamm_cli_base::directory::findings;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::PatternFlags;
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::erase::{FOR_A_CLUSTER, LogErasure, Node};
@@ -52,13 +53,13 @@ fixed offsets.
 Exit codes: 0 success, also if nothing is selected, 1 failure or the condition cannot read a record, 3 damage was found.
 
 Examples:
-  klamm erase logs --grep 'password=' -d data
-  klamm erase logs --record 0@41 -d data --execute
+  klamm erase orders --grep 'password=' -d data
+  klamm erase orders --record 0@41 -d data --execute
   klamm erase users --key alice -d data --execute
   klamm erase orders --where '.customer == 4711' --values -d data
-  klamm erase logs -R --where 'contains(\"p+ss(word\")' -d data
-  klamm erase logs --tail 1 -d data
-  klamm erase logs --trimmed -d data --execute")]
+  klamm erase orders -R --where 'contains(\"p+ss(word\")' -d data
+  klamm erase orders --tail 1 -d data
+  klamm erase orders --trimmed -d data --execute")]
 pub struct Args {
     /// The topic, or some of its partitions: logs:0,2-4
     #[arg(value_name = "TOPIC")]
@@ -148,6 +149,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let setup = Setup {
         format: &FormatFlags::of_decoding(args.decoding),
         filters: &args.filters,
+        patterns: PatternFlags::default(),
         registry: &args.registry,
         connection: &connection,
         count: None,

@@ -9,7 +9,7 @@ use std::str::FromStr;
 use anyhow::ensure;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::partitions::{parse_ranges, split_position};
+use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, split_position};
 use klamm_cli_base::zones;
 use klamm_types::{Clock as _, Offset, Order as _, SystemClock, TopicName, TopicPartition};
 
@@ -226,16 +226,20 @@ type Place = (TopicName, Vec<(i32, i32)>, Vec<String>);
 
 /// The topic, its partitions and the `-o` flags. A position such as `logs:0@41` has all three.
 fn split_topic(args: &Args) -> anyhow::Result<Place> {
-    let (name, mut own) =
-        args.topic.split_once(':').map_or((&*args.topic, None), |(name, own)| (name, Some(own)));
-    let topic = TopicName::new(name).map_err(|error| usage(error.to_string()))?;
+    let mut argument: TopicArgument = args.topic.parse().map_err(usage)?;
     let mut offsets = args.offset.clone();
-    let position = match (own, args.offset.as_slice()) {
-        (Some(own), []) => split_position(own),
-        (None, [offset]) => split_position(offset),
-        _ => None,
-    };
-    if let Some((partition, offset)) = position {
+    if let [position] = args.offset.as_slice()
+        && argument.partitions.is_whole()
+        && split_position(position).is_some()
+    {
+        argument = format!("{}:{position}", args.topic).parse().map_err(usage)?;
+        offsets.clear();
+    }
+    let TopicArgument { partitions: Partitions { topic, ranges: own }, offset } = argument;
+    if let Some(((partition, _), offset)) = own.first().zip(offset) {
+        if !offsets.is_empty() {
+            return Err(usage(format!("{} has an offset already: omit '-o'", args.topic)));
+        }
         // `consume` reads on from a position, which few would expect here.
         if args.count.is_none() {
             return Err(usage(format!(
@@ -243,15 +247,15 @@ fn split_topic(args: &Args) -> anyhow::Result<Place> {
                  '-p {partition} -o {offset}:'"
             )));
         }
-        (own, offsets) = (Some(partition), vec![offset.to_owned()]);
+        offsets.push(offset);
     }
     // Beside `--record`, a list of partitions can only say whose trimmed records go.
-    let selectors = [own.is_some(), args.partitions.is_some(), !args.record.is_empty() && !args.trimmed];
+    let selectors = [!own.is_empty(), args.partitions.is_some(), !args.record.is_empty() && !args.trimmed];
     if selectors.into_iter().filter(|is_given| *is_given).count() > 1 {
         return Err(usage("the partitions are selected twice: use one of TOPIC:LIST, '-p' and '--record'"));
     }
-    let partitions = own.or(args.partitions.as_deref()).map(parse_ranges).transpose().map_err(usage)?;
-    Ok((topic, partitions.unwrap_or_default(), offsets))
+    let partitions = args.partitions.as_deref().map(parse_ranges).transpose().map_err(usage)?;
+    Ok((topic, partitions.unwrap_or(own), offsets))
 }
 
 #[cfg(test)]

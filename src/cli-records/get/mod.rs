@@ -15,7 +15,8 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::partitions::parse_ranges;
+use klamm_cli_base::partitions::{Partitions, parse_ranges};
+use klamm_cli_base::render::PatternFlags;
 use klamm_cli_base::render::{LogRecord, View};
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
@@ -49,7 +50,7 @@ its partition cannot be computed from that, so add --all-partitions.
 Exit codes: 0 success, 1 failure, 3 damage was found, 4 the key has no value (with --all, no record), 130 interrupted.
 
 Examples:
-  klamm get users alice
+  klamm get orders alice -d data
   klamm get users alice --all -f '%T{rfc3339} %s\\n'
   klamm get users --table -K '\\t'
   klamm get users alice --all-partitions --json
@@ -132,6 +133,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let setup = Setup {
         format: &args.format,
         filters: &FilterFlags::of_lines(args.lines.clone()),
+        patterns: PatternFlags::default(),
         registry: &args.registry,
         connection: &args.connection,
         count: None,
@@ -187,16 +189,15 @@ fn get(
 }
 
 fn search(args: &Args) -> anyhow::Result<Search> {
-    let (name, own) =
-        args.topic.split_once(':').map_or((&*args.topic, None), |(name, own)| (name, Some(own)));
-    let topic = TopicName::new(name).map_err(|error| usage(error.to_string()))?;
+    let Partitions { topic, ranges } = args.topic.parse().map_err(usage)?;
+    let own = Some(ranges).filter(|ranges| !ranges.is_empty());
     if own.is_some() && (args.partitions.is_some() || args.all_partitions || args.partitioner.is_some()) {
         return Err(usage(format!(
-            "{} already selects the partitions to search: use {name} alone",
+            "{} already selects the partitions to search: use {topic} alone",
             args.topic
         )));
     }
-    let ranges = own.or(args.partitions.as_deref()).map(parse_ranges).transpose().map_err(usage)?;
+    let ranges = own.or(args.partitions.as_deref().map(parse_ranges).transpose().map_err(usage)?);
     let partitioner = match &args.partitioner {
         _ if ranges.is_some() || args.all_partitions || args.table => None,
         Some(name) => Some(name.parse().map_err(usage)?),

@@ -62,6 +62,7 @@ Exit codes: 0 finished (-e) or stopped by SIGTERM, 1 the command or the cluster 
 130 interrupted. In every case, running the same command line again resumes from the last committed batch.
 
 Examples:
+  klamm pipe orders upper -g up -e -d data -- tr a-z A-Z
   klamm pipe a b -g up -- tr a-z A-Z
   klamm pipe logs errors -g errors -- sh -c 'grep ERROR || [ $? = 1 ]'     # grep exits with 1 on no match
   klamm pipe orders large -g large --json -- jq -c 'select(.value | fromjson | .total > 1000)'

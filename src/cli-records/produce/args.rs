@@ -39,7 +39,8 @@ Timestamps in the input (--json, %T) are milliseconds and are sent unchanged. Th
 Exit codes: 0 success, 1 failure or a record was not sent, 3 shipped lines were lost, 130 interrupted.
 
 Examples:
-  klamm produce numbers < numbers.txt
+  echo alice:5 | klamm produce orders -K : -d data
+  klamm produce numbers < numbers.txt -b localhost:9092
   seq 1000 | klamm produce numbers
   klamm produce logs --follow '/var/log/app/*.log' -d /var/lib/klamm
   klamm produce orders --csv orders.csv --key-field .id
@@ -121,8 +122,7 @@ pub struct Args {
 
     /// Begin a record only at lines that match. Other lines, such as those of a stack trace, belong to the record before
     /// them. The last record ends after five seconds without input
-    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, conflicts_with = "format", hide_short_help = true,
-          help_heading = INPUT)]
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true, conflicts_with = "format", help_heading = INPUT)]
     pub(super) record_start: Option<String>,
 
     /// Decompress gzip and zstd input. Uncompressed input is read as it is
@@ -281,8 +281,8 @@ pub struct Args {
     #[arg(long, help_heading = DELIVERY)]
     pub(super) report: bool,
 
-    /// Copy each record of the input to standard output as it is sent
-    #[arg(short = 'T', long, conflicts_with = "report", hide_short_help = true, help_heading = DELIVERY)]
+    /// Copy the input to standard output. Each record is copied as it is sent
+    #[arg(short = 'T', long, conflicts_with = "report", help_heading = DELIVERY)]
     pub(super) tee: bool,
 
     /// With --tee, do not escape control characters on a terminal

@@ -9,11 +9,12 @@ use std::sync::Arc;
 use klamm_client::{Assignment, ConsumerEvent, Fetched};
 
 use super::held::{Added, Held, Order, PartitionId, id_of};
+use super::merge;
 use super::reader::{Next, Reader};
 use super::source::{Source, Span};
 
 /// Each round multiplies the number of offsets read by this.
-const GROWTH: i64 = 4;
+pub(super) const GROWTH: i64 = 4;
 
 pub(crate) struct Backward {
     /// The partitions that the next round reads.
@@ -26,9 +27,9 @@ pub(crate) struct Backward {
 
 /// The offsets of one partition in the current round.
 pub(crate) struct Window {
-    assignment: Assignment,
+    pub(super) assignment: Assignment,
     /// No round goes below this offset.
-    first: i64,
+    pub(super) first: i64,
     /// No round crosses this offset, so that remote records are asked for only if the local ones are not enough.
     local_start: i64,
     /// The number of records selected in all rounds.
@@ -41,13 +42,7 @@ impl Backward {
     /// The first round reads the last `reach` offsets of each span.
     pub(crate) fn new(spans: &[Span], reach: i64) -> Self {
         let window = |span: &Span| {
-            let mut window = Window {
-                assignment: span.assignment(span.latest, None),
-                first: span.start,
-                local_start: span.local_start,
-                selected: 0,
-                newest_ms: None,
-            };
+            let mut window = Window::after(span);
             window.move_back(reach);
             (window.assignment.start < span.latest).then(|| (id_of(&span.partition), window))
         };
@@ -125,8 +120,19 @@ impl Backward {
 }
 
 impl Window {
+    /// An empty window at the end of `span`.
+    pub(super) fn after(span: &Span) -> Self {
+        Self {
+            assignment: span.assignment(span.latest, None),
+            first: span.start,
+            local_start: span.local_start,
+            selected: 0,
+            newest_ms: None,
+        }
+    }
+
     /// Moves to at most `size` offsets before the current ones.
-    fn move_back(&mut self, size: i64) {
+    pub(super) fn move_back(&mut self, size: i64) {
         let end = self.assignment.start;
         let floor = if end > self.local_start { self.first.max(self.local_start) } else { self.first };
         self.assignment.start = end.saturating_sub(size).max(floor);
@@ -149,13 +155,74 @@ fn report_harmful(damage: &ConsumerEvent, reader: &mut Reader<'_>) {
     reader.report(damage);
 }
 
-/// Prints the last `count` selected records of all `spans` together.
+/// Prints the last `count` selected records of all `spans` together. With context, they are found first, and then
+/// read again with the records around them.
 pub(crate) fn print_last(
     reader: &mut Reader<'_>,
     spans: &[Span],
     count: usize,
     order: Order,
 ) -> anyhow::Result<()> {
+    let Some(mut context) = reader.sink.context.take() else {
+        let mut held = find_last(reader, spans, count, order)?;
+        return reader.print_held(&mut held, |_| true);
+    };
+    let earlier = before_last(reader, spans, count)?;
+    earlier
+        .iter()
+        .for_each(|it| context.match_from(it.partition.topic.as_str(), it.partition.partition, it.latest));
+    let leading = context.leading;
+    reader.sink.context = Some(context);
+    let starts = starts_of_last(reader, &earlier, leading)?;
+    let spans = Vec::from_iter(
+        spans.iter().map(|span| Span { start: starts[&id_of(&span.partition)], ..span.clone() }),
+    );
+    // The search has counted the records that the conditions skip.
+    let conditions = &reader.sink.renderer.selection.conditions;
+    let skipped = (!conditions.is_empty()).then(|| conditions.skipped.clone());
+    merge::print_all(reader, &spans)?;
+    if let Some(skipped) = skipped {
+        reader.sink.renderer.selection.conditions.skipped = skipped;
+    }
+    Ok(())
+}
+
+/// The parts of `spans` that precede the last `count` selected records.
+fn before_last(reader: &mut Reader<'_>, spans: &[Span], count: usize) -> anyhow::Result<Vec<Span>> {
+    let mut held = find_last(reader, spans, count, Order::Merged)?;
+    let mut firsts = BTreeMap::new();
+    while let Some(rank) = held.oldest() {
+        firsts.entry(rank.partition_id.clone()).or_insert(rank.offset);
+        held.remove_oldest()?;
+    }
+    let before = |span: &Span| Span {
+        latest: *firsts.get(&id_of(&span.partition)).unwrap_or(&span.latest),
+        ..span.clone()
+    };
+    Ok(spans.iter().map(before).collect())
+}
+
+/// For each span, an offset from which it has at least `count` records of context, or all that there are.
+fn starts_of_last(
+    reader: &mut Reader<'_>,
+    spans: &[Span],
+    count: usize,
+) -> anyhow::Result<BTreeMap<PartitionId, i64>> {
+    let mut starts = BTreeMap::from_iter(spans.iter().map(|span| (id_of(&span.partition), span.latest)));
+    let mut backward = Backward::new(spans, count.try_into()?);
+    let mut note = |reader: &mut Reader<'_>, fetched: &Fetched| {
+        starts
+            .entry((Arc::clone(&fetched.topic), fetched.partition))
+            .and_modify(|start| *start = fetched.from.min(*start));
+        reader.hold(fetched, &mut Held::new(Order::Merged, 0))
+    };
+    while backward.read(reader, &mut note)? {
+        backward.step(|_, window| window.selected < count as u64);
+    }
+    Ok(starts)
+}
+
+fn find_last(reader: &mut Reader<'_>, spans: &[Span], count: usize, order: Order) -> anyhow::Result<Held> {
     let mut held = Held::new(order, count);
     let mut backward = Backward::new(spans, i64::try_from(count).unwrap_or(i64::MAX));
     while backward.read(reader, |reader, fetched| reader.hold(fetched, &mut held))? {
@@ -167,5 +234,5 @@ pub(crate) fn print_last(
         });
         held.begin_earlier();
     }
-    reader.print_held(&mut held, |_| true)
+    Ok(held)
 }

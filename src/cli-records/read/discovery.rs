@@ -37,6 +37,10 @@ pub(crate) struct Requested {
 }
 
 impl Requested {
+    pub(crate) fn may_have_several_topics(&self) -> bool {
+        self.pattern.is_some() || self.named.len() > 1
+    }
+
     pub(crate) fn names(&self) -> Vec<&str> {
         self.named.keys().map(TopicName::as_str).collect()
     }

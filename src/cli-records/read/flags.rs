@@ -11,7 +11,7 @@ use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::{Output, warn_directly};
-use klamm_cli_base::render::{Conditions, CsvTable, Filter, Renderer, Selection, TableStyle};
+use klamm_cli_base::render::{Conditions, CsvTable, Filter, PatternFlags, Renderer, Selection, TableStyle};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs};
 use klamm_client::{ClientConfig, IsolationLevel};
@@ -226,8 +226,9 @@ impl FilterFlags {
         outside_strings.flat_map(|code| code.split(|c| !is_in_name(c))).any(|name| name == "now")
     }
 
-    fn compile(&self, lines: Option<&LineFormat>) -> anyhow::Result<Selection> {
-        let filters = self.grep.iter().map(|text| Filter::parse(text)).collect::<Result<_, _>>();
+    fn compile(&self, patterns: PatternFlags, lines: Option<&LineFormat>) -> anyhow::Result<Selection> {
+        let filters =
+            self.grep.iter().map(|text| Filter::parse_with(text, patterns)).collect::<Result<_, _>>();
         let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
         Ok(Selection {
             filters,
@@ -241,6 +242,7 @@ impl FilterFlags {
 pub(crate) struct Setup<'a> {
     pub(crate) format: &'a FormatFlags,
     pub(crate) filters: &'a FilterFlags,
+    pub(crate) patterns: PatternFlags,
     pub(crate) registry: &'a RegistryArgs,
     pub(crate) connection: &'a Connection,
     pub(crate) count: Option<u64>,
@@ -260,8 +262,11 @@ impl Setup<'_> {
                 "'{lines}' has no effect without a flag that reads fields, such as '--where' or '--jq'"
             ));
         }
-        let renderer =
-            self.format.renderer(is_terminal, lines.as_ref(), self.filters.compile(lines.as_ref())?)?;
+        let renderer = self.format.renderer(
+            is_terminal,
+            lines.as_ref(),
+            self.filters.compile(self.patterns, lines.as_ref())?,
+        )?;
         let mut sink = Sink::new(renderer, self.count.unwrap_or(u64::MAX));
         sink.is_lenient = self.is_for_people;
         Ok(sink)

@@ -141,6 +141,7 @@ impl Follower<'_, '_> {
             }
             self.pause_at = None;
             self.release()?;
+            self.reader.sink.renderer.selection.conditions.report_mistakes(self.reader.output);
             self.options.waiting_hint.into_iter().for_each(hint);
         } else if self.release_at.is_some_and(|at| at <= now) {
             self.release()?;
@@ -190,6 +191,12 @@ impl Follower<'_, '_> {
                 cursor.begin(&from_beginning(partition.clone(), *topic_id));
             }
             _ => {}
+        }
+        if let ConsumerEvent::PositionReset { partition, .. }
+        | ConsumerEvent::TopicRecreated { partition, .. } = &event
+            && let Some(context) = &mut self.reader.sink.context
+        {
+            context.forget(partition.topic.as_str(), partition.partition);
         }
         self.continuity.iter_mut().for_each(|continuity| continuity.note_event(&event));
         self.cursors.advance(event);

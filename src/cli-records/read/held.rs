@@ -42,7 +42,7 @@ pub(crate) struct Rank {
     /// Its timestamp or, with [`Order::Merged`], the nearest time that keeps it in the order of its log.
     pub(crate) time_ms: i64,
     pub(crate) partition_id: PartitionId,
-    offset: i64,
+    pub(super) offset: i64,
 }
 
 /// What [`Held::add`] has seen.

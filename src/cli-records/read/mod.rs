@@ -11,11 +11,14 @@
 //! | [`follow`] | Records as they arrive; large fetches are rendered on the threads of `pipeline` |
 //! | [`merge`] | Existing records in order of time |
 //! | [`backward`] | The last records that are selected |
+//! | [`reverse`] | Existing records, the newest first |
 //!
 //! Records that are printed in another order than they arrive wait in [`held`]. `consume -g` has its own event loop,
 //! and uses only the sink.
 
 pub(crate) mod backward;
+mod buffer;
+mod context;
 mod continuity;
 pub(crate) mod cursor_file;
 mod cursors;
@@ -31,7 +34,10 @@ pub(crate) mod notices;
 mod pipeline;
 pub(crate) mod range;
 pub(crate) mod reader;
+pub(crate) mod reverse;
+pub(crate) mod search_flags;
 pub(crate) mod sink;
 pub(crate) mod source;
 pub(crate) mod times;
 pub(crate) mod topics;
+pub(crate) mod writer;

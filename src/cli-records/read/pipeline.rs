@@ -15,9 +15,8 @@ use std::thread;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::{LogRecord, Renderer, Totals};
 use klamm_cli_base::schemas::Decoded;
-use klamm_client::{Fetched, ReadState};
+use klamm_client::{Fetched, Prefilter, ReadState};
 use klamm_record::{BatchError, batches};
-use memchr::memmem::Finder;
 use parking_lot::Mutex;
 
 use super::sink::Sink;
@@ -30,7 +29,7 @@ const FETCHED_BYTES_MIN: usize = 32 << 10;
 const JOB_BYTES: usize = 192 << 10;
 const CHUNK_BYTES: usize = 256 << 10;
 /// A larger pipe is no faster.
-const PIPE_BYTES: i32 = 256 << 10;
+pub(super) const PIPE_BYTES: i32 = 256 << 10;
 /// These limits bound memory, whatever the compression ratio and however slowly stdout is read.
 const JOBS_PER_THREAD: usize = 3;
 const PENDING_BYTES_MAX: usize = 16 << 20;
@@ -179,7 +178,7 @@ impl Worker {
         renderer.take_totals();
         let mut reading = ReadState::default();
         reading.shows_control = sink.reading.shows_control;
-        reading.required = renderer.selection.required_bytes().map(|bytes| Finder::new(&bytes).into_owned());
+        reading.prefilter = renderer.selection.required().map(|required| Prefilter { required, margin: 0 });
         Self { renderer, reading, spare: Arc::clone(spare) }
     }
 
@@ -303,10 +302,10 @@ mod tests {
             selection.filters.push(Filter::parse("!3,").unwrap());
             selection.conditions = Conditions::compile(&[".ms > 2".to_owned()], None).unwrap();
         }
-        let required = selection.required_bytes().map(|bytes| Finder::new(&bytes).into_owned());
+        let required = selection.required().map(|required| Prefilter { required, margin: 0 });
         let mut sink = Sink::new(Renderer::new(format, selection), count_max);
         // Only then, so that other cases compare the search of a batch with that of each record.
-        sink.reading.required = required.filter(|_| has_corrupt);
+        sink.reading.prefilter = required.filter(|_| has_corrupt);
         sink
     }
 

@@ -17,6 +17,7 @@ use super::gaps;
 use super::held::{Added, Held};
 use super::interrupt::Interrupt;
 use super::notices::Notices;
+use super::pipeline::PIPE_BYTES;
 use super::range::Range;
 use super::sink::Sink;
 use super::source::{Source, Span};
@@ -78,6 +79,10 @@ impl Reader<'_> {
         // A cursor moves past the records that the renderer has taken.
         if sink.cursor.is_none() {
             sink.renderer.hold_output();
+        }
+        if sink.context.is_some() {
+            sink.start_prefilter();
+            output.grow_pipe(PIPE_BYTES);
         }
         let mut reader = Reader {
             runtime: &runtime,

@@ -1,7 +1,7 @@
 //! Where the records of `consume`, `tail` and `get` end: decodes, selects and formats them, counts them, and writes
 //! them to stdout in large chunks.
 
-use std::io::{self, Write as _};
+use std::io;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,32 +9,26 @@ use std::time::Duration;
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::output::message_time;
-use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Skipped};
+use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Skipped};
 use klamm_cli_base::schemas::Decoded;
-use klamm_client::{Fetched, ReadState};
+use klamm_client::{Fetched, Prefilter, ReadState};
 use klamm_query::QueryError;
 use klamm_record::{BatchError, RecordRef};
 use klamm_types::MessageLimit;
 use klamm_types::{Clock as _, SystemClock, plural};
 use parking_lot::Mutex;
 
+use super::buffer::RecordBuffer;
+use super::context::Context;
 use super::cursor_file::CursorFile;
 use super::decoding::Decoder;
 use super::held::{Added, Held};
+use super::writer::{ChunkedWriter, Pause};
 use crate::audit_tally::Tally;
-
-/// The size of a write to stdout.
-const WRITE_BYTES: usize = 128 << 10;
-/// The size of a write to a pipe while group events must be handled, since a write blocks until it completes. Smaller
-/// writes reduce throughput.
-const SLOW_WRITE_BYTES: usize = 16 << 10;
 
 /// Further records that cannot be formatted within the period are only counted.
 const NAMED_RECORDS_MAX: u64 = 10;
 const NAMING_PERIOD: Duration = Duration::from_secs(60);
-
-/// Called between writes; returns true if printing should pause.
-pub(crate) type Pause<'a> = &'a dyn Fn() -> bool;
 
 /// Prints the selected records, up to a maximum count.
 pub(crate) struct Sink {
@@ -50,7 +44,10 @@ pub(crate) struct Sink {
     pub(crate) is_unbuffered: bool,
     /// The audit counts, which include records that were filtered out.
     pub(crate) tally: Option<Arc<Mutex<Tally>>>,
+    /// Without the records that are only context.
     pub(crate) printed: u64,
+    pub(super) context: Option<Box<Context>>,
+    printed_context: u64,
     /// The number of records that were skipped because they cannot be decoded or formatted.
     pub(crate) skipped: u64,
     /// For the errors of those that could not be formatted.
@@ -126,6 +123,8 @@ impl Sink {
             is_unbuffered: false,
             tally: None,
             printed: 0,
+            context: None,
+            printed_context: 0,
             skipped: 0,
             unformatted: MessageLimit::new(NAMED_RECORDS_MAX, NAMING_PERIOD),
             cursor: None,
@@ -139,7 +138,27 @@ impl Sink {
     }
 
     pub(crate) fn is_done(&self) -> bool {
-        self.printed >= self.count_max
+        self.printed >= self.count_max && self.context.as_ref().is_none_or(|context| context.is_complete())
+    }
+
+    /// Prints at most `count` records, besides their context.
+    pub(super) fn limit(&mut self, count: usize) {
+        self.count_max = self.count_max.min(count as u64);
+    }
+
+    /// Lets reads skip most records that can neither match nor be context.
+    pub(super) fn start_prefilter(&mut self) {
+        let selection = &self.renderer.selection;
+        // Records of other times are not context, so no number of neighbors would be enough.
+        if self.decoder.is_some() || (self.context.is_some() && selection.times_ms().is_some()) {
+            return;
+        }
+        // One more record shows that two groups are apart, and tells a merge how far a partition has come.
+        let margin = self.context.as_ref().map_or(0, |context| context.leading.max(context.trailing)) + 1;
+        self.reading.prefilter = selection
+            .required()
+            .zip(margin.try_into().ok())
+            .map(|(required, margin)| Prefilter { required, margin });
     }
 
     /// Whether the renderer alone produces the output, so that other threads can prepare it.
@@ -148,6 +167,7 @@ impl Sink {
             && self.renderer.selection.key.is_none()
             && self.renderer.selection.offsets.is_none()
             && self.decoder.is_none()
+            && self.context.is_none()
             && self.tally.is_none()
             && !self.is_unbuffered
     }
@@ -273,7 +293,7 @@ impl Sink {
         Ok(position)
     }
 
-    /// Adds the selected records of `fetched` to `held`, for [`Self::print_selected`].
+    /// Adds the selected records of `fetched` to `held`, for [`Self::print_selected`]. With context, that selects them.
     pub(super) fn hold(
         &mut self,
         fetched: &Fetched,
@@ -283,7 +303,9 @@ impl Sink {
         let writer = &mut ChunkedWriter::new(output, None, false);
         let mut reading = std::mem::take(&mut self.reading);
         let times_ms = self.renderer.selection.times_ms();
-        let added = held.add(fetched, &mut reading, times_ms.as_ref(), |record| self.selects(record, writer));
+        let added = held.add(fetched, &mut reading, times_ms.as_ref(), |record| {
+            Ok::<_, PrintError>(self.context.is_some() || self.selects(record, writer)?)
+        });
         self.reading = reading;
         added
     }
@@ -295,6 +317,10 @@ impl Sink {
         output: &mut Output,
     ) -> Result<(), PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, self.is_unbuffered);
+        if self.context.is_some() {
+            self.append_with_context(record, writer)?;
+            return Ok(writer.write_rest(&mut self.buffer)?);
+        }
         let Some(decoded) = self.decode(record, writer)? else { return Ok(()) };
         if let Err(error) = self.renderer.format(record, &decoded, self.printed, &mut self.buffer) {
             return self.skip(record, error, writer);
@@ -307,21 +333,37 @@ impl Sink {
         Ok(())
     }
 
+    /// Takes records from the end of `records` until one is older than `since_ms`, and prints those that are selected.
+    pub(super) fn print_backward(
+        &mut self,
+        records: &mut RecordBuffer,
+        since_ms: i64,
+        output: &mut Output,
+    ) -> Result<(), PrintError> {
+        let writer = &mut ChunkedWriter::new(output, None, self.is_unbuffered);
+        let mut left = records.len();
+        let mut printed = Ok(());
+        while left > 0 && printed.is_ok() && !self.is_done() && records.at(left - 1).timestamp_ms >= since_ms
+        {
+            left -= 1;
+            printed = records.with(left, |record| self.append(record, writer));
+        }
+        records.truncate(left);
+        writer.write_rest(&mut self.buffer)?;
+        printed
+    }
+
     /// Adds the record to the output if it is selected.
     #[inline(always)]
     fn append(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<(), PrintError> {
         if !self.has_key(record) || !self.has_offset(record) {
             return Ok(());
         }
-        // Without a decoder, nothing is built or dropped for each record.
-        let own;
-        let decoded = if self.decoder.is_some() {
-            let Some(decoded) = self.decode(record, writer)? else { return Ok(()) };
-            own = decoded;
-            &own
-        } else {
-            Decoded::NONE
-        };
+        if self.context.is_some() {
+            return self.append_with_context(record, writer);
+        }
+        let mut own = None;
+        let Some(decoded) = self.decode_into(&mut own, record, writer)? else { return Ok(()) };
         match self.renderer.render(record, decoded, self.printed, &mut self.buffer) {
             Ok(true) => Ok(self.count_printed(writer)?),
             Ok(false) => Ok(()),
@@ -329,10 +371,47 @@ impl Sink {
         }
     }
 
+    #[inline(never)]
+    fn append_with_context(
+        &mut self,
+        record: LogRecord<'_>,
+        writer: &mut ChunkedWriter<'_>,
+    ) -> Result<(), PrintError> {
+        let is_in_time =
+            self.renderer.selection.times_ms().is_none_or(|it| it.contains(&record.record.timestamp_ms));
+        let Some(context) = self.context.as_mut().filter(|_| is_in_time) else { return Ok(()) };
+        let skipped = self.skipped;
+        let is_match =
+            self.printed < self.count_max && context.may_match(record) && self.selects(record, writer)?;
+        // A record that was just reported as skipped is no context.
+        let Some(mut context) = self.context.take_if(|_| self.skipped == skipped) else { return Ok(()) };
+        let added = context.add(record, is_match, |record, role| self.append_in_group(record, role, writer));
+        self.context = Some(context);
+        added
+    }
+
+    fn append_in_group(
+        &mut self,
+        record: LogRecord<'_>,
+        role: Role,
+        writer: &mut ChunkedWriter<'_>,
+    ) -> Result<(), PrintError> {
+        let mut own = None;
+        let Some(decoded) = self.decode_into(&mut own, record, writer)? else { return Ok(()) };
+        let iteration = self.printed + self.printed_context;
+        if let Err(error) = self.renderer.format_in_group(record, decoded, role, iteration, &mut self.buffer)
+        {
+            return self.skip(record, error, writer);
+        }
+        self.printed += u64::from(role.is_match);
+        self.printed_context += u64::from(!role.is_match);
+        Ok(writer.write_if_full(&mut self.buffer)?)
+    }
+
     #[inline]
     fn count_printed(&mut self, writer: &mut ChunkedWriter<'_>) -> io::Result<()> {
         self.printed += 1;
-        if self.buffer.len() >= writer.chunk_bytes { writer.write(&mut self.buffer) } else { Ok(()) }
+        writer.write_if_full(&mut self.buffer)
     }
 
     fn selects(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<bool, PrintError> {
@@ -342,8 +421,9 @@ impl Sink {
         if !self.renderer.selection.tests_content() {
             return Ok(true);
         }
-        let Some(decoded) = self.decode(record, writer)? else { return Ok(false) };
-        let is_selected = self.renderer.selection.has_content(record, &decoded);
+        let mut own = None;
+        let Some(decoded) = self.decode_into(&mut own, record, writer)? else { return Ok(false) };
+        let is_selected = self.renderer.selection.has_content(record, decoded);
         is_selected.or_else(|error| self.skip(record, error.into(), writer).map(|()| false))
     }
 
@@ -393,6 +473,21 @@ impl Sink {
             decoded.is_ok_and(|decoded| decoded.has_key(key))
         };
         record.key == Some(key) || self.decoder.as_mut().is_some_and(decodes_to_key)
+    }
+
+    /// Like [`Self::decode`]. Without a decoder, nothing is built or dropped for each record.
+    #[inline(always)]
+    fn decode_into<'d>(
+        &mut self,
+        own: &'d mut Option<Decoded>,
+        record: LogRecord<'_>,
+        writer: &mut ChunkedWriter<'_>,
+    ) -> Result<Option<&'d Decoded>, PrintError> {
+        if self.decoder.is_none() {
+            return Ok(Some(Decoded::NONE));
+        }
+        *own = self.decode(record, writer)?;
+        Ok(own.as_ref())
     }
 
     /// `None` if the record is skipped, which is reported.
@@ -482,45 +577,4 @@ fn audit(tally: &mut Tally, LogRecord { topic, partition, record, .. }: LogRecor
 /// The audit uses the wall clock to detect late records.
 fn now_ms() -> i64 {
     SystemClock::new().now_ms()
-}
-
-/// Writes chunks to stdout and checks for a pause after each.
-struct ChunkedWriter<'a> {
-    output: &'a mut Output,
-    /// A chunk is written once it has this size.
-    chunk_bytes: usize,
-    flushes: bool,
-    pause: Option<Pause<'a>>,
-    has_paused: bool,
-}
-
-impl<'a> ChunkedWriter<'a> {
-    fn new(output: &'a mut Output, pause: Option<Pause<'a>>, is_unbuffered: bool) -> Self {
-        // A write can block while there are group events to handle.
-        let may_block = pause.is_some() && output.is_pipe();
-        let chunk_bytes = if is_unbuffered {
-            0
-        } else if may_block {
-            SLOW_WRITE_BYTES
-        } else {
-            WRITE_BYTES
-        };
-        Self { output, chunk_bytes, flushes: may_block || is_unbuffered, pause, has_paused: false }
-    }
-
-    fn write(&mut self, buffer: &mut Vec<u8>) -> io::Result<()> {
-        self.write_rest(buffer)?;
-        if self.flushes {
-            self.output.flush_all()?;
-        }
-        self.has_paused = self.pause.is_some_and(|pause| pause());
-        Ok(())
-    }
-
-    /// Hands `buffer` to stdout's own buffer, which is flushed before the command waits.
-    fn write_rest(&mut self, buffer: &mut Vec<u8>) -> io::Result<()> {
-        let written = self.output.write_all(buffer);
-        buffer.clear();
-        written
-    }
 }

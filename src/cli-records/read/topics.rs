@@ -1,12 +1,14 @@
 //! The topics, partitions and patterns on the command line of `consume`, `tail` and `count`, and which of them exist at startup.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use anyhow::bail;
 use klamm_cli_base::exit::usage;
-use klamm_cli_base::partitions::{parse_ranges, split_position};
+use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, split_position};
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
+use klamm_storage::log_files::parse_file_name;
 use klamm_types::{TopicName, TopicPartition};
 
 use super::discovery::{Ranges, Requested};
@@ -14,6 +16,7 @@ use super::reader::Reader;
 use super::source::Source;
 use crate::member::subscription;
 
+/// For a command that takes no position.
 pub(crate) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::Result<Requested> {
     let ranges = partitions.map(parse_ranges).transpose();
     let ranges = ranges.map_err(|error| usage(format!("'--partitions': {error}")))?.unwrap_or_default();
@@ -21,30 +24,69 @@ pub(crate) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::R
         arguments.iter().cloned().partition(|argument| argument.starts_with('^'));
     let mut named = BTreeMap::<TopicName, Vec<Ranges>>::new();
     for argument in &names {
-        let (name, own) =
-            argument.split_once(':').map_or((&**argument, None), |(name, own)| (name, Some(own)));
-        let topic = TopicName::new(name).map_err(|error| {
-            let hint = match name {
-                name if name.contains(['$', '*', '+', '?', '|', '(', '[']) => {
-                    "; a pattern is a regular expression that begins with ^, such as '^orders-'"
-                }
-                name if name.contains(',') => "; separate topics with a space",
-                name if std::path::Path::new(name).is_file() => {
-                    "; that file is not a segment: 'klamm produce' sends it to a topic"
-                }
-                name if name.contains('/') => "; there is no such file either",
-                _ => "",
-            };
-            usage(format!("{error}{hint}"))
-        })?;
-        let hint = split_position(argument)
-            .map(|_| format!("; 'klamm consume {argument}' reads from that position"));
-        let own = own.map(parse_ranges).transpose();
-        let own = own.map_err(|error| usage(format!("{argument}: {error}{}", hint.unwrap_or_default())))?;
-        named.entry(topic).or_default().push(own.unwrap_or_else(|| ranges.clone()));
+        let Partitions { topic, ranges: own } =
+            argument.parse().map_err(|error: String| invalid(argument, &error))?;
+        named.entry(topic).or_default().push(if own.is_empty() { ranges.clone() } else { own });
     }
     let pattern = subscription(&pattern_texts, true)?.pattern;
     Ok(Requested { named, pattern, pattern_texts, pattern_ranges: ranges })
+}
+
+/// Also takes a position, as `orders:0@3000` or `orders 0@3000`, and returns its offset.
+pub(crate) fn parse_with_position(
+    arguments: &[String],
+    partitions: Option<&str>,
+) -> anyhow::Result<(Requested, Option<String>)> {
+    let Some(position) = position_in(arguments) else { return Ok((parse(arguments, partitions)?, None)) };
+    let argument = match arguments {
+        [only] => only.clone(),
+        [first, _] if first != position && position.parse::<TopicArgument>().is_err() => {
+            format!(
+                "{}:{position}",
+                first.parse::<Partitions>().map_err(|error| invalid(first, &error))?.topic
+            )
+        }
+        _ => return Err(other_start(position)),
+    };
+    let TopicArgument { partitions: own, offset } =
+        argument.parse().map_err(|error: String| invalid(&argument, &error))?;
+    Ok((
+        Requested { named: BTreeMap::from([(own.topic, vec![own.ranges])]), ..parse(&[], partitions)? },
+        offset,
+    ))
+}
+
+/// The first argument that is a position, with or without its topic.
+pub(crate) fn position_in(arguments: &[String]) -> Option<&String> {
+    let has_offset = |text: &str| text.parse::<TopicArgument>().is_ok_and(|it| it.offset.is_some());
+    arguments
+        .iter()
+        .find(|text| (split_position(text).is_some() || has_offset(text)) && !Path::new(text).exists())
+}
+
+pub(crate) fn other_start(position: &str) -> anyhow::Error {
+    usage(format!("{position} is a position in one partition, so it takes no other topic or start"))
+}
+
+fn invalid(argument: &str, error: &str) -> anyhow::Error {
+    let name = argument.split(':').next().unwrap_or_default();
+    let path = Path::new(name);
+    let is_segment = path.file_name().is_some_and(|name| parse_file_name(&name.to_string_lossy()).is_some());
+    let hint = match name {
+        name if TopicName::new(name).is_ok() => return usage(format!("{argument}: {error}")),
+        name if split_position(name).is_some() => "; a position follows its topic, as in orders:0@3000",
+        name if name.contains(['$', '*', '+', '?', '|', '(', '[']) => {
+            "; a pattern is a regular expression that begins with ^, such as '^orders-'"
+        }
+        name if name.contains(',') => "; separate topics with a space",
+        _ if path.is_dir() || (is_segment && path.exists()) => {
+            "; name a topic and '-d DIR', or read that path with 'klamm consume'"
+        }
+        _ if path.exists() => "; that file is not a segment: 'klamm produce' sends it to a topic",
+        name if name.contains('/') => "; there is no such file either",
+        _ => "",
+    };
+    usage(format!("{error}{hint}"))
 }
 
 /// The requested partitions that can be read now. A missing topic is an error if the command `ends` without waiting.

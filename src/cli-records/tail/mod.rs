@@ -7,11 +7,9 @@ mod log_directory;
 
 use std::time::Duration;
 
-use clap::ColorChoice;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{LongValues, View};
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_types::parse_duration;
@@ -21,9 +19,9 @@ use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEA
 use crate::read::held::Order;
 use crate::read::range::{Range, Start};
 use crate::read::reader::Reader;
-use crate::read::source::Span;
+use crate::read::search_flags::SearchFlags;
 use crate::read::times::{TimeFlags, Times};
-use crate::read::{backward, follow, merge, topics};
+use crate::read::{backward, follow, merge, reverse, topics};
 
 const LINES_DEFAULT: usize = 10;
 /// How often a cluster is polled for new topics and partitions.
@@ -38,7 +36,7 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// On a terminal, each record is shown with its local time, PARTITION@OFFSET and key, and is decoded if there is a
 /// schema registry. Pipes and files receive the values, as from 'klamm consume'.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "\
+#[command(mut_args(|arg| if arg.get_id() == "context" { arg.short('C') } else { arg }), after_help = "\
 TIME is a duration before now (15m, 1h30m, 2d), a time today (09:30), today or yesterday with an optional time, a date
 (2026-01-01) with an optional time, or seconds or milliseconds since 1970. It is local time (TZ) unless an offset follows
 (09:30Z, 2026-01-01T09:30+01:00).
@@ -49,7 +47,8 @@ Formats and filters are those of 'klamm consume'. As with tail(1), '-f TOPIC' an
 Exit codes: 0 success, 1 failure or a record was skipped, 3 damage was found, 130 interrupted.
 
 Examples:
-  klamm tail orders
+  klamm tail orders -d data
+  klamm tail logs -i --grep error -C 3 -r --color -d data | less -R
   klamm tail orders:0 returns -n 50
   klamm tail '^orders-' --since 15m
   klamm tail logs --since 'yesterday 18:00' --until today --where '.level == \"error\"'
@@ -57,12 +56,13 @@ Examples:
   klamm tail logs --grep timeout -n 3      # the last three records that match
   klamm tail orders -n 0 -f '%k %s{.amount}\\n' -d /var/lib/klamm")]
 pub struct Args {
-    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-)
+    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-). A position as tail prints it,
+    /// orders:0@3000 or orders 0@3000, starts at that record
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
 
     /// Start with the last N selected records. +N starts at the Nth offset of each partition [default: 10, or all with
-    /// --since]
+    /// --since, --reverse or a position]
     #[arg(short = 'n', long, value_name = "N", allow_negative_numbers = true, value_parser = parse_lines,
           overrides_with = "lines", help_heading = SELECTION_HEADING)]
     lines: Option<Lines>,
@@ -76,6 +76,9 @@ pub struct Args {
 
     #[command(flatten)]
     filters: FilterFlags,
+
+    #[command(flatten)]
+    search: SearchFlags,
 
     /// Stop at the current end of the topics
     #[arg(short, long, help_heading = SELECTION_HEADING)]
@@ -93,20 +96,8 @@ pub struct Args {
     #[arg(long, help_heading = SELECTION_HEADING)]
     uncommitted: bool,
 
-    /// Cut each record to one line of the terminal
-    #[arg(long, help_heading = OUTPUT_HEADING)]
-    cut: bool,
-
-    /// Indent JSON values, with one field on each line
-    #[arg(long, alias = "pretty", conflicts_with = "cut", help_heading = OUTPUT_HEADING)]
-    indent: bool,
-
-    /// When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals
-    #[arg(long, alias = "colour", value_name = "WHEN", default_value = "auto", help_heading = OUTPUT_HEADING)]
-    color: ColorChoice,
-
     /// Hold each new record for up to this long. When following several partitions, older records can then precede it
-    #[arg(long, value_name = "DURATION", default_value = "100ms", value_parser = parse_duration,
+    #[arg(long, value_name = "DURATION", default_value = "100ms", value_parser = parse_duration, hide_short_help = true,
           help_heading = OUTPUT_HEADING)]
     window: Duration,
 
@@ -151,25 +142,21 @@ struct History {
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
-    let requested = topics::parse(&args.topics, args.partitions.as_deref())?;
+    let (requested, offset) = topics::parse_with_position(&args.topics, args.partitions.as_deref())?;
     let times = args.times.parse(output)?;
-    let mut history = history(args, times);
-    let shapes_values = args.cut || args.indent;
-    if shapes_values && !args.format.is_default() {
-        return Err(usage("'--cut' and '--indent' apply to the format for terminals: omit the other format"));
-    }
+    let mut history = history(args, times, offset.as_deref())?;
     let setup = Setup {
         format: &args.format,
         filters: &args.filters,
+        patterns: args.search.patterns,
         registry: &args.registry,
         connection: &args.connection,
         count: args.count,
         is_uncommitted: args.uncommitted,
-        is_for_people: args.format.is_default()
-            && (output.is_terminal() || args.color == ColorChoice::Always || shapes_values),
+        is_for_people: args.search.has_view(&args.format, output.is_terminal()),
         reads_json: false,
     };
-    let mut sink = setup.sink(output.is_terminal())?;
+    let mut sink = args.search.sink(&setup, output.is_terminal())?;
     sink.renderer.selection.filters.extend(times.filter());
     if let Target::Dir(dir) = args.connection.target()?
         && !history.ends
@@ -191,27 +178,25 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-fn history(args: &Args, times: Times) -> History {
-    let (start, last) = match args.lines {
-        Some(Lines::After(count)) => (Start::AfterBeginning(count), None),
-        Some(Lines::Last(count)) => (times.start(), Some(count)),
-        None => (times.start(), times.since_ms.is_none().then_some(LINES_DEFAULT)),
+fn history(args: &Args, times: Times, offset: Option<&str>) -> anyhow::Result<History> {
+    let start = match (offset, args.lines) {
+        (Some(_), Some(Lines::After(_))) => {
+            return Err(usage("a position and '-n +N' both say where to start: omit one"));
+        }
+        (Some(offset), _) => Start::Offset(
+            offset
+                .parse()
+                .map_err(|_| usage(format!("{offset} is not an offset; '-c N' stops after N records")))?,
+        ),
+        (None, Some(Lines::After(count))) => Start::AfterBeginning(count),
+        (None, _) => times.start(),
     };
-    History { start, last, ends: args.exit || times.until_ms.is_some() }
-}
-
-fn view(args: &Args, requested: &Requested, spans: &[Span], output: &Output) -> View {
-    let has_several_topics = requested.pattern.is_some() || requested.named.len() > 1;
-    let is_plain = args.color == ColorChoice::Auto && !output.is_terminal();
-    let color = if is_plain { ColorChoice::Never } else { args.color };
-    let mut view =
-        View::new(spans.iter().map(|span| (&span.partition, span.latest)), has_several_topics, color);
-    if args.cut {
-        view.long_values = LongValues::Cut(output.line_columns());
-    } else if args.indent {
-        view.long_values = LongValues::Indented;
-    }
-    view
+    let last = match args.lines {
+        Some(Lines::Last(count)) => Some(count),
+        None if offset.is_none() && times.since_ms.is_none() && !args.search.reverse => Some(LINES_DEFAULT),
+        _ => None,
+    };
+    Ok(History { start, last, ends: args.exit || args.search.reverse || times.until_ms.is_some() })
 }
 
 fn tail(
@@ -222,11 +207,19 @@ fn tail(
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<()> {
     let partitions = topics::existing(&requested, history.ends, reader)?;
-    let spans = reader.stable_spans(partitions, &Range::beginning_at(history.start))?;
+    let mut spans = reader.stable_spans(partitions, &Range::beginning_at(history.start))?;
+    if matches!(history.start, Start::Offset(_)) {
+        spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
+    }
     if is_for_people {
-        reader.sink.renderer.set_view(view(args, &requested, &spans, reader.output));
+        reader.sink.renderer.set_view(args.search.view(
+            requested.may_have_several_topics(),
+            &spans,
+            reader.output,
+        ));
     }
     match history.last {
+        last if args.search.reverse => reverse::print(reader, &spans, last)?,
         Some(count) => backward::print_last(reader, &spans, count, Order::Merged)?,
         None => merge::print_all(reader, &spans)?,
     }

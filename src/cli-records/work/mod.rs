@@ -68,6 +68,7 @@ command cannot be started (or its first two runs exit with the shell's 126 or 12
 130 interrupted.
 
 Examples:
+  klamm work orders -g print -e -d data -- cat
   klamm work mails -g send -- ./send-mail
   klamm work urls -g fetch -j 8 --job-timeout 30s --retry-after 1m --dead-letters dlq.urls -- xargs curl -fsSO
   klamm work photos -g small -D '' -- sh -c 'convert - -resize 200x200 \"small/$KLAMM_OFFSET.jpg\"'

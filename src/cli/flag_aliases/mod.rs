@@ -143,7 +143,7 @@ impl Translator<'_> {
                     }
                     None if takes_value(argument) => {
                         translated.push(word);
-                        translated.extend(self.rest.pop_front());
+                        translated.extend(self.value_of(argument));
                     }
                     _ => translated.push(word),
                 }
@@ -190,6 +190,20 @@ impl Translator<'_> {
     /// The value of a flag: the one attached to it, or else the next argument.
     fn value(&mut self, attached: Option<&str>) -> Option<OsString> {
         attached.map(OsString::from).or_else(|| self.rest.pop_front())
+    }
+
+    /// The next argument. `--color` may also stand alone, if what follows is not meant as its value.
+    fn value_of(&mut self, argument: &Arg) -> Option<OsString> {
+        let is_meant = |word: &str| {
+            ["yes", "no", "on", "off", "none", "true", "false"].contains(&word)
+                || klamm_config::suggest(word, ["auto", "always", "never"].into_iter()).is_some()
+        };
+        if argument.get_id() == "color"
+            && !self.rest.front().and_then(|next| next.to_str()).is_some_and(is_meant)
+        {
+            return Some("always".into());
+        }
+        self.rest.pop_front()
     }
 
     fn hint_error(&self, word: &str, advice: &str) -> clap::Error {

@@ -7,7 +7,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use klamm_record::{BatchError, BatchHeader, BatchRef, DecompressionLimits, RecordRef, Scratch, batches};
 use klamm_types::{InvalidTopicName, TopicName, TopicPartition};
-use memchr::memmem::Finder;
+
+use super::prefilter::{Prefilter, Steps};
 
 /// Complete batches of one partition, with verified CRCs.
 #[derive(Debug, Clone)]
@@ -36,8 +37,7 @@ pub struct ReadState {
     scratch: Scratch,
     /// Whether control records are included.
     pub shows_control: bool,
-    /// Records that do not have these bytes may be left out. One search of a batch is faster than one of each record.
-    pub required: Option<Finder<'static>>,
+    pub prefilter: Option<Prefilter>,
 }
 
 impl Fetched {
@@ -75,9 +75,10 @@ impl Fetched {
             let batch = batch?;
             let at = batch.header.base_offset.0;
             let mut records = batch.records(&limits, &mut reading.scratch).map_err(|error| (at, error))?;
+            let mut steps = Steps::FIRST;
             loop {
-                if let Some(required) = &reading.required {
-                    records.skip_to(|bytes| required.find(bytes));
+                if let Some(prefilter) = &reading.prefilter {
+                    prefilter.skip(&mut records, &mut steps);
                 }
                 let Some(record) = records.next() else { break };
                 let record = record.map_err(|error| (at, error))?;

@@ -15,6 +15,7 @@ mod fetched;
 mod fetcher;
 mod legacy;
 mod partition_state;
+mod prefilter;
 mod router;
 mod skipping;
 #[cfg(test)]
@@ -29,6 +30,7 @@ use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
 use klamm_types::{TopicPartition, Uuid, print_duration, task};
 pub use legacy::up_convert;
+pub use prefilter::{Prefilter, Required};
 use thiserror::Error;
 use tokio::sync::mpsc;
 pub use transaction_wait::TransactionWait;

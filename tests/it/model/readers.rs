@@ -17,6 +17,8 @@ const WHOLE_TOPIC: &[(Name, &str)] = &[
     ("consume --skip-damaged", "consume TOPIC --skip-damaged -d DIR"),
     ("consume PATH", "consume DIR/TOPIC-?"),
     ("tail", "tail TOPIC -n 100000 -e -d DIR"),
+    ("consume --reverse", "consume TOPIC --reverse -d DIR"),
+    ("tail --context", "tail TOPIC -n 100000 --grep t: -C 1 -e -d DIR"),
     ("dump-segment", "dump-segment TOPIC -d DIR"),
     ("consume --cursor", "consume ^TOPIC$ -e -d DIR --cursor $(mktemp -p .)"),
 ];
@@ -73,7 +75,11 @@ impl World {
     }
 
     fn read(&mut self, topic: Name, command: &str) -> Result<Reading, Violation> {
-        Reading::parse(topic, self.shell.run(&format!("klamm {command} {FORMAT}"))?)
+        let mut output = self.shell.run(&format!("klamm {command} {FORMAT}"))?;
+        if command.contains("--reverse") {
+            output.stdout = output.stdout.split_inclusive('\n').rev().collect();
+        }
+        Reading::parse(topic, output)
     }
 
     /// Runs the readers that need no other process and change nothing.

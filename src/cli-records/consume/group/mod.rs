@@ -31,7 +31,8 @@ use crate::member::{offsets, subscription};
 use crate::read::follow::{PAUSE, WAITING_HINT};
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
-use crate::read::sink::{Pause, PrintError, Progress, Sink};
+use crate::read::sink::{PrintError, Progress, Sink};
+use crate::read::writer::Pause;
 
 /// The minimum timeout of the final commit.
 const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -180,7 +181,7 @@ impl Member<'_> {
     /// Consumes and prints until a limit is reached or the command is interrupted.
     fn read(&mut self, sink: &mut Sink) -> anyhow::Result<()> {
         loop {
-            let next = self.next()?;
+            let next = self.next(sink)?;
             self.membership.start_processing();
             match next {
                 Next::Event(event) => self.handle_rebalance(event)?,
@@ -213,7 +214,7 @@ impl Member<'_> {
         }
     }
 
-    fn next(&mut self) -> anyhow::Result<Next> {
+    fn next(&mut self, sink: &Sink) -> anyhow::Result<Next> {
         if self.interrupt.is_set() {
             return Ok(Next::Stop);
         }
@@ -245,19 +246,20 @@ impl Member<'_> {
         let Self { runtime, membership, consumer, clock, interrupt, output, has_hinted, .. } = self;
         Ok(runtime.block_on(async {
             tokio::select! {
-                biased;
-                event = membership.next() => Next::Event(event),
-                event = next_event(consumer) => Next::ConsumerEvent(event),
-                () = interrupt.wait() => Next::Stop,
-                _ = output.closed() => Next::Time,
-                () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Idle,
-                () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
-                () = clock.wait_until(pause_at), if may_wait_long && !*has_hinted => {
-                    *has_hinted = true;
-                    hint(WAITING_HINT);
-                    Next::Time
-                }
-            }
+                            biased;
+                            event = membership.next() => Next::Event(event),
+                            event = next_event(consumer) => Next::ConsumerEvent(event),
+                            () = interrupt.wait() => Next::Stop,
+                            _ = output.closed() => Next::Time,
+                            () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Idle,
+                            () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
+                            () = clock.wait_until(pause_at), if may_wait_long && !*has_hinted => {
+                                *has_hinted = true;
+                                sink.renderer.selection.conditions.report_mistakes(output);
+            hint(WAITING_HINT);
+                                Next::Time
+                            }
+                        }
         }))
     }
 

@@ -44,6 +44,7 @@ pub(crate) enum Source {
 }
 
 /// A partition's available offsets (`earliest..latest`) and the requested part of them.
+#[derive(Clone)]
 pub(crate) struct Span {
     pub(crate) partition: TopicPartition,
     /// Zero if unknown.
@@ -59,6 +60,20 @@ pub(crate) struct Span {
 }
 
 impl Span {
+    /// Checks a start that the user has given as an offset, and moves it past deleted records.
+    pub(crate) fn check_start(&mut self, output: &mut Output) -> anyhow::Result<()> {
+        let Self { partition, earliest, latest, start, .. } = self;
+        if start < earliest {
+            output.warn(format_args!(
+                "{partition}: offset {start} is already deleted: the log begins at {earliest}"
+            ));
+            *start = *earliest;
+        } else if start > latest {
+            anyhow::bail!("{partition}: offset {start} does not exist yet: the log ends at {latest}");
+        }
+        Ok(())
+    }
+
     pub(crate) fn assignment(&self, start: i64, end: Option<i64>) -> Assignment {
         Assignment {
             partition: self.partition.clone(),
@@ -155,6 +170,12 @@ impl Source {
             other_times.insert(partition.clone(), Arc::new(offsets));
         }
         Ok(())
+    }
+
+    /// The end of the last offsets before `end` that [`Self::skip_other_times`] has left to be read.
+    pub(super) fn skip_back(&self, partition: &TopicPartition, end: i64) -> i64 {
+        let Self::Directory { other_times, .. } = self else { return end };
+        other_times.get(partition).map_or(end, |offsets| offsets.skip_back(Offset(end)).0)
     }
 
     pub(crate) async fn no_such_topic(&self, topic: &TopicName) -> String {
@@ -327,8 +348,11 @@ impl Source {
                 let stable = directory.last_stable_offset(&span.partition, Offset(span.latest));
                 let stable = stable.with_context(|| span.partition.to_string())?.0;
                 span.has_hidden_records = stable < span.latest;
+                // An offset beyond the log is left for `Span::check_start`.
+                if span.start <= span.latest || range.time().is_some() {
+                    span.start = span.start.min(stable);
+                }
                 span.latest = stable;
-                span.start = span.start.min(stable);
             }
             // A read checks the ends of a log only if it reaches them.
             if span.local_start == span.latest {

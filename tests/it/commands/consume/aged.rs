@@ -1,5 +1,6 @@
 //! Logs that are old, large or slowly written: what they take on disk, and how much of them a small question reads.
 
+use std::io::Write as _;
 use std::path::Path;
 use std::process::Command;
 
@@ -88,6 +89,8 @@ fn a_search_by_time_reads_little_and_the_index_can_be_rebuilt() {
     assert!(dumped.contains(&format!(":{FIRST_SECOND}000")), "{dumped}");
 
     let mut damaged = std::fs::read(&index).unwrap();
+    std::fs::write(&index, &damaged[..120]).unwrap();
+    assert!(cost(&target, &["count", "t", "--since", &time(59_900)]).1 < 3 << 20);
     damaged[40] ^= 1;
     std::fs::write(&index, damaged).unwrap();
     assert!(bytes_read() > 10 << 20);
@@ -95,6 +98,18 @@ fn a_search_by_time_reads_little_and_the_index_can_be_rebuilt() {
     assert_eq!(target.run(&["verify"]).code, Some(0));
     assert_eq!(target.run(&["verify", "--repair"]).code, Some(0));
     assert!(bytes_read() < 3 << 20);
+}
+
+#[test]
+fn a_reverse_read_ends_where_its_output_does() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["t", "--timestamp-field", ".ts"], lines(0..50_000));
+    for until in [50_000, 20_000] {
+        let (last, bytes) = cost(&target, &["consume", "t", "-r", "-c", "1", "--until", &time(until)]);
+        assert_eq!(last, lines(until - 1..until));
+        assert!(bytes < 5 << 20, "{bytes}");
+    }
 }
 
 #[test]
@@ -174,4 +189,21 @@ fn a_compressed_line_is_sent_without_further_input() {
             assert_eq!(reader.line(), line);
         }
     });
+}
+
+#[test]
+fn a_signal_commits_the_lines_that_a_shipper_holds_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let (target, file) = (Target::dir(&dir.path().join("data")), dir.path().join("app.log"));
+    std::fs::write(&file, "a\n").unwrap();
+    let mut shipper =
+        target.start(&["produce", "t", "--follow", file.to_str().unwrap(), "--linger", "5m", "--tee"]);
+    assert_eq!([shipper.line(), target.start(&["tail", "t"]).line()], ["a", "a"]);
+    // Each takes a look at the file. After so many, a commit checks that the log is still the same.
+    for line in ["b", "c", "d", "e", "f"] {
+        writeln!(std::fs::File::options().append(true).open(&file).unwrap(), "{line}").unwrap();
+        assert_eq!(shipper.line(), line);
+    }
+    assert_eq!(shipper.stop_with(Signal::SIGTERM).code, Some(0));
+    assert_eq!(target.run(&["count", "t"]).succeeded(), "6\n");
 }

@@ -8,6 +8,8 @@ mod damaged;
 mod directories;
 mod following;
 mod get;
+mod incidents;
+mod like_grep;
 mod lines;
 mod selection;
 mod slips;
@@ -69,9 +71,13 @@ struct Broker {
 }
 
 impl Broker {
-    fn new() -> Self {
+    fn stopped() -> Self {
         let target = Target("-b", format!("127.0.0.1:{}", free_port()));
-        let mut broker = Self { running: None, dir: tempfile::tempdir().unwrap(), target };
+        Self { running: None, dir: tempfile::tempdir().unwrap(), target }
+    }
+
+    fn new() -> Self {
+        let mut broker = Self::stopped();
         broker.start();
         broker
     }

@@ -14,7 +14,11 @@ fn on_terminal(target: &Target, arguments: &[&str]) -> Vec<u8> {
 }
 
 /// What a command writes to a terminal that changes nothing itself.
-pub(super) fn shown_by(mut command: Command) -> Vec<u8> {
+pub(super) fn shown_by(command: Command) -> Vec<u8> {
+    shown_with_code(command, 0)
+}
+
+pub(super) fn shown_with_code(mut command: Command, code: i32) -> Vec<u8> {
     let OpenptyResult { master, slave } = openpty(None, None).unwrap();
     let mut modes = tcgetattr(&slave).unwrap();
     cfmakeraw(&mut modes);
@@ -24,7 +28,7 @@ pub(super) fn shown_by(mut command: Command) -> Vec<u8> {
     let mut shown = Vec::new();
     // Linux ends with EIO once the other side is closed.
     let _ = File::from(master).read_to_end(&mut shown);
-    assert!(child.wait().unwrap().success());
+    assert_eq!(child.wait().unwrap().code(), Some(code));
     shown
 }
 

@@ -196,6 +196,7 @@ impl World {
         let (within, flags) = (lines(since..until), format!("--since {since} --until {until}"));
         let queries = [
             (format!("consume t {flags} {FORMAT}"), Some(within.concat())),
+            (format!("consume t -r {flags} {FORMAT}"), Some(within.iter().rev().copied().collect())),
             (format!("count t --until {until}"), Some(format!("{}\n", lines(0..until).len()))),
             (format!("tail t -e --since {since} {FORMAT}"), Some(lines(since..i64::MAX).concat())),
             (

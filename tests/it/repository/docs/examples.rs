@@ -45,6 +45,7 @@ pages! {
     erasing: "docs/erasing.md",
     failover: "docs/failover.md",
     growing: "docs/growing.md",
+    incident: "docs/incident.md",
     inspecting: "docs/inspecting.md",
     install: "docs/install.md",
     keys: "docs/keys.md",
