@@ -2039,7 +2039,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__consume)
-            opts="-p -o -R -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --raw-input --parse --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-p -o -R -i -v -B -A -r -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --context --before-context --after-context --reverse --cut --indent --color --ansi --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2083,6 +2083,30 @@ _klamm() {
                     ;;
                 --parse)
                     COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --context)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --before-context)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -B)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --after-context)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -A)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
                     return 0
                     ;;
                 --count)
@@ -2209,7 +2233,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__count)
-            opts="-p -R -b -d -F -X -h --by --per --top --sum --min --max --mean --percentiles --json --partitions --since --until --grep --where --raw-input --parse --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-p -R -i -v -b -d -F -X -h --by --per --empty-periods --top --sum --min --max --mean --percentiles --distinct --json --partitions --since --until --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2244,6 +2268,10 @@ _klamm() {
                     return 0
                     ;;
                 --percentiles)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --distinct)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -2327,7 +2355,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-d -f -R -h --files --dir --json --raw --summary --batches --format --hex --next-intact --position --from --to --where --time-zone --raw-input --parse --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -f -R -h --files --dir --json --raw --summary --batches --format --hex --whole --next-intact --position --from --to --where --time-zone --raw-input --parse --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3647,7 +3675,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --null --drain --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --null --drain --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --linger --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3790,6 +3818,10 @@ _klamm() {
                     return 0
                     ;;
                 -z)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --linger)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
@@ -4697,7 +4729,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__tail)
-            opts="-n -p -R -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --raw-input --parse --exit --count --idle --uncommitted --cut --indent --color --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-n -p -R -i -v -C -B -A -r -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --context --before-context --after-context --reverse --cut --indent --color --ansi --exit --count --idle --uncommitted --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4739,6 +4771,34 @@ _klamm() {
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;
+                --context)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -C)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --before-context)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -B)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --after-context)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -A)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --color)
+                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
+                    return 0
+                    ;;
                 --count)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
@@ -4749,10 +4809,6 @@ _klamm() {
                     ;;
                 --idle)
                     COMPREPLY=($(compgen -f "${cur}"))
-                    return 0
-                    ;;
-                --color)
-                    COMPREPLY=($(compgen -W "auto always never" -- "${cur}"))
                     return 0
                     ;;
                 --window)

@@ -111,6 +111,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l message -d 'With
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l delay -d 'Delay delivery to \'klamm work\' by this long. That applies to all share groups; other consumers see the records immediately. Requires klamm.delivery.delay.enable=true on the topic, which is set if this command creates the topic' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l at -d 'Like --delay, but until a given time: ISO 8601 (UTC by default), epoch milliseconds, +2h' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s z -l compression -d 'Compress with gzip, snappy, lz4 or zstd. A level may follow, as in zstd:9; the default is none' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l linger -d 'Send an unfilled batch at most this often. Slow input then compresses better, but readers see lines up to that much later, and \'kill -9\' loses those of a pipe that wait. A line after a longer pause leaves at once. With --follow, it is the time between commits [default: 1s with -z, except from a terminal or with --report or linger.ms; otherwise 0]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s a -l acks -d 'The acknowledgements to wait for: 0 (none), 1 (the leader) or all (all in-sync replicas)' -r -f -a "0\t''
 1\t''
 all\t''"
@@ -143,7 +144,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l keep-partition -
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l union-branches -d 'With a schema, every Avro union names its branch, as \'klamm consume --union-branches\' prints it'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l wait -d 'Wait without limit for a broker or disk space. No line is dropped then, but the program that writes into the pipe is blocked while the buffer is full. After a signal, the delivery timeout applies again'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l report -d 'Print the offset of every acknowledged record. Its topic and partition precede it'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s T -l tee -d 'Copy each record of the input to standard output as it is sent'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s T -l tee -d 'Copy the input to standard output. Each record is copied as it is sent'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l raw -d 'With --tee, do not escape control characters on a terminal'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
@@ -154,6 +155,12 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l tail -d 'Start w
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l context -d 'Also print N records around each match (-B, -A). They are from the same partition, and within the selected times and offsets. A terminal shows > before a match and -- between groups, and --json has the fields match and group_start' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s B -l before-context -d 'Also print the N records before each match in its partition' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s A -l after-context -d 'Also print the N records after each match in its partition' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l color -d 'Show times, positions and colors, as tail does. Without WHEN, also in a pipe' -r -f -a "auto\t''
+always\t''
+never\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s c -l count -d 'Stop after N records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l idle -d 'Stop if no record arrives for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s g -l group -d 'Join this consumer group. Reading starts at its committed offsets, and the offsets of printed records are committed' -r
@@ -178,6 +185,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l timeout -d 'Fail
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s R -l raw-input -d 'Give jq expressions each value as a string'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s i -l ignore-case -d 'Let --grep match upper and lower case alike'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s v -l invert-match -d 'Only records that --grep does not match. With several patterns, those that match none'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l fixed-strings -d 'Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -s r -l reverse -d 'Print the newest records first, and exit. Each partition is read backward, only as far as it is printed, and partitions are merged by timestamp'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l cut -d 'Cut each record to one line of the terminal'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l indent -d 'Indent JSON values, with one field on each line'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l ansi -d 'Show a program\'s own colors on a terminal. All other control sequences in its lines stay escaped'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s e -l exit -d 'Stop at the current end of the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l control-records -d 'Include control records (transaction markers)'
@@ -196,18 +210,21 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l no-schemas -d 'P
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s u -l unbuffered -d 'Flush the output after each record'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l decode -d 'Print the records of internal topics as JSON. These are __consumer_offsets, __transaction_state, __share_group_state, __remote_log_metadata and, with -d, __cluster_metadata'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s n -l lines -d 'Start with the last N selected records. +N starts at the Nth offset of each partition [default: 10, or all with --since]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s n -l lines -d 'Start with the last N selected records. +N starts at the Nth offset of each partition [default: 10, or all with --since, --reverse or a position]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s c -l count -d 'Stop after N records' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l idle -d 'Stop if no record arrives for this long' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l color -d 'When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals' -r -f -a "auto\t''
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s C -l context -d 'Also print N records around each match (-B, -A). They are from the same partition, and within the selected times and offsets. A terminal shows > before a match and -- between groups, and --json has the fields match and group_start' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s B -l before-context -d 'Also print the N records before each match in its partition' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s A -l after-context -d 'Also print the N records after each match in its partition' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l color -d 'When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals [default: auto, or always if WHEN is omitted]' -r -f -a "auto\t''
 always\t''
 never\t''"
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s c -l count -d 'Stop after N records' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l idle -d 'Stop if no record arrives for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l window -d 'Hold each new record for up to this long. When following several partitions, older records can then precede it' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s f -l format -d 'Print records using a format string. \'json\' is the same as --json' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s D -l delimiter -d 'The delimiter to print after each record. It may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
@@ -224,10 +241,15 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -l timeout -d 'Fail if
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s R -l raw-input -d 'Give jq expressions each value as a string'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s e -l exit -d 'Stop at the current end of the topics'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s i -l ignore-case -d 'Let --grep match upper and lower case alike'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s v -l invert-match -d 'Only records that --grep does not match. With several patterns, those that match none'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l fixed-strings -d 'Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s r -l reverse -d 'Print the newest records first, and exit. Each partition is read backward, only as far as it is printed, and partitions are merged by timestamp'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l cut -d 'Cut each record to one line of the terminal'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l indent -d 'Indent JSON values, with one field on each line'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l ansi -d 'Show a program\'s own colors on a terminal. All other control sequences in its lines stay escaped'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s e -l exit -d 'Stop at the current end of the topics'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s Z -l null -d 'Print NULL for a null key or value'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json -d 'Print one JSON object per line. Bytes that are not UTF-8 are base64-encoded'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l json-values -d 'Like --json, with JSON values as JSON. That applies to objects, arrays, numbers and booleans, which --json prints as strings. \'klamm produce --json\' reads it back'
@@ -283,11 +305,12 @@ complete -c klamm -n "__fish_klamm_using_subcommand get" -s h -l help -d 'Print 
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l by -d 'Count by a jq expression, such as .level or $key. If repeated, by each combination. The most frequent value comes first. A record counts once for each result, and as null if the expression fails on it' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l per -d 'Count by periods of the local time: 1m, 1h, 1d. Weeks begin on Mondays' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l top -d 'Only the N most frequent values of each period. Without --by, the N periods with the most records' -r
-complete -c klamm -n "__fish_klamm_using_subcommand count" -l sum -d 'Also print the exact sum of a field. Like the next four flags, it may be repeated, and leaves out null' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l sum -d 'Also print the exact sum of a field. Like the next five flags, it may be repeated, and leaves out null' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l min -d 'Also print the least number of a field' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l max -d 'Also print the greatest number of a field' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l mean -d 'Also print the mean of a field' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l percentiles -d 'Also print percentiles of a field. They are 50,90,95,99 unless a list precedes it: 50,99.9=.ms. Each is one of the numbers, and within 0.1 percent of the exact one' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l distinct -d 'Also print how many different values a field has. The number is exact, so all of them are kept in memory' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
@@ -302,8 +325,12 @@ complete -c klamm -n "__fish_klamm_using_subcommand count" -s d -l dir -d 'Use a
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand count" -l json -d 'Print one JSON object per line. It has time, value (values for several --by), count, and sum, min, max, mean, p50 and so on; one that is given for several fields is named like sum(.a)'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l empty-periods -d 'With --per, also print periods without records. A terminal shows them anyway. They reach from --since, or else from the first record, to --until; without that, to now if --since is given, and otherwise to the last record'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l json -d 'Print one JSON object per line. It has time, value (values for several --by), count, and sum, min, max, mean, distinct, p50 and so on; one that is given for several fields is named like sum(.a)'
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s R -l raw-input -d 'Give jq expressions each value as a string'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s i -l ignore-case -d 'Let --grep match upper and lower case alike'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -s v -l invert-match -d 'Only records that --grep does not match. With several patterns, those that match none'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l fixed-strings -d 'Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:'
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s g -l group -d 'The consumer group that stores the progress and divides the partitions among instances' -r
@@ -365,6 +392,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l raw -d 'Do 
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l summary -d 'Print a table of segments instead of their contents'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l batches -d 'Print a table of batches that fits 80 columns'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l hex -d 'Print the bytes of one batch, with the name and value of each field, and mark its damage. --from or --position selects the batch [default: the first damaged one, or else the first]'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l whole -d 'With --hex, print all of a damaged batch on a terminal too, and not only its header and the bytes around the damage'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l next-intact -d 'Print each damaged range of bytes with the next intact batch, at which \'klamm verify --repair\' would continue'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
@@ -1297,8 +1325,10 @@ complete -c klamm -n __fish_klamm_has_names -l config -x -a '$__fish_klamm_names
 complete -c klamm -n __fish_klamm_has_names -l dead-letters -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l exclude -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l group -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -l parse -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l set -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -l topic -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -s b -l bootstrap -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -s c -l config -x -a '$__fish_klamm_names'
 complete -c klamm -n __fish_klamm_has_names -s g -l group -x -a '$__fish_klamm_names'
+complete -c klamm -n __fish_klamm_has_names -s z -l compression -x -a '$__fish_klamm_names'

@@ -24,7 +24,7 @@ use crate::due_records::{Change, due_records};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm configs get topic:orders
+  klamm configs get topic:orders -d data
   klamm configs set topic:orders retention.ms=86400000
   klamm configs unset topic:orders retention.ms")]
 pub struct Args {
@@ -43,7 +43,7 @@ enum Action {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm configs get topic:orders
+  klamm configs get topic:orders -d data
   klamm configs get topic:orders retention.ms segment.bytes --json
   klamm configs get broker:1 --all
   klamm configs get topic:orders -d /var/lib/klamm")]
@@ -73,7 +73,7 @@ struct GetArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm configs set topic:orders retention.ms=7d segment.bytes=100MiB
+  klamm configs set topic:orders retention.ms=7d segment.bytes=100MiB -d data
   klamm configs set topic:orders cleanup.policy+=compact
   klamm configs set broker log.retention.ms=86400000
   klamm configs set user:alice producer_byte_rate=1048576")]
@@ -111,7 +111,7 @@ struct ChangeOptions {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm configs unset topic:orders retention.ms
+  klamm configs unset topic:orders retention.ms -d data
   klamm configs unset broker log.retention.ms --validate-only")]
 struct UnsetArgs {
     /// topic:NAME, broker:ID, broker (all brokers), group:NAME, client:NAME, user:NAME,

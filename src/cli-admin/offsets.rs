@@ -28,7 +28,7 @@ const TO_HIGH_WATERMARK: i64 = -1;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm offsets get orders
+  klamm offsets get orders -d data
   klamm offsets get orders:0 --at -15m
   klamm offsets trim orders:0=1000 --execute")]
 pub struct Args {
@@ -46,7 +46,7 @@ enum Action {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm offsets get orders
+  klamm offsets get orders -d data
   klamm offsets get orders:0,2-4 returns --at earliest --at latest
   klamm offsets get orders --at 2026-01-01T00:00:00Z --json
   klamm offsets get orders --at -15m -d /var/lib/klamm")]
@@ -74,7 +74,7 @@ struct GetArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm offsets trim orders:0=1000             # shows what it would delete
+  klamm offsets trim orders:0=1 -d data        # shows what it would delete
   klamm offsets trim orders:0=1000 --execute
   klamm offsets trim orders=end --execute      # all partitions, everything
   klamm offsets trim orders --until 30d        # what is older than 30 days")]

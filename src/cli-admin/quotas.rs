@@ -24,7 +24,7 @@ Quotas:
   connection_creation_rate  new connections per second from an IP address
 
 Examples:
-  klamm quotas list
+  klamm quotas list -d data
   klamm quotas set user:anna producer_byte_rate=10MiB consumer_byte_rate=20MiB
   klamm quotas unset user:anna")]
 pub struct Args {
@@ -46,7 +46,7 @@ enum Action {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm quotas list
+  klamm quotas list -d data
   klamm quotas list user:anna --json
   klamm quotas list -d /var/lib/klamm")]
 struct ListArgs {
@@ -66,6 +66,7 @@ struct ListArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  klamm quotas set user:anna producer_byte_rate=10MiB -d data
   klamm quotas set user:anna producer_byte_rate=10MiB consumer_byte_rate=20MiB
   klamm quotas set client request_percentage=50
   klamm quotas set user:anna/client:batch producer_byte_rate=1MiB
@@ -88,7 +89,7 @@ struct SetArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm quotas unset user:anna
+  klamm quotas unset user:anna -d data
   klamm quotas unset user:anna/client:batch producer_byte_rate")]
 struct UnsetArgs {
     /// user:NAME, client:NAME, user:NAME/client:NAME or ip:ADDRESS; without a name, the default

@@ -2,11 +2,13 @@
 //!
 //! Both are made from the clap tree: a flag's summary is the first sentence of its help.
 
+use std::ffi::OsString;
 use std::fmt::Write as _;
 
 use clap::builder::StyledStr;
 use clap::builder::styling::Styles;
 use clap::{Arg, Command};
+use klamm_types::plural;
 
 /// Every command, by task, with a description that fits one line.
 const TASKS: &[(&str, &[(&str, &str)])] = &[
@@ -116,6 +118,23 @@ pub(crate) fn with_summaries(tree: Command) -> Command {
     apply(tree)
 }
 
+/// Lets clap wrap each paragraph after the flags only once, and no example at all, in the help of the commands that `line` names.
+pub(crate) fn with_whole_examples(tree: Command, line: &[OsString]) -> Command {
+    tree.mut_subcommands(|command| {
+        if !line.iter().any(|word| word == command.get_name()) {
+            return command;
+        }
+        let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+        let (notes, examples) = after.split_at(after.find("Examples:\n").unwrap_or(after.len()));
+        let notes = notes
+            .split("\n\n")
+            .map(|it| if it.contains("\n ") { it.to_owned() } else { it.replace('\n', " ") });
+        let help = command.clone().after_help(notes.collect::<Vec<_>>().join("\n\n")).render_long_help();
+        let help = format!("{}\n\n{examples}", help.ansi().to_string().trim_end());
+        with_whole_examples(command, line).override_help(help)
+    })
+}
+
 fn summary(command: &mut Command) -> StyledStr {
     let header = *Styles::default().get_header();
     let about = command.get_about().map(ToString::to_string).unwrap_or_default();
@@ -141,8 +160,8 @@ fn summary(command: &mut Command) -> StyledStr {
     {
         let _ = writeln!(text, "{example}");
     }
-    let rare: Vec<String> = rare.iter().filter_map(|arg| Some(format!("--{}", arg.get_long()?))).collect();
-    let also = if rare.is_empty() { String::new() } else { format!(", also of {}", rare.join(" ")) };
+    let also =
+        if rare.is_empty() { String::new() } else { format!(", and {}", plural(rare.len(), "more flag")) };
     text += &wrap("", &format!("--help has the details{also}"), 0);
     text.into()
 }

@@ -57,7 +57,7 @@ Exit codes: 0 success, 1 full or partial failure, 2 usage error, 3 corruption or
 is not met, 130 interrupted.
 
 Examples:
-  klamm produce logs -d data < app.log
+  echo timeout | klamm produce logs -d data
   klamm tail logs --grep timeout -d data
   klamm count logs --per 1h -d data
   klamm serve -d data"
@@ -281,7 +281,7 @@ fn attempt(tree: clap::Command, line: &[OsString]) -> Result<ArgMatches, clap::E
 fn help_for(line: &[OsString]) -> Option<clap::Error> {
     let is_short = line.iter().any(|word| word == "-h");
     let tree = help::with_overview(command(), is_short);
-    let tree = if is_short { help::with_summaries(tree) } else { tree };
+    let tree = if is_short { help::with_summaries(tree) } else { help::with_whole_examples(tree, line) };
     attempt(tree, line).err()
 }
 

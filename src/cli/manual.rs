@@ -58,6 +58,16 @@ pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if man.wait()?.success() { Ok(Exit::Done) } else { Err(anyhow!(instead())) }
 }
 
+/// The arguments of `klamm man` that can follow `earlier`.
+pub(crate) fn names_after<'a>(mut earlier: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let tree = command();
+    let Some(found) = earlier.try_fold(&tree, |command, name| command.find_subcommand(name)) else {
+        return Vec::new();
+    };
+    let commands = found.get_subcommands().filter(|below| !below.is_hide_set()).map(Command::get_name);
+    commands.chain((found.get_name() == tree.get_name()).then_some(SETTINGS)).map(str::to_owned).collect()
+}
+
 /// All manual pages, with their file names.
 pub fn pages() -> io::Result<Vec<(String, Vec<u8>)>> {
     fn add(command: &Command, pages: &mut Vec<(String, Vec<u8>)>) -> io::Result<()> {

@@ -24,8 +24,8 @@ use tokio::net::TcpListener;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  klamm registry -d data
   klamm registry -b kafka1:9092
-  klamm registry -d /var/lib/klamm
   klamm registry -b kafka1:9092 --listen 0.0.0.0:8081 --advertise schemas1.example.org --login
   klamm registry --certificate server.pem --key server.key --listen 0.0.0.0:8081
   curl -X POST -d '{\"schema\": \"\\\"string\\\"\"}' http://localhost:8081/subjects/orders-value/versions")]

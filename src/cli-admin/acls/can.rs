@@ -21,7 +21,7 @@ use super::syntax::{Principal, Resource, Term, combine, word};
 Super users (super.users) are authorized for everything, regardless of ACLs. Apache Kafka does not disclose who they are.
 
 Examples:
-  klamm acls can anna read topic:orders
+  klamm acls can anna read topic:orders -d data
   klamm acls can anna consume topic:orders group:billing
   klamm acls can anna write topic:orders --host 10.0.0.5")]
 pub(super) struct CanArgs {
@@ -45,7 +45,7 @@ pub(super) struct CanArgs {
 Super users (super.users) are authorized for everything, regardless of ACLs. Apache Kafka does not disclose who they are.
 
 Examples:
-  klamm acls of anna
+  klamm acls of anna -d data
   klamm acls of anna --host 10.0.0.5 --json")]
 pub(super) struct OfArgs {
     /// A user name, or TYPE:NAME

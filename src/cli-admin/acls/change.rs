@@ -19,7 +19,7 @@ use super::syntax::{Access, Principal, Resource, Term, combine, word};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm acls allow anna read topic:orders
+  klamm acls allow anna read topic:orders -d data
   klamm acls allow anna read,write topic:orders topic:bills
   klamm acls allow anna consume topic:orders group:billing
   klamm acls allow anna produce 'topic:orders-*' transactional-id:import
@@ -35,7 +35,7 @@ pub(super) struct AllowArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm acls deny anna read topic:salaries
+  klamm acls deny anna read topic:salaries -d data
   klamm acls deny '*' delete 'topic:*'")]
 pub(super) struct DenyArgs {
     #[command(flatten)]
@@ -71,7 +71,7 @@ struct AddOptions {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm acls revoke anna read topic:orders
+  klamm acls revoke anna read topic:orders -d data
   klamm acls revoke anna                        # shows all ACLs of anna
   klamm acls revoke anna --denials --execute    # removes them
   klamm acls revoke topic:orders --execute")]

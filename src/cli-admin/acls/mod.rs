@@ -27,7 +27,7 @@ Resources: topic:NAME, group:NAME, transactional-id:NAME, cluster, delegation-to
 matches every topic with that prefix, and 'topic:*' every topic.
 
 Examples:
-  klamm acls allow anna consume topic:orders group:billing
+  klamm acls allow anna consume topic:orders group:billing -d data
   klamm acls can anna write topic:orders
   klamm acls list topic:orders
   klamm acls revoke anna read topic:orders")]

@@ -14,7 +14,7 @@ use super::syntax::word;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm acls list
+  klamm acls list -d data
   klamm acls list anna
   klamm acls list topic:orders
   klamm acls list topic --json

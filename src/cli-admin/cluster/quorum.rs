@@ -40,6 +40,7 @@ pub(super) struct Args {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  klamm cluster quorum      # shows the observers and their directory ids
   klamm cluster add-voter 4 --directory mXJmoq9CT3uoKpLeYT9eXQ --listener CONTROLLER=10.0.0.4:9093")]
 pub(super) struct AddArgs {
     /// Node id

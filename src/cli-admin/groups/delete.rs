@@ -22,7 +22,7 @@ use super::undo::Before;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm groups delete billing             # shows what it would delete
+  klamm groups delete billing -d data     # shows what it would delete
   klamm groups delete billing --execute")]
 pub(super) struct DeleteArgs {
     /// Groups to delete; they must have no members
@@ -45,7 +45,7 @@ pub(super) struct DeleteArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm groups delete-offsets billing orders             # shows what it would delete
+  klamm groups delete-offsets billing orders -d data    # only shows it
   klamm groups delete-offsets billing orders:0,2-4 --execute")]
 pub(super) struct DeleteOffsetsArgs {
     /// Group id; no member may be subscribed to the topics

@@ -18,7 +18,7 @@ CSV output quotes names as RFC 4180 requires. A name that a spreadsheet would in
 tool does not.
 
 Examples:
-  klamm groups export billing > billing.json
+  klamm groups export billing -d data > billing.json
   klamm groups export --all --csv > offsets.csv
   klamm groups export billing -b old:9092 | klamm groups reset billing --from-file - --execute -b new:9092")]
 pub(super) struct ExportArgs {

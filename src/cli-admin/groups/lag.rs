@@ -31,7 +31,7 @@ BEHIND is the lag in time: the age, by its timestamp, of the oldest record that 
 that record, which requires permission to read the topic; without it the time is unknown.
 
 Examples:
-  klamm groups lag
+  klamm groups lag -d data
   klamm groups lag billing --topic orders:0-3
   klamm groups lag billing --watch 5s
   klamm groups lag --total --json

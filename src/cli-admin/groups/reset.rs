@@ -32,7 +32,7 @@ several groups, only the lines of the named group are used. Leader epochs in a f
 A share group restarts at the new offsets: the state and delivery counts of later records are discarded.
 
 Examples:
-  klamm groups reset billing orders --to earliest            # shows what it would change
+  klamm groups reset billing orders --to earliest -d data    # only shows it
   klamm groups reset billing orders:0,2-4 --to 1000 --execute
   klamm groups reset billing --all-topics --to @2026-01-01T00:00:00Z --execute
   klamm groups reset billing orders --shift-by -100 --execute

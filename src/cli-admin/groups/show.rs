@@ -27,7 +27,7 @@ const STATES: [&str; 8] = [
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm groups list
+  klamm groups list -d data
   klamm groups list --state empty,dead
   klamm groups list --type simple -d /var/lib/klamm --json")]
 pub(super) struct ListArgs {
@@ -58,7 +58,7 @@ members. A log directory (-d) has the delivery counts but no locks.
 For a streams group, it includes each member's process and its active and standby tasks.
 
 Examples:
-  klamm groups describe billing
+  klamm groups describe billing -d data
   klamm groups describe billing --json -b kafka1:9092
   klamm groups describe --all -d /var/lib/klamm")]
 pub(super) struct DescribeArgs {
@@ -77,7 +77,7 @@ pub(super) struct DescribeArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm groups members billing
+  klamm groups members billing -d data
   klamm groups members --all --json")]
 pub(super) struct MembersArgs {
     #[command(flatten)]

@@ -20,7 +20,7 @@ use serde_json::json;
     args_conflicts_with_subcommands = true,
     after_help = "\
 Examples:
-  klamm log-dirs
+  klamm log-dirs -d data
   klamm log-dirs orders --partitions
   klamm log-dirs --broker 1 --broker 2 --json
   klamm log-dirs -d /var/lib/klamm --partitions

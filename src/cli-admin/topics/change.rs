@@ -22,7 +22,7 @@ use super::{Selected, Selection, keep};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm topics create orders
+  klamm topics create returns -d data
   klamm topics create orders returns -p 6 -r 3 --config retention.ms=7d --if-not-exists
   klamm topics create orders --replica-assignment 1:2,2:3,3:1")]
 pub struct CreateArgs {
@@ -70,7 +70,7 @@ pub struct CreateArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm topics alter orders -p 12
+  klamm topics alter orders -p 12 -d data
   klamm topics alter orders -p 8 --replica-assignment 1:2,2:3")]
 pub struct AlterArgs {
     #[command(flatten)]
@@ -100,7 +100,7 @@ pub struct AlterArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm topics delete orders              # shows what it would delete
+  klamm topics delete orders -d data      # shows what it would delete
   klamm topics delete orders --execute
   klamm topics delete -e 'test-.*' --execute")]
 pub struct DeleteArgs {

@@ -21,7 +21,7 @@ use regex::Regex;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm topics list
+  klamm topics list -d data
   klamm topics describe orders --json
   klamm topics create orders -p 6 --config retention.ms=86400000")]
 pub struct Args {

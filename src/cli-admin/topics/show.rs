@@ -17,7 +17,7 @@ use super::{Selected, Selection, keep};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm topics list
+  klamm topics list -d data
   klamm topics list -l -d /var/lib/klamm
   klamm topics list -e 'orders\\..*' -b kafka1:9092
   klamm topics list -d /var/lib/klamm --json")]
@@ -44,7 +44,7 @@ pub struct ListArgs {
 Exit code 4: with --fail-if-any, at least one partition is shown.
 
 Examples:
-  klamm topics describe orders
+  klamm topics describe orders -d data
   klamm topics describe --under-replicated
   klamm topics describe --under-min-isr --fail-if-any || alert
   klamm topics describe orders -d /var/lib/klamm --json")]

@@ -20,7 +20,7 @@ use super::source::{Source, with_source};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm transactions terminate import             # shows what it would abort
+  klamm transactions terminate import -d data    # shows what it would abort
   klamm transactions terminate import --execute")]
 pub(super) struct TerminateArgs {
     /// Transactional ids
@@ -79,8 +79,8 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm transactions find-hanging                     # shows their start offsets
-  klamm transactions abort orders:0=1200              # shows what it would abort
+  klamm transactions find-hanging -d data    # shows their start offsets
+  klamm transactions abort orders:0=1200     # shows what it would abort
   klamm transactions abort orders:0=1200 --execute")]
 pub(super) struct AbortArgs {
     /// Partition and start offset of each transaction

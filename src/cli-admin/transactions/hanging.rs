@@ -29,7 +29,7 @@ const COMPLETING_PAUSE: Duration = Duration::from_secs(2);
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm transactions find-hanging
+  klamm transactions find-hanging -d data
   klamm transactions find-hanging orders --json
   klamm transactions find-hanging --longer-than 1h || alert")]
 pub(super) struct Args {

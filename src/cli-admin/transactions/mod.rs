@@ -18,7 +18,7 @@ use klamm_cli_base::output::Output;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm transactions list --state ongoing
+  klamm transactions list --state ongoing -d data
   klamm transactions describe import
   klamm transactions terminate import --execute
   klamm transactions list -d /var/lib/klamm

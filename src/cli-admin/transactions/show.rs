@@ -32,7 +32,7 @@ States: Ongoing (open), PrepareCommit and PrepareAbort (markers are being writte
 (finished), Empty (no transaction yet).
 
 Examples:
-  klamm transactions list
+  klamm transactions list -d data
   klamm transactions list --state ongoing --longer-than 1m
   klamm transactions list --pattern 'etl-.*' --json")]
 pub(super) struct ListArgs {
@@ -95,7 +95,7 @@ pub(super) fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit>
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm transactions describe import
+  klamm transactions describe import -d data
   klamm transactions describe import --json | jq .partitions")]
 pub(super) struct DescribeArgs {
     /// Transactional ids
@@ -165,7 +165,7 @@ pub(super) fn print_millis(millis: i64) -> String {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm transactions producers orders:0
+  klamm transactions producers orders:0 -d data
   klamm transactions producers orders --open
   klamm transactions producers orders:0 --broker 2     # the producer state of this replica")]
 pub(super) struct ProducersArgs {

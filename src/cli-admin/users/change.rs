@@ -17,7 +17,7 @@ use super::{ScramMechanism, name, of_cluster, of_target};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm users add anna
+  klamm users add anna -d data
   klamm users add anna --password-file FILE
   klamm users add bert --generate --client-files bert -F data/client.properties
   openssl rand -base64 24 | tee anna.password | klamm users add anna")]
@@ -46,7 +46,7 @@ pub(super) struct AddArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm users passwd anna
+  klamm users passwd anna -d data
   klamm users passwd anna --password-file FILE
   klamm users passwd anna --generate --client-files data -F data/client.properties")]
 pub(super) struct PasswdArgs {
@@ -65,7 +65,7 @@ pub(super) struct PasswdArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm users delete anna             # shows what it would delete
+  klamm users delete anna -d data     # shows what it would delete
   klamm users delete anna --execute")]
 pub(super) struct DeleteArgs {
     /// User names

@@ -22,7 +22,7 @@ use klamm_security::scram::Hash;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm users add anna                     # prompts for the password
+  klamm users add anna -d data             # prompts for the password
   klamm users add anna --password-file FILE
   klamm users list
   klamm users delete anna --execute")]

@@ -11,7 +11,7 @@ use super::{Users, name, of_target};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm users list
+  klamm users list -d data
   klamm users list -d /var/lib/klamm")]
 pub(super) struct ListArgs {
     /// Print one JSON object per line: user, mechanisms
@@ -26,7 +26,7 @@ pub(super) struct ListArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm users describe
+  klamm users describe -d data
   klamm users describe anna bert")]
 pub(super) struct DescribeArgs {
     /// User names [default: all]

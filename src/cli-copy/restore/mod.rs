@@ -36,6 +36,7 @@ const WORKER_THREADS: usize = 2;
 Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the backup is damaged.
 
 Examples:
+  klamm restore s3://backups/prod -d data
   klamm restore /backup/prod -b new1:9092
   klamm restore /backup/prod -b new1:9092 --execute
   klamm restore /backup/prod -b prod1:9092 orders --until 2026-03-01T09:30Z --as orders-before --execute

@@ -73,6 +73,7 @@ pub use crate::verify::pass::{Checked, Pass};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  klamm verify -d data
   klamm verify /var/lib/klamm
   klamm verify /data/1 /data/2 --json | jq 'select(.severity == \"damage\")'
   klamm verify /var/lib/klamm/orders-0

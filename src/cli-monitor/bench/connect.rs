@@ -14,7 +14,7 @@ use super::setup::{PartitionLeader, targets};
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm bench connect events -c 8 -t 5s
+  klamm bench connect events -c 8 -t 5s -d data
   klamm bench connect events -c 8 -F client.properties --pid \"$(pgrep -n klamm)\"")]
 pub struct Args {
     #[command(flatten)]

@@ -27,7 +27,7 @@ const OFFSET_MARK: i64 = 0x0123_4567_89ab_cdef;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm bench consume events
+  klamm bench consume events -d data
   klamm bench consume events --repeat --duration 10s --warm-up 5s --pid \"$(pgrep -n klamm)\"
   klamm bench consume events -c 4 --max-bytes 4MiB --verify --json
   klamm bench consume events --committed --repeat")]

@@ -33,7 +33,7 @@ const ARRIVAL_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm bench latency events
+  klamm bench latency events -d data
   klamm bench latency events --rate 1000 -t 30s
   klamm bench latency events --rate 200 -c 4 --end-to-end --json")]
 pub struct Args {

@@ -30,6 +30,7 @@ const PRODUCE_FLEXIBLE_FROM: i16 = 9;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  klamm bench produce events --records 100000 -d data
   klamm bench produce events --batch 128 --record-size 100 --depth 8
   klamm bench produce events --batch 900 --record-size 1kB -c 4 --pid \"$(pgrep -n klamm)\"
   klamm bench produce events --batch 1 --depth 8 --idempotent -n 1000000 --json")]

@@ -35,6 +35,7 @@ The members join a new share group before the measurement starts, and accept the
 the end or --duration has elapsed. The group is deleted afterwards.
 
 Examples:
+  klamm bench share events -d data
   klamm bench produce jobs --records 10000000 && klamm bench share jobs -c 16
   klamm bench share jobs --max-records 1 --record-limit -t 5s
   klamm bench share jobs -c 4 --rate 1000 --warm-up 2s --json")]

@@ -43,7 +43,7 @@ partition and its own transactional id, which begins with 'klamm-bench-'. Record
 counted too.
 
 Examples:
-  klamm bench transactions events
+  klamm bench transactions events -d data
   klamm bench transactions events -c 16 --pid \"$(pgrep -n klamm)\"
   klamm bench transactions events --batch 1000 --abort-every 3 -n 3000")]
 pub struct Args {

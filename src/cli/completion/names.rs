@@ -1,6 +1,7 @@
 //! Decides which names belong at the cursor, and finds them. An argument's value name tells, so a new command needs no
 //! code here.
 
+use std::ffi::OsString;
 use std::sync::mpsc;
 use std::time::Duration;
 
@@ -19,14 +20,15 @@ use klamm_types::{Clock as _, Order as _, SystemClock, parse_duration};
 
 use super::line::{CURSOR, Line};
 use super::tree;
+use crate::{flag_aliases, manual};
 
 /// How long the user waits for a cluster or a directory, unless the line has `--timeout`.
 const TIMEOUT: Duration = Duration::from_secs(1);
 /// A connection that fails after a longer time was slow rather than refused.
 const REJECTION_TIME: Duration = Duration::from_millis(200);
 /// The ids and flags of the arguments that select what is asked.
-const CONNECTION_FLAGS: [(&str, &str); 4] =
-    [("bootstrap", "-b"), ("dir", "-d"), ("command_config", "-F"), ("x", "-X")];
+const CONNECTION_FLAGS: [(&str, &str); 5] =
+    [("bootstrap", "-b"), ("dir", "-d"), ("dirs", "-d"), ("command_config", "-F"), ("x", "-X")];
 /// The ids of the arguments whose KEY is a configuration key, and not that of a record or a client property.
 const KEY_ARGUMENTS: [&str; 4] = ["keys", "changes", "config", "settings"];
 
@@ -37,6 +39,10 @@ pub(super) enum Kind {
     Cluster,
     /// A configuration key.
     Key,
+    /// The usual values of a flag that also takes others.
+    Choice(&'static [&'static str]),
+    /// A page of the manual.
+    Page,
 }
 
 impl Kind {
@@ -48,6 +54,11 @@ impl Kind {
         forms(arg).find_map(|form| match form {
             "TOPIC" | "TOPICS" | "SRC" | "DST" => Some((Self::Topic, "")),
             "KEY" if KEY_ARGUMENTS.contains(&arg.get_id().as_str()) => Some((Self::Key, "")),
+            "CODEC" => Some((Self::Choice(&["gzip", "lz4", "none", "snappy", "zstd"]), "")),
+            "FORMAT" if arg.get_id() == "parse" => {
+                Some((Self::Choice(&["combined", "json", "logfmt", "syslog"]), ""))
+            }
+            "COMMAND" if arg.get_id() == "names" => Some((Self::Page, "")),
             "GROUP" | "GROUPS" => Some((Self::Group, "")),
             "ENTITY" | "RESOURCE" => [(Self::Topic, "topic:"), (Self::Group, "group:")]
                 .into_iter()
@@ -75,8 +86,8 @@ pub(super) struct Question {
     /// The flags on the line that select the cluster or directory.
     connection: Vec<String>,
     timeout: Duration,
-    /// The candidates for [`Kind::Key`].
-    keys: Vec<String>,
+    /// The candidates, if they need no lookup.
+    known: Option<Vec<String>>,
 }
 
 impl Question {
@@ -84,7 +95,10 @@ impl Question {
     pub(super) fn of(line: &Line) -> Option<Self> {
         let tree = tree::lenient();
         let words = line.words.iter().skip_while(|word| word.contains('=') && !word.contains(CURSOR));
-        let all = tree.clone().try_get_matches_from(words).ok()?;
+        let all = tree
+            .clone()
+            .try_get_matches_from(with_command_first(words.map(OsString::from).collect()))
+            .ok()?;
         let mut command = &tree;
         let mut matches = &all;
         while let Some((name, below)) = matches.subcommand() {
@@ -118,15 +132,22 @@ impl Question {
             option: option.to_owned(),
             may_be_path,
             connection,
-            keys: if kind == Kind::Key { keys(&all, matches, arg)? } else { Vec::new() },
+            known: match kind {
+                Kind::Key => Some(keys(&all, matches, arg)?),
+                Kind::Choice(choices) => Some(choices.iter().map(ToString::to_string).collect()),
+                Kind::Page => {
+                    Some(manual::names_after(values(matches, "names").take_while(|name| *name != value)))
+                }
+                _ => None,
+            },
         })
     }
 
     /// The values, sorted; none if the lookup fails or takes too long.
     pub(super) fn candidates(&self) -> Vec<String> {
         let kind = self.kind;
-        if kind == Kind::Key {
-            return self.keys.clone();
+        if let Some(known) = &self.known {
+            return known.clone();
         }
         let flags = self.connection.clone();
         let timeout = self.timeout;
@@ -141,6 +162,15 @@ impl Question {
         names.dedup();
         names.iter().map(|name| format!("{}{name}", self.prefix)).collect()
     }
+}
+
+/// Moves flags such as `-d DIR` behind the command that they precede.
+fn with_command_first(words: Vec<OsString>) -> Vec<OsString> {
+    let has_early_flag = words.iter().take(3).any(|word| word.as_encoded_bytes().starts_with(b"-"));
+    has_early_flag
+        .then(|| flag_aliases::translate(&crate::command(), &words).ok()?)
+        .flatten()
+        .unwrap_or(words)
 }
 
 fn values<'m>(matches: &'m ArgMatches, id: &str) -> impl Iterator<Item = &'m str> + use<'m> {

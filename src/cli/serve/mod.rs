@@ -58,7 +58,7 @@ use crate::embedded::check_dir_argument;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm serve -d /var/lib/klamm
+  klamm serve -d data
   klamm serve -d data --listen 127.0.0.1:0 --listen unix:/run/klamm.sock
   klamm serve -d data --topic orders:3 --topic events:6:1,cleanup.policy=compact --durable
   klamm serve -d /disk1 -d /disk2 --listen 0.0.0.0:9092 --advertise kafka.example.org:9092

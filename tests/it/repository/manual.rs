@@ -109,7 +109,7 @@ fn completions_are_fresh() {
 fn every_help_ends_with_examples() {
     fn check(command: &Command, path: &str, missing: &mut Vec<String>) {
         let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-        if !after.contains("Examples:\n  klamm ") {
+        if !after.split_once("Examples:\n  ").is_some_and(|(_, examples)| examples.contains("klamm ")) {
             missing.push(path.to_owned());
         }
         for below in command.get_subcommands() {

@@ -1,6 +1,7 @@
 //! The repository's own rules, and the documentation against the source.
 
 mod docs;
+mod help;
 mod installing;
 mod manual;
 mod tidy;

@@ -23,6 +23,12 @@ fn names_are_offered_where_an_argument_takes_them() {
         ("consume -d $D tr|", Some("transactions trimmed")),
         ("consume -e binary tri| --dir=$D", Some("trimmed")),
         ("tail -d $D __t|", Some("__transaction_state")),
+        ("erase -d $D tri|", Some("trimmed")),
+        ("-d $D count tri|", Some("trimmed")),
+        ("produce t -z z|", Some("zstd")),
+        ("count t --parse l|", Some("logfmt")),
+        ("man cons|", Some("consume")),
+        ("man groups re|", Some("reset")),
         ("get -d $D tri|", Some("trimmed")),
         ("get -d $D trimmed tri|", None),
         ("pipe -d $D binary tri|", Some("trimmed")),
@@ -38,7 +44,7 @@ fn names_are_offered_where_an_argument_takes_them() {
         ("cons|", None),
         ("consume -d missing |", Some("")),
     ] {
-        let may_wait = expected.is_some() && !line.starts_with("dump-segment");
+        let may_wait = expected.is_some() && !["dump-segment", "man"].iter().any(|it| line.starts_with(it));
         let line = format!("{line}{}", if may_wait { " --timeout=90s" } else { "" });
         assert_eq!(names(&cwd, &line).as_deref(), expected, "{line}");
     }
