@@ -16,6 +16,8 @@ TOPIC = "shipped"
 
 
 class Convergence:
+    topic_flags: tuple[str, ...] = ()
+
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.folder: Path = cluster.folder / "convergence"
@@ -28,7 +30,7 @@ class Convergence:
 
     def start(self, *shipper_flags: str) -> None:
         cluster, standby = self.cluster, f"127.0.0.1:{free_ports(1)}"
-        cluster.must("topics", "create", TOPIC, "-p", len(cluster.nodes), "-r", 3)
+        cluster.must("topics", "create", TOPIC, "-p", len(cluster.nodes), "-r", 3, *self.topic_flags)
         threading.Thread(target=self.write, daemon=True).start()
         source = ["-b", cluster.bootstrap]
         self.spawn("standby", "serve", "-d", "mirrored", "--listen", standby)

@@ -622,10 +622,10 @@ def differences(held):
     return f"lengths {({number: len(log) for number, log in held.items()})}, the same up to byte {first}"
 
 
-def faults_with_convergence(storm, clients):
-    with contextlib.closing(Convergence(storm.cluster)) as convergence:
+def faults_with_convergence(storm, clients, count=FAULTS, kind=Convergence):
+    with contextlib.closing(kind(storm.cluster)) as convergence:
         convergence.start()
-        all_faults(storm, clients, after_each=convergence.await_all)
+        all_faults(storm, clients, count, after_each=convergence.await_all)
 
 
 def all_faults(storm, clients, count=FAULTS, after_each=lambda: None):

@@ -13,6 +13,7 @@ import time
 from pathlib import Path
 from typing import Any
 
+from convergence import TOPIC, Convergence
 from harness import KAFKA, PEERS_HOME, Book, KafkaBroker, KlammBroker, World, expect, klamm_out, wait_until
 from nodes import PATIENCE, Cluster, Node
 from stores import BUCKET, Machine, SeaweedFs, Store
@@ -233,9 +234,20 @@ class TieredStorm(chaos.Storm):
         super().heal()
 
 
+class TieredConvergence(Convergence):
+    cluster: TieredCluster
+    topic_flags = tuple(flags("--config", ["remote.storage.enable=true", "segment.ms=3000"]))
+
+    def await_all(self) -> None:
+        lines = {str(number) for number in range(self.written)}
+        super().await_all()
+        read = ("consume", TOPIC, "-e", "-d", self.cluster.store.url("chaos"))
+        self.until("the tier has every line", lambda: lines <= set(self.cluster.machine.run(*read)[1].decode().split()))
+
+
 def faults_lose_nothing(world: World, store: Store) -> None:
-    chaos.run(world, "tier", 4, 6, 1, functools.partial(chaos.all_faults, count=FAULTS), functools.partial(TieredCluster, store),
-              TieredStorm, TieredCluster.findings_in_bucket)
+    faults = functools.partial(chaos.faults_with_convergence, count=FAULTS, kind=TieredConvergence)
+    chaos.run(world, "tier", 4, 6, 1, faults, functools.partial(TieredCluster, store), TieredStorm, TieredCluster.findings_in_bucket)
 
 
 def cases(world: World, book: Book) -> None:
