@@ -32,6 +32,7 @@ use klamm_record::RecordRef;
 use limits::{Budget, on_large_stack, within_budget};
 pub use limits::{DEPTH_MAX, is_deeper};
 pub use lines::LineFormat;
+pub use mistakes::is_empty_pattern;
 pub use print::{Printed, tsv_cell};
 pub use results::Input;
 use times::TimeContext;
@@ -187,6 +188,7 @@ pub struct Query {
     fast_path: Option<Arc<FastPath>>,
     has_variables: bool,
     tests_assignment: bool,
+    has_empty_search: bool,
     lines: Option<LineFormat>,
     has_ordered_text: Arc<AtomicBool>,
 }
@@ -230,6 +232,7 @@ impl Query {
         let mut term = load::parse(text, |parser| parser.term());
         term.iter_mut().try_for_each(mistakes::check)?;
         let tests_assignment = term.as_ref().is_some_and(mistakes::tests_assignment);
+        let has_empty_search = term.as_mut().is_some_and(mistakes::has_empty_search);
         let fast_path = term.as_mut().and_then(FastPath::of).map(Arc::new);
         term.iter_mut().for_each(operators::replace);
         // The loader takes a syntax tree only as a definition. Given text that is not a term, it explains why.
@@ -268,6 +271,7 @@ impl Query {
             fast_path,
             has_variables,
             tests_assignment,
+            has_empty_search,
             lines: None,
             has_ordered_text: Arc::default(),
         })
@@ -338,6 +342,11 @@ impl Query {
     /// Whether the query, as a condition, has `=` where `==` was probably meant.
     pub fn tests_assignment(&self) -> bool {
         self.tests_assignment
+    }
+
+    /// Whether the query searches for an empty text, which every text has.
+    pub fn has_empty_search(&self) -> bool {
+        self.has_empty_search
     }
 
     /// Whether [`Self::test`] of the query or of a clone has ordered a string against a number.

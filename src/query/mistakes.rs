@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use jaq_core::load::parse::BinaryOp;
 use jaq_json::{Val, read};
+use regex_syntax::hir::{Hir, HirKind};
 
 use crate::patterns::Pattern;
 use crate::syntax::{Term, children, constant_string};
@@ -121,4 +122,54 @@ pub(crate) fn tests_assignment(query: &Term<'_>) -> bool {
         }
     }
     false
+}
+
+/// Whether a pattern matches any word without looking for a character, as `(?i)$X` and `a|$X` do if X is not set.
+pub fn is_empty_pattern(pattern: &str) -> bool {
+    fn is_empty(part: &Hir) -> bool {
+        match part.kind() {
+            HirKind::Literal(_) | HirKind::Class(_) => false,
+            HirKind::Alternation(branches) => branches.iter().any(is_empty),
+            other => other.subs().iter().all(is_empty),
+        }
+    }
+    regex_syntax::parse(pattern).is_ok_and(|parsed| is_empty(&parsed))
+        && regex::Regex::new(pattern).is_ok_and(|it| it.is_match("x") && it.is_match("1"))
+}
+
+/// Whether the query searches for a text or a pattern that is empty.
+pub(crate) fn has_empty_search(query: &mut Term<'_>) -> bool {
+    let mut open = vec![query];
+    while let Some(term) = open.pop() {
+        if let Term::Call(name, arguments) = &*term
+            && let Some(sought) = arguments.first()
+        {
+            let is_empty = |text: String| match *name {
+                "test" | "match" | "capture" | "scan" => is_empty_pattern(&text),
+                "contains" | "startswith" | "endswith" => text.is_empty(),
+                _ => false,
+            };
+            if sought_texts(sought).any(is_empty) {
+                return true;
+            }
+        }
+        open.extend(children(term));
+    }
+    false
+}
+
+/// The constant strings of an argument, also before a change of case.
+fn sought_texts(argument: &Term<'_>) -> impl Iterator<Item = String> {
+    let argument = match argument {
+        Term::BinOp(text, BinaryOp::Pipe(None), change)
+            if matches!(**change, Term::Call("ascii_downcase" | "ascii_upcase", _)) =>
+        {
+            text
+        }
+        other => other,
+    };
+    constants(argument, CONSTANT_DEPTH_MAX).into_iter().filter_map(|value| match value {
+        Val::TStr(text) => Some(String::from_utf8_lossy(&text).into_owned()),
+        _ => None,
+    })
 }

@@ -12,7 +12,7 @@ use klamm_types::Offset;
 
 use crate::cleaner::Conversion;
 use crate::damage::{Damage, DamageKind};
-use crate::disk::{Access, Disk, DiskFile, rename_into_place, replace_file};
+use crate::disk::{Access, Disk, DiskFile, Permissions, replace_file};
 use crate::error::StorageError;
 use crate::index_builder::IndexBuilder;
 use crate::kept::suffixed;
@@ -145,7 +145,10 @@ impl StoredSegment {
         if self.disk.stat(&self.path(Suffix::TimeRanges))?.is_some()
             && let Some(id) = LogId::of(&PartitionFiles::new(Arc::clone(&self.disk), &self.dir))
         {
+            let original = self.permissions(Suffix::TimeRanges)?;
             time_ranges::rebuild(&self.disk, &self.dir, self.base, id)?;
+            let rebuilt = self.disk.open(&self.path(Suffix::TimeRanges), Access::Write)?;
+            original.map_or(Ok(()), |original| rebuilt.take_permissions(&original))?;
         }
         Ok(())
     }
@@ -158,7 +161,7 @@ impl StoredSegment {
     ) -> Result<[Vec<u8>; 2], E> {
         let failed = |error| StorageError::io("write", path)(error);
         let mut draft = Draft {
-            file: self.create_draft(path).map_err(failed)?,
+            file: self.create_draft(Suffix::Log).map_err(failed)?,
             written: 0,
             pending: Vec::new(),
             indexes: IndexBuilder::new(self.base, LogOptions::default().index_interval_bytes),
@@ -183,28 +186,36 @@ impl StoredSegment {
         Ok(draft.finish(original.map(|it| it.modified_ms)).map_err(failed)?)
     }
 
-    /// The other records must not become readable for more users.
-    fn create_draft(&self, path: &Path) -> io::Result<Arc<dyn DiskFile>> {
-        let mode = self.disk.open(&self.path(Suffix::Log), Access::Read)?.mode()?;
+    /// Those of the log stand in for those of an index that is missing.
+    fn permissions(&self, suffix: Suffix) -> io::Result<Option<Permissions>> {
+        let open = |suffix| self.disk.open(&self.path(suffix), Access::Read);
+        open(suffix).or_else(|_| open(Suffix::Log))?.permissions()
+    }
+
+    /// The users who can read a file must stay the same.
+    fn create_draft(&self, suffix: Suffix) -> io::Result<Arc<dyn DiskFile>> {
+        let path = suffixed(&self.path(suffix), DRAFT_SUFFIX);
         // Another user's draft could not be given the mode.
-        self.disk.remove_file(path)?;
-        let draft = self.disk.open(path, Access::Replace)?;
-        match mode {
-            Some(mode) if draft.mode()? != Some(mode) => draft.set_mode(mode).map(|()| draft),
-            _ => Ok(draft),
-        }
+        self.disk.remove_file(&path)?;
+        let draft = self.disk.open(&path, Access::Replace)?;
+        self.permissions(suffix)?.map_or(Ok(()), |original| draft.take_permissions(&original))?;
+        Ok(draft)
+    }
+
+    fn write_draft_index(&self, suffix: Suffix, bytes: &[u8]) -> io::Result<PathBuf> {
+        let file = self.create_draft(suffix)?;
+        file.write_at(&mut [IoSlice::new(bytes)], 0)?;
+        file.sync()?;
+        Ok(suffixed(&self.path(suffix), DRAFT_SUFFIX))
     }
 
     fn swap(&self, draft: &Path, [offsets, times]: [Vec<u8>; 2]) -> io::Result<()> {
         let disk = &*self.disk;
         let index = self.path(Suffix::OffsetIndex);
-        rename_into_place(disk, &self.path(Suffix::TimeIndex), &times)?;
-        replace_file(disk, &index, &[])?;
-
-        let draft_index = suffixed(&index, DRAFT_SUFFIX);
-        let file = disk.open(&draft_index, Access::Replace)?;
-        file.write_at(&mut [IoSlice::new(&offsets)], 0)?;
-        file.sync()?;
+        disk.rename(&self.write_draft_index(Suffix::TimeIndex, &times)?, &self.path(Suffix::TimeIndex))?;
+        disk.rename(&self.write_draft_index(Suffix::OffsetIndex, &[])?, &index)?;
+        disk.sync_dir(&self.dir)?;
+        let draft_index = self.write_draft_index(Suffix::OffsetIndex, &offsets)?;
         disk.sync_dir(&self.dir)?;
 
         disk.rename(draft, &self.path(Suffix::Log))?;

@@ -17,6 +17,7 @@ use klamm_cli_base::exit::bad_file;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::{Assignment, Fetched, Mark};
+use klamm_storage::disk::copy_permissions;
 use klamm_types::{TopicPartition, Uuid, plural};
 use rustix::fs::{FlockOperation, flock};
 use serde::{Deserialize, Serialize};
@@ -304,7 +305,7 @@ impl CursorFile {
         let _ = fs::remove_file(&temporary);
         let mut file = File::create_new(&temporary)?;
         flock(&file, FlockOperation::NonBlockingLockExclusive)?;
-        file.set_permissions(self.file.metadata()?.permissions())?;
+        copy_permissions(&self.file.metadata()?, &file)?;
         file.write_all(&text)?;
         file.sync_data()?;
         fs::rename(&temporary, &self.path)?;

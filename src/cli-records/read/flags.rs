@@ -15,7 +15,7 @@ use klamm_cli_base::render::{Conditions, CsvTable, Filter, PatternFlags, Rendere
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs};
 use klamm_client::{ClientConfig, IsolationLevel};
-use klamm_query::{LineFormat, Query};
+use klamm_query::{LineFormat, Query, is_empty_pattern};
 
 use super::decoding::Decoder;
 use super::sink::Sink;
@@ -210,11 +210,10 @@ impl FilterFlags {
     /// The flag that searches for an empty text, which every text has.
     pub(crate) fn empty_search(&self) -> Option<&'static str> {
         let is_empty = |text: &String| match Filter::parse(text) {
-            Ok(Filter::Matches { is_negated: false, pattern, .. }) => pattern.as_str().is_empty(),
+            Ok(Filter::Matches { is_negated: false, pattern, .. }) => is_empty_pattern(pattern.as_str()),
             _ => false,
         };
-        let calls = ["contains(\"\")", "startswith(\"\")", "endswith(\"\")", "test(\"\")"];
-        let has_call = |text: &String| calls.iter().any(|call| text.contains(call));
+        let has_call = |text: &String| Query::compile(text).is_ok_and(|query| query.has_empty_search());
         let in_grep = self.grep.iter().any(is_empty).then_some("--grep");
         in_grep.or(self.conditions.iter().any(has_call).then_some("--where"))
     }

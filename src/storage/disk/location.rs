@@ -169,8 +169,12 @@ impl<'a> Location<'a> {
 
     /// Opens a file, and creates it if it is missing. With `OFlags::EXCL` it must be.
     pub(super) fn create(&self, flags: OFlags, entry: NewEntry) -> io::Result<fs::File> {
+        self.create_with_mode(flags, entry, entry.creation_mode())
+    }
+
+    pub(super) fn create_with_mode(&self, flags: OFlags, entry: NewEntry, mode: u32) -> io::Result<fs::File> {
         self.resolve(LastLink::Target, |resolved| {
-            match resolved.open(flags | OFlags::CREATE | OFlags::EXCL, entry.creation_mode()) {
+            match resolved.open(flags | OFlags::CREATE | OFlags::EXCL, mode) {
                 Ok(created) => {
                     let file = fs::File::from(created);
                     self.inherit(&file, entry)?;
@@ -180,7 +184,7 @@ impl<'a> Location<'a> {
                 Err(error) if flags.contains(OFlags::EXCL) => Err(error),
                 Err(_) if resolved.is_checked => self.open_existing(resolved, flags),
                 // A link may lead to a file that does not exist yet.
-                Err(_) => Ok(resolved.open(flags | OFlags::CREATE, entry.creation_mode())?.into()),
+                Err(_) => Ok(resolved.open(flags | OFlags::CREATE, mode)?.into()),
             }
         })
     }

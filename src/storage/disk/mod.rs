@@ -13,6 +13,7 @@
     reason = "some system calls have no safe wrapper; this is the one module that may use them"
 )]
 
+mod durable;
 mod failures;
 mod job_control;
 mod links;
@@ -31,15 +32,17 @@ use std::io;
 use std::io::{IoSlice, IoSliceMut};
 use std::ops::Deref;
 use std::os::fd::AsRawFd as _;
-use std::os::unix::fs::{FileExt, MetadataExt as _, PermissionsExt as _};
+use std::os::unix::fs::{FileExt, MetadataExt as _};
 use std::os::unix::process::CommandExt as _;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::UNIX_EPOCH;
 
+pub(crate) use durable::rename_into_place;
+pub use durable::{create_dir_durably, read_small, replace_file};
 pub use failures::{FailureWatch, is_failure_list};
 pub use job_control::StopRequests;
 use klamm_types::{DescriptorBudget, duration_of_ms};
@@ -53,7 +56,7 @@ use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction
 use nix::unistd::Gid;
 pub use open_files::{descriptor_budget, raise_open_files_limit, restore_open_files_limit};
 use owner::NewEntry;
-pub use owner::is_shared_mode;
+pub use owner::{copy_permissions, is_shared_mode};
 pub use region::Region;
 use rustix::fs::{AtFlags, FileType, OFlags, StatxFlags, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
@@ -209,11 +212,12 @@ pub trait DiskFile: ReadFile {
     fn set_modified_ms(&self, _modified_ms: i64) -> io::Result<()> {
         Ok(())
     }
-    /// The permission bits; `None` on a disk that has none.
-    fn mode(&self) -> io::Result<Option<u32>> {
+    /// `None` on a disk that has none.
+    fn permissions(&self) -> io::Result<Option<Permissions>> {
         Ok(None)
     }
-    fn set_mode(&self, _mode: u32) -> io::Result<()> {
+    /// See [`copy_permissions`].
+    fn take_permissions(&self, _original: &Permissions) -> io::Result<()> {
         Ok(())
     }
     /// Maps the first `len` bytes read-only. The file must not be truncated while the map exists.
@@ -245,6 +249,9 @@ impl fmt::Debug for Mapped {
     }
 }
 
+/// What has the owner and the mode of a file.
+pub type Permissions = fs::Metadata;
+
 /// An open file that stays open while responses are sent from it.
 pub type SharedFile = Arc<fs::File>;
 
@@ -266,6 +273,8 @@ pub struct RealDisk {
     files_max: usize,
     locks: Locks,
     flushes_early: bool,
+    /// The permissions that new files do not get, besides those of the process's umask.
+    umask: u32,
 }
 
 impl RealDisk {
@@ -284,10 +293,30 @@ impl RealDisk {
         Arc::new(Self { files_max, ..Self::within_budget() })
     }
 
+    /// Like [`RealDisk::with_files_max`], with a umask that other disks of the process do not have.
+    pub fn with_umask(files_max: usize, umask: u32) -> Arc<Self> {
+        Arc::new(Self { files_max, umask, ..Self::within_budget() })
+    }
+
+    fn create(&self, path: &Path, flags: OFlags) -> io::Result<fs::File> {
+        Location::to_write(path)?.create_with_mode(
+            flags,
+            NewEntry::File,
+            NewEntry::File.creation_mode() & !self.umask,
+        )
+    }
+
     fn within_budget() -> Self {
         let budget = descriptor_budget();
         let files_max = budget.kept_files_max();
-        Self { stats: Arc::default(), budget, files_max, locks: Locks::default(), flushes_early: false }
+        Self {
+            stats: Arc::default(),
+            budget,
+            files_max,
+            locks: Locks::default(),
+            flushes_early: false,
+            umask: 0,
+        }
     }
 }
 
@@ -318,8 +347,8 @@ impl Disk for RealDisk {
         let file = Arc::new(match access {
             Access::Read => Location::to_read(path).open(OFlags::RDONLY),
             Access::Write => Location::to_write(path)?.open(OFlags::RDWR),
-            Access::Create => Location::to_write(path)?.create(OFlags::RDWR, NewEntry::File),
-            Access::Replace => Location::to_write(path)?.create(OFlags::RDWR | OFlags::TRUNC, NewEntry::File),
+            Access::Create => self.create(path, OFlags::RDWR),
+            Access::Replace => self.create(path, OFlags::RDWR | OFlags::TRUNC),
         }?);
         let kind = FileKind::of(path);
         self.stats.of(kind).opens.fetch_add(1, Ordering::Relaxed);
@@ -345,7 +374,7 @@ impl Disk for RealDisk {
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        create_dir_with_mode(path, NewEntry::Directory.creation_mode())
+        create_dir_with_mode(path, NewEntry::Directory.creation_mode() & !self.umask)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -365,7 +394,7 @@ impl Disk for RealDisk {
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
-        self.locks.take(path)
+        self.locks.take(path, self.umask)
     }
 
     fn is_locked(&self, path: &Path) -> io::Result<bool> {
@@ -474,12 +503,12 @@ impl DiskFile for RealFile {
         self.file.set_modified(UNIX_EPOCH + since_epoch)
     }
 
-    fn mode(&self) -> io::Result<Option<u32>> {
-        Ok(Some(self.file.metadata()?.mode() & 0o777))
+    fn permissions(&self) -> io::Result<Option<Permissions>> {
+        self.file.metadata().map(Some)
     }
 
-    fn set_mode(&self, mode: u32) -> io::Result<()> {
-        self.file.set_permissions(fs::Permissions::from_mode(mode))
+    fn take_permissions(&self, original: &Permissions) -> io::Result<()> {
+        copy_permissions(original, &self.file)
     }
 
     fn map(&self, len: usize) -> io::Result<Mapped> {
@@ -565,54 +594,6 @@ fn set_signal_action(signal: Signal, action: SignalAction) -> io::Result<SignalA
         SigHandler::SigIgn => SignalAction::Ignore,
         _ => SignalAction::Note,
     })
-}
-
-/// Creates a directory and its parents, and syncs the new entries.
-pub fn create_dir_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
-    let mut made = Vec::new();
-    for dir in path.ancestors().filter(|dir| !dir.as_os_str().is_empty()) {
-        if disk.stat(dir)?.is_some() {
-            break;
-        }
-        made.push(dir);
-    }
-    disk.create_dir(path)?;
-    for above in made.iter().filter_map(|dir| dir.parent()) {
-        disk.sync_dir(if above.as_os_str().is_empty() { Path::new(".") } else { above })?;
-    }
-    Ok(())
-}
-
-/// Reads a whole small file; `None` if it is missing.
-pub fn read_small(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
-    let file = match disk.open(path, Access::Read) {
-        Ok(file) => file,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(error),
-    };
-    let len = usize::try_from(file.len()?).map_err(io::Error::other)?;
-    let mut bytes = vec![0; len];
-    let filled = file.read_at(&mut bytes, 0)?;
-    bytes.truncate(filled);
-    Ok(Some(bytes))
-}
-
-/// Replaces a file atomically and durably.
-pub fn replace_file(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    rename_into_place(disk, path, bytes)?;
-    path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))
-}
-
-/// Writes and syncs `<path>.tmp`, and renames it over `path`. Until the directory is synced, a power failure may bring back
-/// the old file.
-pub(crate) fn rename_into_place(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
-    let temporary = PathBuf::from(temporary);
-    let file = disk.open(&temporary, Access::Replace)?;
-    file.write_at(&mut [IoSlice::new(bytes)], 0)?;
-    file.sync()?;
-    disk.rename(&temporary, path)
 }
 
 static WAS_STDOUT_CLOSED: AtomicBool = AtomicBool::new(false);

@@ -3,7 +3,8 @@
 //! Only a newly created file is changed, and through its descriptor: its name may lead elsewhere by now.
 
 use std::fs;
-use std::os::unix::fs::{PermissionsExt as _, fchown};
+use std::io;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 
 use nix::unistd::geteuid;
 use rustix::fs::Stat;
@@ -15,6 +16,26 @@ const STICKY: u32 = 0o1000;
 /// Whether a directory of this mode lets users other than its owner replace its files.
 pub fn is_shared_mode(mode: u32) -> bool {
     mode & (GROUP_WRITE | OTHERS_WRITE) != 0 && mode & STICKY == 0
+}
+
+/// Gives a new file the owner, group and mode of the one that it replaces, as far as the system permits. Fails if more users could
+/// read it.
+pub fn copy_permissions(original: &fs::Metadata, file: &fs::File) -> io::Result<()> {
+    let created = file.metadata()?;
+    if created.gid() != original.gid() {
+        let _ = fchown(file, None, Some(original.gid()));
+    }
+    let [wanted, given] = [original, &created].map(|it| it.mode() & 0o777);
+    if wanted != given
+        && let Err(error) = file.set_permissions(fs::Permissions::from_mode(wanted))
+        && given & !wanted != 0
+    {
+        return Err(error);
+    }
+    if created.uid() != original.uid() {
+        let _ = fchown(file, Some(original.uid()), None);
+    }
+    Ok(())
 }
 
 /// What a new entry takes from its directory.

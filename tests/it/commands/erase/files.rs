@@ -49,13 +49,21 @@ fn no_file_has_the_records_in_any_codec() {
 }
 
 #[test]
-fn only_the_segments_concerned_are_rewritten_and_keep_their_mode() {
+fn only_the_segments_concerned_are_rewritten_and_keep_their_owner_and_mode() {
     let home = four_segments();
     let inodes = || [0, 2, 4, 6].map(|base| fs::metadata(home.path(&segment(base))).unwrap().ino());
     let before = inodes();
-    fs::set_permissions(home.path(&segment(4)), fs::Permissions::from_mode(0o600)).unwrap();
+    let files = ["log", "index", "timeindex"].map(|suffix| home.path(&segment(4)).with_extension(suffix));
+    for (file, mode) in files.iter().zip([0o600, 0o640, 0o664]) {
+        fs::set_permissions(file, fs::Permissions::from_mode(mode)).unwrap();
+        // Only root may do that.
+        let _ = std::os::unix::fs::chown(file, Some(1234), Some(5678));
+    }
+    let permissions =
+        || files.each_ref().map(|file| fs::metadata(file).map(|it| (it.mode(), it.uid(), it.gid())).unwrap());
+    let original = permissions();
     home.erase("t --grep ^c$");
-    assert_eq!(fs::metadata(home.path(&segment(4))).unwrap().mode() & 0o777, 0o600);
+    assert_eq!(permissions(), original);
     assert_eq!(Vec::from_iter((0..4).filter(|at| inodes()[*at] != before[*at])), [2]);
 }
 
