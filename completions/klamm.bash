@@ -757,7 +757,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__backup)
-            opts="-f -b -F -X -h --exclude --follow --interval --keep --cut --metrics --status --fail-above --release --throttle --json --bootstrap --timeout --command-config --help"
+            opts="-f -b -d -F -X -h --exclude --follow --interval --keep --cut --metrics --status --fail-above --release --throttle --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -792,6 +792,14 @@ _klamm() {
                     return 0
                     ;;
                 -b)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                --dir)
+                    COMPREPLY=($(compgen -f "${cur}"))
+                    return 0
+                    ;;
+                -d)
                     COMPREPLY=($(compgen -f "${cur}"))
                     return 0
                     ;;

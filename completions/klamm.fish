@@ -37,9 +37,9 @@ complete -c klamm -n "__fish_klamm_needs_command" -f -a "work" -d 'Run a program
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "dump-segment" -d 'Print the contents of segments and other files of a log directory'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "verify" -d 'Check every byte of log directories, compare the replicas in a cluster, or compare a copy with its original'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "erase" -d 'Remove single records from the files of a topic. This cannot be undone'
-complete -c klamm -n "__fish_klamm_needs_command" -f -a "backup" -d 'Copy a cluster into a log directory, with identical offsets'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "backup" -d 'Copy a cluster or a log directory into a backup, with identical offsets'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "audit" -d 'Compare the records consumed with the records produced'
-complete -c klamm -n "__fish_klamm_needs_command" -f -a "restore" -d 'Restore topics, group offsets, ACLs and quotas from a backup into a cluster'
+complete -c klamm -n "__fish_klamm_needs_command" -f -a "restore" -d 'Restore topics, group offsets, ACLs and quotas from a backup into a cluster or a log directory'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "mirror" -d 'Copy another cluster\'s topics continuously, with identical offsets, and fail over to the copies'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "tier" -d 'Show the folders of a tier in a bucket, and delete those that no cluster needs'
 complete -c klamm -n "__fish_klamm_needs_command" -f -a "topics" -d 'List, describe, create, alter and delete topics'
@@ -460,6 +460,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand backup" -l metrics -d 'When 
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l fail-above -d 'With --status, exit with 4 if the last complete run is older than this, as in 26h, or if there is none' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. Commands that read also take s3://BUCKET/PREFIX [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r

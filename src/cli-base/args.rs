@@ -13,7 +13,7 @@ use klamm_directory::require_log_directory;
 use klamm_types::{Backoff, parse_duration};
 
 use crate::client_settings::{Properties, RegistryProperties, variable};
-use crate::embedded::Embedded;
+use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
@@ -326,7 +326,19 @@ impl Connection {
 
     /// Connects to the cluster, or to the embedded broker of the directory, for a command that outlasts a broker's restart.
     pub async fn open(&self, output: &mut Output) -> anyhow::Result<(Cluster, Option<Embedded>)> {
-        self.connect(ClientOptions { unresponsive_timeout: None, ..self.options_of_target(output)? }).await
+        self.open_for(Purpose::Writing, output, |options| options.unresponsive_timeout = None).await
+    }
+
+    /// Connects to the cluster or to the embedded broker, with the options of a short-lived command after `adjust`.
+    pub async fn open_for(
+        &self,
+        purpose: Purpose,
+        output: &mut Output,
+        adjust: impl FnOnce(&mut ClientOptions),
+    ) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+        let mut options = self.options_of_target(output)?;
+        adjust(&mut options);
+        self.connect_for(purpose, options).await
     }
 
     fn options_of_target(&self, output: &mut Output) -> anyhow::Result<ClientOptions> {
@@ -337,7 +349,15 @@ impl Connection {
     }
 
     /// Like [`Self::open`], with the given `options`. The caller must stop the [`Embedded`] broker before it exits.
-    pub async fn connect(&self, mut options: ClientOptions) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+    pub async fn connect(&self, options: ClientOptions) -> anyhow::Result<(Cluster, Option<Embedded>)> {
+        self.connect_for(Purpose::Writing, options).await
+    }
+
+    async fn connect_for(
+        &self,
+        purpose: Purpose,
+        mut options: ClientOptions,
+    ) -> anyhow::Result<(Cluster, Option<Embedded>)> {
         let dir = match self.target()? {
             Target::Cluster(list) => {
                 let bootstrap = parse_bootstrap(&list)?;
@@ -345,7 +365,7 @@ impl Connection {
             }
             Target::Dir(dir) => dir,
         };
-        let embedded = Embedded::start(&dir, self.timeout.time, self.timeout.is_given).await?;
+        let embedded = Embedded::start(&dir, purpose, self.timeout.time, self.timeout.is_given).await?;
         options.clock = embedded.clock.clone();
         if options.backoff == Backoff::default() {
             // Another process takes over a released directory within milliseconds.

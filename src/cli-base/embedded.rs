@@ -28,8 +28,17 @@ pub fn install(start: Start) {
 #[error("{0}")]
 pub struct Unavailable(pub String);
 
+/// What a command does with a log directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    Writing,
+    /// It starts no retention and no compaction.
+    Reading,
+}
+
 pub struct StartOptions {
     pub dir: PathBuf,
+    pub purpose: Purpose,
     /// How long to wait for a response from the process that holds the directory lock.
     pub timeout: Duration,
     /// Whether a command that has reached its broker once keeps waiting after `timeout`.
@@ -50,14 +59,25 @@ pub struct Embedded {
 
 impl Embedded {
     /// Formats the directory if it is new.
-    pub async fn start(dir: &Path, timeout: Duration, is_timeout_given: bool) -> anyhow::Result<Self> {
+    pub async fn start(
+        dir: &Path,
+        purpose: Purpose,
+        timeout: Duration,
+        is_timeout_given: bool,
+    ) -> anyhow::Result<Self> {
         let keeps_waiting: fn() -> bool = if is_timeout_given { || false } else { || !exit::is_signalled() };
-        Self::with(StartOptions { dir: dir.to_owned(), timeout, keeps_waiting, listen: false }).await
+        Self::with(StartOptions { dir: dir.to_owned(), purpose, timeout, keeps_waiting, listen: false }).await
     }
 
     /// Starts the broker in this process on a free port, and returns its address.
     pub async fn listening(dir: &Path, timeout: Duration) -> anyhow::Result<(Self, String)> {
-        let options = StartOptions { dir: dir.to_owned(), timeout, keeps_waiting: || false, listen: true };
+        let options = StartOptions {
+            dir: dir.to_owned(),
+            purpose: Purpose::Writing,
+            timeout,
+            keeps_waiting: || false,
+            listen: true,
+        };
         let mut embedded = Self::with(options).await?;
         let address = embedded.address.take().context("the broker has no TCP listener")?;
         Ok((embedded, address))

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use klamm_cli_base::embedded::{Embedded, StartOptions, Unavailable};
+use klamm_cli_base::embedded::{Embedded, Purpose, StartOptions, Unavailable};
 use klamm_cli_base::output::{hint, warn_directly};
 use klamm_directory::reject_partition_directory;
 use klamm_node::embedded::{EmbeddedBroker, EmbeddedError, release_directories_on_suspension};
@@ -13,7 +13,7 @@ use klamm_types::Boxed;
 /// The function that [`klamm_cli_base::embedded::install`] is given.
 pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embedded>> {
     Box::pin(async move {
-        let StartOptions { dir, timeout, keeps_waiting, listen } = options;
+        let StartOptions { dir, purpose, timeout, keeps_waiting, listen } = options;
         // The command reports a full disk itself.
         klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
         check_dir_argument(&dir)?.into_iter().for_each(warn_directly);
@@ -25,10 +25,13 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
             (broker, Some(address))
         } else {
             release_directories_on_suspension().context("cannot handle SIGTSTP")?;
-            let broker = EmbeddedBroker::start(&dir, timeout).await.map_err(|error| match error {
-                EmbeddedError::Unresponsive { .. } => Unavailable(error.to_string()).into(),
-                error => anyhow::Error::from(error),
-            })?;
+            let broker =
+                EmbeddedBroker::start(&dir, timeout, purpose == Purpose::Reading).await.map_err(|error| {
+                    match error {
+                        EmbeddedError::Unresponsive { .. } => Unavailable(error.to_string()).into(),
+                        error => anyhow::Error::from(error),
+                    }
+                })?;
             broker.keep_waiting_while(keeps_waiting);
             (broker, None)
         };

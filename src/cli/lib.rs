@@ -170,16 +170,8 @@ fn without_dir_variable(command: clap::Command) -> clap::Command {
 }
 
 /// The commands that cannot work on a directory; a name stands for all commands below it.
-const NEED_A_CLUSTER: &[&[&str]] = &[
-    &["backup"],
-    &["check"],
-    &["cluster"],
-    &["log-dirs", "move"],
-    &["metrics"],
-    &["mirror"],
-    &["reassign"],
-    &["top"],
-];
+const NEED_A_CLUSTER: &[&[&str]] =
+    &[&["check"], &["cluster"], &["log-dirs", "move"], &["metrics"], &["mirror"], &["reassign"], &["top"]];
 
 /// Hides `-d` in the help of the commands at and below `path`. If it is given anyway, an error explains why it cannot
 /// be used.
@@ -312,7 +304,7 @@ fn takes_dir(matches: &ArgMatches) -> bool {
     let levels: Vec<(&str, &ArgMatches)> =
         std::iter::successors(matches.subcommand(), |(_, it)| it.subcommand()).collect();
     let path: Vec<&str> = levels.iter().map(|(name, _)| *name).collect();
-    let needs_cluster = NEED_A_CLUSTER.iter().chain(&[&["restore"][..]]).any(|it| path.starts_with(it));
+    let needs_cluster = NEED_A_CLUSTER.iter().any(|it| path.starts_with(it));
     !needs_cluster
         && levels.last().is_some_and(|(_, it)| matches!(it.try_get_one::<PathBuf>("dir"), Ok(None)))
 }

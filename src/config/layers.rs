@@ -56,6 +56,8 @@ pub(super) struct BrokerLayers {
     pub has_file: bool,
     /// The broker runs inside a command.
     pub is_command: bool,
+    /// That command only reads, as a backup does.
+    pub is_of_reader: bool,
     /// The log directory may be served with topic defaults that are not in `fixed`.
     pub lacks_defaults: bool,
     /// The directory was created by a command.

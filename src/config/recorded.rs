@@ -106,6 +106,16 @@ impl BrokerConfig {
         self.rebuilt(layers).unwrap_or(self)
     }
 
+    /// This configuration for a command that only reads.
+    #[must_use]
+    pub fn for_reader(self) -> Self {
+        self.rebuilt(BrokerLayers { is_of_reader: true, ..self.layers().clone() }).unwrap_or(self)
+    }
+
+    pub fn is_of_reader(&self) -> bool {
+        self.layers().is_of_reader
+    }
+
     /// This configuration for a directory that a command has created, which is to have few and small files.
     #[must_use]
     pub fn for_directory_of_commands(self) -> Self {

@@ -42,7 +42,7 @@ pub enum CopyError {
     #[error("a command has just used {}: run the backup again", .0.display())]
     BackupJustUsed(PathBuf),
     #[error(
-        "{} is a backup of cluster {expected}, but this is cluster {found}: check -b, or back up into a new directory",
+        "{} is a backup of cluster {expected}, but this is cluster {found}: check -b or -d, or back up into a new directory",
         path.display()
     )]
     BackupOfOtherCluster { path: PathBuf, expected: String, found: String },

@@ -1,25 +1,27 @@
-//! `klamm backup`: copies a cluster into a log directory, which may be in a bucket.
+//! `klamm backup`: copies a cluster or a log directory into a backup, which may be in a bucket.
 
 pub(crate) mod privacy;
 mod release;
 mod status;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_bucket::{BucketDirectory, Tier, is_bucket};
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::buckets;
+use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_copier::Options;
 use klamm_copier::backup_source::BackupSource;
 use klamm_copier::directory_target::{DirectoryTarget, Settings};
+use klamm_directory::require_log_directory;
 use klamm_log_reader::backup::Backup;
 use klamm_storage::RealDisk;
-use klamm_storage::disk::descriptor_budget;
+use klamm_storage::backup::{Marker, Stage};
 use klamm_types::parse_duration;
 
 use crate::copying::{self, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
@@ -33,20 +35,20 @@ const BUCKET_INTERVAL: Duration = Duration::from_secs(300);
 
 const CLAIMS_MAX: u32 = 3;
 
-/// An open log has three files, and its indexes cache up to 20 KiB.
-const OPEN_FILES_MAX: usize = 600;
-
-/// Copy a cluster into a log directory, with identical offsets
+/// Copy a cluster or a log directory into a backup, with identical offsets
 ///
 /// Copies batches as they are, with topic settings, group offsets, ACLs, quotas and _schemas, from klamm or from Apache
 /// Kafka 2.4 or later. A second run continues where the first one ended or was killed. What the source deletes stays in
 /// the backup. Exit 0 means that everything is synced to disk; exit 3 that the source deleted records before they were
 /// copied.
 ///
+/// With -d, other commands can write to the source meanwhile, and the backup starts no retention or compaction there.
+///
 /// Commands that read work on the backup with -d DIR. 'klamm serve' and commands that write end it, so give them a copy.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
+  klamm backup safe -d data
   klamm backup -b kafka1:9092 /backups/kafka
   klamm backup -b kafka1:9092 /backups/orders orders 'payments.*'
   klamm backup -b kafka1:9092 /backups/kafka --follow --keep 90d --throttle 20MiB
@@ -126,6 +128,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.interval == Some(Duration::ZERO) {
         return Err(usage("'--interval' must be above 0"));
     }
+    if let Target::Dir(source) = args.connection.target()? {
+        check_source(&source, &args.backup)?;
+    }
     let settings = Settings {
         selection: args.selection.selection(),
         keep: args.keep,
@@ -135,10 +140,42 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if is_bucket(&args.backup) {
         return copying::block_on(into_bucket(args, &settings, output));
     }
-    // The other files are sockets, and those that a sync opens.
-    let disk = RealDisk::with_files_max(OPEN_FILES_MAX.min(descriptor_budget().limit / 4));
-    let target = DirectoryTarget::new(disk, &args.backup, settings, warn_directly)?;
+    let target =
+        DirectoryTarget::new(privacy::disk_for(&args.backup), &args.backup, settings, warn_directly)?;
     copying::block_on(back_up(args, target, None, output))
+}
+
+fn check_source(source: &Path, backup: &Path) -> anyhow::Result<()> {
+    buckets::reject_download(source)?;
+    if is_bucket(source) || is_unused_backup(source)? {
+        return Err(usage(format!(
+            "'-d' names the local directory that is backed up, and {} is a backup or a bucket; write 'klamm backup BACKUP -d SOURCE'",
+            source.display()
+        )));
+    }
+    require_log_directory(source)?;
+    reject_nested(backup, source)
+}
+
+/// Whether `dir` is a backup that no broker has served, and no command has written to.
+pub(crate) fn is_unused_backup(dir: &Path) -> anyhow::Result<bool> {
+    Ok(dir.is_dir()
+        && Marker::read(&*RealDisk::new(), dir)?.is_some_and(|marker| marker.stage == Stage::Backup))
+}
+
+/// Fails if `target`, which need not exist, is the log directory `source` or lies in it.
+pub(crate) fn reject_nested(target: &Path, source: &Path) -> anyhow::Result<()> {
+    let existing = std::path::absolute(target)?.ancestors().find_map(|it| it.canonicalize().ok());
+    if !is_bucket(target)
+        && existing.zip(source.canonicalize().ok()).is_some_and(|(it, source)| it.starts_with(source))
+    {
+        return Err(usage(format!(
+            "{} cannot be copied into itself; name a directory outside it in place of {}",
+            source.display(),
+            target.display()
+        )));
+    }
+    Ok(())
 }
 
 /// Begins again if the bucket changes while it is being opened, as when the last request of a killed backup arrives late.
@@ -180,7 +217,7 @@ async fn back_up(
         backup.as_ref().filter(|_| args.metrics.is_some()).map(Backup::last_run).transpose()?.flatten();
     let success_ms = last_run.and_then(|run| run.last_success()).map_or(0, |(_, time_ms)| time_ms);
     let metrics = Metrics::serve(args.metrics.as_deref(), success_ms, output).await?;
-    let cluster = args.connection.cluster(output).await?;
+    let (cluster, embedded) = args.connection.open_for(Purpose::Reading, output, |_| ()).await?;
     if !is_bucket(&args.backup) {
         privacy::protect(&args.backup);
     }
@@ -194,5 +231,8 @@ async fn back_up(
         report.gaps.push(gap);
     }
     print_report(&report, args.copy.json, output)?;
+    if let Some(embedded) = embedded {
+        embedded.stop().await?;
+    }
     Ok(exit_of(&report, args.follow))
 }

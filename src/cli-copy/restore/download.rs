@@ -7,11 +7,11 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, bail};
 use indicatif::ProgressBar;
 use klamm_bucket::{BucketError, Location};
-use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic, locate, require_local};
+use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic};
 use klamm_cli_base::directory::findings;
-use klamm_cli_base::exit::{Exit, in_one_line, usage};
+use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
-use klamm_directory::{Directory, Finding, Severity, check_log_directory};
+use klamm_directory::{Directory, Finding, Severity, check_log_directory, require_log_directory};
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably};
@@ -33,32 +33,25 @@ struct Entry {
     modified_ms: i64,
 }
 
-pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Result<Exit> {
-    require_local(dir)?;
-    if let Some(flag) = cluster_flag(args) {
-        return Err(usage(format!(
-            "{flag} is for a restore into a cluster; '-d' restores the whole directory"
-        )));
-    }
-    let (source, target) = (locate(&args.directory), RealDisk::new());
-    check_log_directory(&source)?;
+/// Whether all files of a backup can be copied as they are. Otherwise its records are restored, as into a cluster.
+pub(super) fn applies(args: &Args, source: &Location, dir: &Path) -> bool {
+    let has_tier = || {
+        source
+            .tier()
+            .is_some_and(|tier| tier.topics.iter().any(|it| it.deleted_ms.is_none() || source.shows_tier()))
+    };
+    !selects_or_changes(args) && require_log_directory(dir).is_err() && (args.partial || !has_tier())
+}
+
+pub(super) fn run(args: &Args, source: &Location, dir: &Path, output: &mut Output) -> anyhow::Result<Exit> {
+    check_log_directory(source)?;
     if !dir.join(UNFINISHED_RESTORE).is_dir() {
-        leftovers_in(&*target, dir, &[])?;
-    }
-    if source
-        .tier()
-        .is_some_and(|tier| tier.topics.iter().any(|it| it.deleted_ms.is_none() || source.shows_tier()))
-        && !args.partial
-    {
-        bail!(
-            "{} has a tier, which is restored only into a cluster: use '-b'. With '--partial', a backup there is downloaded without it",
-            args.directory.display()
-        );
+        leftovers_in(&*RealDisk::new(), dir, &[])?;
     }
     if args.partial {
         source.skip_damage();
     } else {
-        require_whole(args, &source, output)?;
+        require_whole(args, source, output)?;
     }
     let entries = entries_of(&*source.disk(), &args.directory, Path::new(""))?;
     let files = entries.iter().filter(|entry| entry.bytes.is_some()).count();
@@ -66,7 +59,7 @@ pub(super) fn run(args: &Args, dir: &Path, output: &mut Output) -> anyhow::Resul
     if args.execute {
         privacy::protect(dir);
         let bar = output.progress_bytes(bytes, "restoring");
-        let copied = copy_all(args, &source, &entries, dir, &bar);
+        let copied = copy_all(args, source, &entries, dir, &bar);
         bar.finish_and_clear();
         copied?;
     }
@@ -97,20 +90,13 @@ fn require_whole(args: &Args, source: &Location, output: &mut Output) -> anyhow:
     }
 }
 
-fn cluster_flag(args: &Args) -> Option<&'static str> {
+fn selects_or_changes(args: &Args) -> bool {
     let selection = args.selection.selection();
-    let flags = [
-        ("TOPIC", !selection.topics.is_empty()),
-        ("'--exclude'", !selection.exclude.is_empty()),
-        ("'--until'", args.until.is_some()),
-        ("'--run'", args.run.is_some()),
-        ("'--replication-factor'", args.replication_factor.is_some()),
-        ("'--config'", !args.config.is_empty()),
-        ("'--produce'", args.produce),
-        ("'--no-groups'", args.no_groups),
-        ("'--no-acls'", args.access.no_acls),
-    ];
-    flags.into_iter().find_map(|(flag, is_given)| is_given.then_some(flag))
+    let selects = !(selection.topics.is_empty() && selection.exclude.is_empty())
+        || args.until.is_some()
+        || args.run.is_some();
+    let changes = args.replication_factor.is_some() || !args.config.is_empty() || args.produce;
+    selects || changes || args.no_groups || args.access.no_acls
 }
 
 /// What an interrupted restore has left in `dir`, of these `entries` or of an earlier state of the backup. Fails at anything else.
@@ -130,7 +116,7 @@ fn leftovers_in(disk: &dyn Disk, dir: &Path, entries: &[Entry]) -> anyhow::Resul
     };
     if let Some(other) = found.iter().find(|entry| !is_interrupted || !is_restored(entry)) {
         bail!(
-            "{} is not empty: it has {}; a restore with '-d' needs a new or empty directory",
+            "{} is not empty: it has {}; a restore with '-d' needs a log directory, or a new or empty one",
             dir.display(),
             other.name
         );
@@ -175,7 +161,7 @@ fn copy_all(
     dir: &Path,
     bar: &ProgressBar,
 ) -> anyhow::Result<()> {
-    let disk = RealDisk::new();
+    let disk = privacy::disk_for(dir);
     let cannot_write = || format!("cannot write to {}", dir.display());
     create_dir_durably(&*disk, dir).with_context(cannot_write)?;
     let _lock = disk.lock(&dir.join(LOCK_FILE))?;
@@ -196,7 +182,7 @@ fn copy_all(
     for entry in entries {
         let (from, to) = (source.join(&entry.path), dir.join(&entry.path));
         match entry.bytes {
-            Some(_) => copy_file(&from, &to, entry.modified_ms, &pace),
+            Some(_) => copy_file(&from, &*disk, &to, entry.modified_ms, &pace),
             None => disk.create_dir(&to),
         }
         .with_context(|| format!("cannot copy {} to {}", from.path().display(), to.display()))?;
@@ -204,9 +190,15 @@ fn copy_all(
     finish(&*disk, entries, dir).with_context(cannot_write)
 }
 
-fn copy_file(from: &Location, to: &Path, modified_ms: i64, pace: &dyn Fn(u64)) -> std::io::Result<()> {
+fn copy_file(
+    from: &Location,
+    disk: &dyn Disk,
+    to: &Path,
+    modified_ms: i64,
+    pace: &dyn Fn(u64),
+) -> std::io::Result<()> {
     let source = from.disk().open(from.path(), Access::Read)?;
-    let target = RealDisk::new().open(to, Access::Replace)?;
+    let target = disk.open(to, Access::Replace)?;
     let mut chunk = vec![0; CHUNK_BYTES.min(source.len()? as usize)];
     let mut position = 0;
     while let count @ 1.. = source.read_at(&mut chunk, position)? {

@@ -1,4 +1,4 @@
-//! `klamm restore`: writes the topics of a backup into a cluster.
+//! `klamm restore`: writes the topics of a backup into a cluster or a log directory.
 
 mod download;
 mod execution;
@@ -8,35 +8,39 @@ mod retention;
 mod summary;
 mod target_state;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use klamm_cli_base::args::{Connection, parse_property};
+use klamm_cli_base::args::{Connection, Target, parse_property};
+use klamm_cli_base::buckets::{locate, reject_download, require_local};
 use klamm_cli_base::directory::open_directory;
+use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::times::parse_utc;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::contents::{self, Choice};
+use klamm_directory::require_log_directory;
 use klamm_types::{Clock as _, SystemClock, TopicName};
 use plan::Plan;
 
+use crate::backup::{is_unused_backup, reject_nested};
 use crate::copying::{AccessArgs, CopyArgs, SelectionArgs, time_text};
 
 const WORKER_THREADS: usize = 2;
 
-/// Restore topics, group offsets, ACLs and quotas from a backup into a cluster.
+/// Restore topics, group offsets, ACLs and quotas from a backup into a cluster or a log directory.
 ///
 /// Into klamm, every record keeps its offset. Into other Kafka clusters, the committed records are produced again and
 /// the offsets of groups are translated. A restore that was interrupted continues when it is run again, and a later one
 /// tops up topics that nobody has written to. Without --execute, only the plan is shown.
 ///
-/// With -d, a backup in a bucket is copied into a new local directory, which 'klamm serve' can serve.
+/// With -d, other commands can use the directory meanwhile. A whole backup in a bucket is downloaded file by file if the directory is new.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the backup is damaged.
 
 Examples:
-  klamm restore s3://backups/prod -d data
+  klamm restore safe -d data-restored
   klamm restore /backup/prod -b new1:9092
   klamm restore /backup/prod -b new1:9092 --execute
   klamm restore /backup/prod -b prod1:9092 orders --until 2026-03-01T09:30Z --as orders-before --execute
@@ -144,8 +148,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         // Cached blocks would fragment the heap.
         klamm_storage::disk::return_allocations_from(1);
     }
-    let outcome = match args.connection.dir.as_ref().filter(|_| is_bucket) {
-        Some(dir) => download::run(args, dir, output),
+    if let Target::Dir(dir) = args.connection.target()? {
+        check_target(&args.directory, &dir)?;
+    }
+    let download =
+        args.connection.dir.as_ref().filter(|_| is_bucket).map(|dir| (locate(&args.directory), dir));
+    let outcome = match download.filter(|(source, dir)| download::applies(args, source, dir)) {
+        Some((source, dir)) => download::run(args, &source, dir, output),
         None => block_on(WORKER_THREADS, restore(args, until, output)),
     };
     match outcome {
@@ -161,6 +170,24 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
 }
 
+fn check_target(source: &Path, target: &Path) -> anyhow::Result<()> {
+    require_local(target)?;
+    if !klamm_bucket::is_bucket(source) && is_unused_backup(target)? && !is_unused_backup(source)? {
+        return Err(usage(format!(
+            "{} is a backup, which a restore into it would end; write 'klamm restore BACKUP -d TARGET'",
+            target.display()
+        )));
+    }
+    reject_nested(target, source)
+}
+
+/// An empty directory that stands for a new target while only the plan is shown, so that the target is not created.
+fn stand_in(args: &Args) -> anyhow::Result<Option<tempfile::TempDir>> {
+    let Target::Dir(dir) = args.connection.target()? else { return Ok(None) };
+    reject_download(&dir)?;
+    Ok((!args.execute && require_log_directory(&dir).is_err()).then(tempfile::tempdir).transpose()?)
+}
+
 async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyhow::Result<Exit> {
     let choice = Choice {
         selection: &args.selection.selection(),
@@ -170,24 +197,36 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
         takes_earlier_offsets: args.earlier_offsets,
     };
     let contents = contents::read(open_directory(&args.directory)?, choice)?;
+    let stand_in = stand_in(args)?;
+    let mut connection = args.connection.clone();
+    connection.dir = stand_in.as_ref().map(|dir| dir.path().to_owned()).or(connection.dir);
+    let purpose = if args.execute { Purpose::Writing } else { Purpose::Reading };
     // Unlike a short command, a restore waits for an election, and for a broker that restarts while it writes.
     let is_limited = args.connection.timeout.is_given;
-    let connected = args.connection.cluster_with(output, |options| {
+    let connected = connection.open_for(purpose, output, |options| {
         options.leader_timeout = options.leader_timeout.filter(|_| is_limited);
         options.unresponsive_timeout = options.unresponsive_timeout.filter(|_| is_limited || !args.execute);
     });
-    let plan = Plan::new(args, until, contents, connected.await?).await?;
+    let (cluster, embedded) = connected.await?;
+    let plan = Plan::new(args, until, contents, cluster).await?;
     summary::announce(&plan, output);
-    if !args.execute || plan.is_rejected() {
-        summary::print(&plan, None, args.copy.json, output)?;
-        if plan.is_rejected() {
-            output.info("nothing was restored");
-        } else {
-            output.info("nothing was restored: add --execute to restore");
-        }
-        return Ok(Exit::failed_if(plan.is_rejected()));
+    let outcome = if args.execute && !plan.is_rejected() {
+        Some(execution::execute(args, &plan, output).await?)
+    } else {
+        None
+    };
+    // The records must be on disk before they are reported as restored.
+    if let Some(embedded) = embedded {
+        embedded.stop().await?;
     }
-    let outcome = execution::execute(args, &plan, output).await?;
-    summary::print(&plan, Some(&outcome), args.copy.json, output)?;
+    summary::print(&plan, outcome.as_ref(), args.copy.json, output)?;
+    let Some(outcome) = outcome else {
+        output.info(if plan.is_rejected() {
+            "nothing was restored"
+        } else {
+            "nothing was restored: add --execute to restore"
+        });
+        return Ok(Exit::failed_if(plan.is_rejected()));
+    };
     Ok(outcome.exit())
 }

@@ -61,20 +61,21 @@ type Started = Result<Option<(RunningNode, LockHolder)>, EmbeddedError>;
 
 impl Broker {
     /// Starts a broker without a listener in the background, unless another process gets the lock first.
-    pub(super) fn start(dir: &Path) -> Result<Self, EmbeddedError> {
-        Self::without_listener(dir, Expiry::OfEarlierRecords)
+    pub(super) fn start(dir: &Path, only_reads: bool) -> Result<Self, EmbeddedError> {
+        Self::without_listener(dir, only_reads, Expiry::OfEarlierRecords)
     }
 
     /// Like [`Self::start`], for a command that may already have written through another broker.
-    pub(super) fn succeed(dir: &Path) -> Result<Self, EmbeddedError> {
-        Self::without_listener(dir, Expiry::BySizeOnly)
+    pub(super) fn succeed(dir: &Path, only_reads: bool) -> Result<Self, EmbeddedError> {
+        Self::without_listener(dir, only_reads, Expiry::BySizeOnly)
     }
 
-    fn without_listener(dir: &Path, expiry: Expiry) -> Result<Self, EmbeddedError> {
+    fn without_listener(dir: &Path, only_reads: bool, expiry: Expiry) -> Result<Self, EmbeddedError> {
         if let Some(unwritable) = unwritable_partition(dir) {
             return Err(unwritable.into());
         }
-        let options = NodeOptions::new(config(dir, Layers::default())?);
+        let config = config(dir, Layers::default())?;
+        let options = NodeOptions::new(if only_reads { config.for_reader() } else { config });
         let dir = dir.to_owned();
         Self::spawn(expiry, async move || {
             LockHolder::try_start(NodeOptions { listens: false, ..options })

@@ -41,6 +41,7 @@ pub struct EmbeddedBroker {
 
 struct Connector {
     dir: PathBuf,
+    only_reads: bool,
     /// Makes `dir` mean the same directory for the whole command, from the moment that it exists.
     kept: OnceLock<Arc<OpenDirectory>>,
     failures: FailureWatch,
@@ -57,9 +58,9 @@ struct Connector {
 
 impl EmbeddedBroker {
     /// Connects to the process that holds `dir`, or starts a broker on it; a new directory is formatted. Fails if the
-    /// lock holder does not respond for `timeout`.
-    pub async fn start(dir: &Path, timeout: Duration) -> Result<Self, EmbeddedError> {
-        let embedded = Self::new(dir, timeout, None);
+    /// lock holder does not respond for `timeout`. A command that `only_reads` starts no retention and no compaction.
+    pub async fn start(dir: &Path, timeout: Duration, only_reads: bool) -> Result<Self, EmbeddedError> {
+        let embedded = Self::new(dir, timeout, only_reads, None);
         suspension::register(&embedded.connector);
         embedded.connector.connect(Broker::start).await?;
         Ok(embedded)
@@ -70,14 +71,15 @@ impl EmbeddedBroker {
     pub async fn listening(dir: &Path, timeout: Duration) -> Result<(Self, String), EmbeddedError> {
         let mut broker = Broker::listening(dir, timeout)?;
         let address = broker.address().await?;
-        Ok((Self::new(dir, timeout, Some(broker)), address))
+        Ok((Self::new(dir, timeout, false, Some(broker)), address))
     }
 
-    fn new(dir: &Path, timeout: Duration, own: Option<Broker>) -> Self {
+    fn new(dir: &Path, timeout: Duration, only_reads: bool, own: Option<Broker>) -> Self {
         let kept = OpenDirectory::keep(dir).map_or_else(|_| OnceLock::new(), OnceLock::from);
         let clock = PausableClock::new(SystemClock::new());
         let connector = Connector {
             dir: dir.to_owned(),
+            only_reads,
             kept,
             failures: FailureWatch::begin(dir),
             turn: Mutex::new(()),
@@ -127,7 +129,7 @@ impl Connector {
     /// Connects to the broker in whichever process it runs; calls `start` if there is none.
     async fn connect(
         &self,
-        start: fn(&Path) -> Result<Broker, EmbeddedError>,
+        start: fn(&Path, bool) -> Result<Broker, EmbeddedError>,
     ) -> Result<Dialed, EmbeddedError> {
         let _turn = self.turn.lock().await;
         loop {
@@ -144,7 +146,7 @@ impl Connector {
             }
             let mut own = self.own.lock().await;
             self.check_failures()?;
-            *own = Some(start(&self.dir)?);
+            *own = Some(start(&self.dir, self.only_reads)?);
         }
     }
 
@@ -173,13 +175,14 @@ impl Connector {
                 return Ok(());
             }
             drop(own);
-            if self.other.request(Request::Sync).await?.is_some() {
+            // That request also applies retention.
+            if self.only_reads || self.other.request(Request::Sync).await?.is_some() {
                 return Ok(());
             }
             // A holder that was killed has left acknowledged records in the page cache.
             let mut own = self.own.lock().await;
             self.check_failures()?;
-            *own = Some(take_over(&self.dir)?);
+            *own = Some(take_over(&self.dir, false)?);
         }
     }
 
@@ -214,10 +217,10 @@ impl Dial for Connector {
 
 /// Starts a broker in place of one that has exited. A directory that was removed meanwhile is not recreated: it would
 /// lack the acknowledged records.
-fn take_over(dir: &Path) -> Result<Broker, EmbeddedError> {
+fn take_over(dir: &Path, only_reads: bool) -> Result<Broker, EmbeddedError> {
     let reader = DirectoryReader::open(RealDisk::new(), dir)?;
     if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
         return Err(EmbeddedError::NotLogDirectory(dir.to_owned()));
     }
-    Broker::succeed(dir)
+    Broker::succeed(dir, only_reads)
 }

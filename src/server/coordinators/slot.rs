@@ -282,7 +282,7 @@ impl<S: Shard> Slot<S> {
             }
             let step = if active.expires_at_ms <= now_ms {
                 active.expires_at_ms = now_ms + S::expiry_interval_ms(&self.core.config()).max(1);
-                if self.core.directories.holds_records() { Step::Tick } else { Step::Expire }
+                if self.core.holds_records() { Step::Tick } else { Step::Expire }
             } else {
                 Step::Tick
             };

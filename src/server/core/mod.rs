@@ -8,6 +8,7 @@ pub(crate) mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
@@ -43,6 +44,8 @@ pub struct Core {
     pub inter_broker_options: ConnectionOptions,
     /// In the broker of a command, each log as it was at the start, by topic id and partition.
     pub(crate) command_start: Option<BTreeMap<(Uuid, i32), LogAtStart>>,
+    /// Whether a command that only reads has started this broker, and no other has written through it.
+    pub(crate) has_only_readers: AtomicBool,
     pub(crate) config: ArcSwap<BrokerConfig>,
     /// Notified after `config` has changed.
     pub(crate) reconfigured: watch::Sender<()>,
@@ -79,6 +82,19 @@ impl Absence {
 }
 
 impl Core {
+    /// Whether nothing expires and nothing is compacted: in a backup that is served, and in the source of `backup -d`.
+    pub(crate) fn holds_records(&self) -> bool {
+        self.has_only_readers.load(Ordering::Relaxed) || self.directories.holds_records()
+    }
+
+    /// A writer relies on retention, whichever command runs its broker.
+    #[inline]
+    pub(crate) fn note_writer(&self) {
+        if self.has_only_readers.load(Ordering::Relaxed) {
+            self.has_only_readers.store(false, Ordering::Relaxed);
+        }
+    }
+
     /// The latest committed metadata.
     pub fn image(&self) -> Arc<Image> {
         self.controller.image()

@@ -63,6 +63,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
             config.tier.url.is_none() && !config.is_command(),
             Arc::clone(clock),
         ),
+        has_only_readers: config.is_of_reader().into(),
         command_start: config.is_command().then(|| logs_at_start(&partitions)),
         partitions,
         directories: Arc::clone(directories),

@@ -41,6 +41,7 @@ impl RunningBroker {
     /// Flushes everything that has been acknowledged, and frees the space of deleted topics and records. With
     /// `retention`, also applies retention.
     pub fn sync(&mut self, retention: bool) -> Work<Result<(), StorageError>> {
+        self.broker.core.note_writer();
         self.work(move |broker| async move {
             settle(&broker).await?;
             let core = Arc::clone(&broker.core);

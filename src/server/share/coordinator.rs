@@ -39,7 +39,7 @@ impl ShareCoordinator {
         for slot in self.all() {
             let end = || slot.partition.peek_log(Log::log_end_offset);
             let records = end() - slot.partition.peek_log(Log::log_start_offset);
-            if records <= COMMAND_RECORDS_MAX || self.core.directories.holds_records() {
+            if records <= COMMAND_RECORDS_MAX || self.core.holds_records() {
                 continue;
             }
             while slot.is_loading() && !self.core.is_stopping() {

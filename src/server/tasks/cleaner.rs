@@ -161,7 +161,7 @@ impl Cleaner {
     /// The logs that are dirty enough to be cleaned.
     fn due(&self) -> Vec<(Arc<Partition>, Dirtiness)> {
         let mut due: Vec<(Arc<Partition>, Dirtiness)> = Vec::new();
-        if self.core.directories.holds_records() {
+        if self.core.holds_records() {
             return due;
         }
         for partition in self.core.partitions.all() {

@@ -196,7 +196,7 @@ fn work(core: &Core, job: Job) {
 /// applies retention. Blocks.
 pub fn free_space(core: &Core, retention: Option<Expiry>) {
     let now_ms = core.clock.now_ms();
-    let retention = retention.filter(|_| !core.directories.holds_records());
+    let retention = retention.filter(|_| !core.holds_records());
     let mut trimmed = Vec::new();
     for partition in core.partitions.all() {
         let is_trimmed = partition.with_log(-1, |log| {
@@ -234,7 +234,7 @@ fn retain_all(core: &Core, expiry: Expiry, now_ms: i64) {
     let is_deferred = expiry == Expiry::OfEarlierRecords && has_extended_retention(core);
     let expiry = if is_deferred { Expiry::BySizeOnly } else { expiry };
     let mut due = Vec::new();
-    let is_held = core.directories.holds_records();
+    let is_held = core.holds_records();
     // A backup loses only what DeleteRecords has asked for.
     let expire = |log: &mut Log, kept_from| {
         if is_held {

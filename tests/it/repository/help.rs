@@ -5,8 +5,8 @@ use std::process::Command;
 
 use crate::support::{KLAMM, klamm, run};
 
-/// These do not end soon, or need a terminal or a bucket.
-const NOT_RUN: [&str; 7] = ["serve", "tail", "registry", "restore", "bench", "users add", "users passwd"];
+/// These do not end soon, or need a terminal.
+const NOT_RUN: [&str; 6] = ["serve", "tail", "registry", "bench", "users add", "users passwd"];
 /// The group, the transaction and the user that the examples name.
 const SETUP: &str = "echo a:1 | klamm produce orders -K : --transactional-id import -d data
     klamm consume orders -g billing -e -d data; echo a-long-password | klamm users add anna -d data";
@@ -28,7 +28,8 @@ fn the_first_example_of_each_summary_works_on_a_directory() {
         format!("{}:{}", Path::new(KLAMM).parent().unwrap().display(), std::env::var("PATH").unwrap());
     let shell = |line: &str| {
         let output = run(Command::new("sh").args(["-ec", line]).current_dir(&dir).env("PATH", &search));
-        assert_eq!(output.code, Some(0), "{line}: {}", output.err);
+        // 4 is the answer no.
+        assert!(matches!(output.code, Some(0 | 4)), "{line}: {}", output.err);
     };
     shell(SETUP);
     for path in paths(&klamm_cli::command(), "") {

@@ -43,7 +43,8 @@ fn a_tier_alone_is_restored_without_groups() {
     let restored = user.run("restore s3://b/p --execute");
     assert!(restored.err.contains("no backup"), "{restored:?}");
     assert_eq!(user.run("consume t -e").succeeded(), lines(0..200));
-    assert!(scene.offline("restore s3://b/p -d DIR-copy --execute").failed(1).contains("has a tier"));
+    scene.offline("restore s3://b/p -d DIR-copy --execute").succeeded();
+    assert_eq!(scene.offline("consume t -e -d DIR-copy").succeeded(), lines(0..200));
 }
 
 #[test]

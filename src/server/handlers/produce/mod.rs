@@ -124,6 +124,7 @@ struct Batch {
 
 impl Job {
     fn new(broker: &Arc<Broker>, call: Call, request: &ProduceRequest) -> Self {
+        broker.core.note_writer();
         let rejected = reject_whole(request, &call.authorization);
         let mut job = Self {
             transactional_id: request.transactional_id.as_ref().map(Str::detached),

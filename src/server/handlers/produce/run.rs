@@ -67,6 +67,7 @@ struct Run {
 /// [`super::handle`] or another handler.
 pub fn serve(broker: &Arc<Broker>, session: &mut Session, mut frames: Frames) -> Option<Vec<Served>> {
     let mut next = Some(read(session, &mut frames)?);
+    broker.core.note_writer();
     let mut served = Vec::new();
     while let Some(decoded) = next.take() {
         let call = decoded.call(broker, &session.peer);

@@ -206,8 +206,7 @@ impl Round<'_> {
         let image = self.core.image();
         let is_restored =
             image.topic_by_id(self.key.topic_id).is_none_or(|it| it.mirror_state() == MirrorState::Restore);
-        let expires =
-            self.config.cleanup_policy.delete && !is_restored && !self.core.directories.holds_records();
+        let expires = self.config.cleanup_policy.delete && !is_restored && !self.core.holds_records();
         let manifest = Arc::clone(&claim.manifest);
         let start = self.with_log(|log| {
             if expires && log.log_start_offset().0 >= manifest.end_offset {

@@ -146,7 +146,7 @@ impl<'a> Round<'a> {
             Ok((log.first_segment_base_offset(), log.locally_retained_from(retention, now_ms)?))
         };
         let (first, retained_from) = self.with_log(look)?;
-        if retained_from <= first || self.core.directories.holds_records() {
+        if retained_from <= first || self.core.holds_records() {
             return Ok(true);
         }
         let limit_by = |manifest: Option<&TierManifest>, log: &Log| {

@@ -1,6 +1,7 @@
 //! Any number of commands on one log directory, as real processes: takeovers, who may take part, and housekeeping.
 
 mod access;
+mod backups;
 mod continuing;
 mod defaults;
 mod failures;

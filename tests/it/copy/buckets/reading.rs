@@ -60,16 +60,17 @@ fn commands_print_for_a_bucket_what_they_print_for_its_download() {
 }
 
 #[test]
-fn a_download_is_served_and_needs_an_empty_directory_and_the_flag() {
+fn a_whole_backup_is_downloaded_and_a_part_of_it_restored() {
     let scene = Scene::backed_up();
     let dir = tempfile::tempdir().unwrap();
-    let mut by_variable = scene.bucket.command("restore s3://b/p --execute");
-    run(by_variable.env("KLAMM_DIR", dir.path())).failed(2);
     let restore = format!("restore s3://b/p -d {} --execute", dir.path().display());
-    assert!(scene.run(&format!("{restore} t")).failed(2).contains("whole directory"));
     let report = &scene.run(&format!("{restore} --json")).json()[0];
     assert!(report["bucket"]["requests"].as_u64() > Some(0), "{report}");
-    assert!(scene.run(&restore).failed(1).contains("is not empty"));
+    assert!(report["files"].as_u64() > Some(0), "{report}");
+    let other = tempfile::tempdir().unwrap();
+    let target = format!("-d {}", other.path().display());
+    assert_eq!(scene.run(&format!("restore s3://b/p t --execute {target}")).code, Some(0));
+    assert_eq!(sorted(&scene.run(&format!("{CONSUME} {target}"))), sorted(&scene.at_source(CONSUME)));
     let served = Server::on(dir, &[]);
     for line in [CONSUME, "groups export g"] {
         let copy = scene.run(&format!("{line} -b {}", served.address()));

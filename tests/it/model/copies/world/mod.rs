@@ -356,7 +356,11 @@ impl World {
             *seed = seed.wrapping_add(1);
             bucket.fail_at_random(*seed);
         }
-        self.has_gap |= self.copy(&line)?;
+        if self.next_number.is_multiple_of(2) && self.shared_source.is_none() && !self.has_tier {
+            self.back_up_directory(&line)?;
+        } else {
+            self.has_gap |= self.copy(&line)?;
+        }
         let source = self.backed_up.insert(self.source.clone()).clone();
         self.shell.must("klamm verify $safe")?;
         // A reader of the files stops at the open transaction.
@@ -370,6 +374,19 @@ impl World {
             self.check_other_readers(&name, &lines_of(&output), "-d $safe")?;
         }
         Ok(())
+    }
+
+    /// With `-d` in place of `-b`. The source's broker runs only if a transaction needs it.
+    fn back_up_directory(&mut self, line: &str) -> Checked {
+        if !self.has_open_transaction {
+            self.shell.must("kill $source; wait $source")?;
+        }
+        self.has_gap |= self.copy(&line.replace(SOURCE, "-d source.data"))?;
+        if self.has_open_transaction {
+            Ok(())
+        } else {
+            self.start_broker("source", &self.source.defaults.clone())
+        }
     }
 
     /// They must agree with the `lines` that `consume` has read from `place`.
@@ -397,12 +414,17 @@ impl World {
     fn restore(&mut self, produces: bool) -> Checked {
         let Some(backed_up) = self.backed_up.clone() else { return Ok(()) };
         let (name, flag) = if produces { ("produced", " --produce") } else { ("spare", "") };
-        let target = format!("-b ${name}_address");
+        let mut target = format!("-b ${name}_address");
         if self.shell.path(&format!("{name}.data")).exists() {
             // No group is moved backward.
             self.shell.run(&format!("klamm groups delete {}g --execute {target} {TIMEOUT}", self.prefix))?;
         } else {
             self.start_target(name)?;
+        }
+        let is_stopped = self.next_number % 4 < 2 && !self.has_tier;
+        if is_stopped {
+            self.shell.must(&format!("kill ${name}; wait ${name}"))?;
+            target = format!("-d {name}.data");
         }
         let mut line = format!("klamm restore $safe{flag} --execute {target} {TIMEOUT}");
         let mut output = self.shell.run(&line)?;
@@ -416,6 +438,9 @@ impl World {
         }
         if output.code != 0 {
             return Err(Violation::new("a restore fails without a reason", &output));
+        }
+        if is_stopped {
+            self.start_target(name)?;
         }
         self.check(name, &backed_up, backed_up.consumed.is_some())
     }
