@@ -150,7 +150,7 @@ pub struct Args {
     group: Option<String>,
 
     /// With -g, when to commit. That is after records are printed (at least once), before (at most once), or never
-    #[arg(long, value_name = "WHEN", requires = "group", help_heading = POSITION_HEADING)]
+    #[arg(long, value_name = "WHEN", requires = "group", hide_short_help = true, help_heading = POSITION_HEADING)]
     commit: Option<CommitWhen>,
 
     /// Keep the position in this file, without a group. Reading continues where the last run with this file ended, and
