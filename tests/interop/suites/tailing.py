@@ -19,9 +19,15 @@ def targets(broker: KafkaBroker) -> list[tuple[str, str | Path]]:
     return [("-b", broker.bootstrap), ("-d", broker.log_dir)]
 
 
+def create(broker: KafkaBroker, topic: str, partitions: int) -> None:
+    """Waits until each leader answers. Otherwise kcat may have to send its first batch again, behind the later ones."""
+    klamm_out("topics", "create", topic, "-p", partitions, "-b", broker.bootstrap)
+    klamm_out("count", topic, "-b", broker.bootstrap)
+
+
 def history(broker: KafkaBroker, topic: str) -> str:
     """Creates a topic, and returns three values for each key."""
-    klamm_out("topics", "create", topic, "-p", 5, "-b", broker.bootstrap)
+    create(broker, topic, 5)
     return "".join(f"{key}:{key} {version}\n" for version in range(3) for key in KEYS)
 
 
@@ -46,7 +52,7 @@ def keys_of_kcat(broker: KafkaBroker) -> None:
 
 
 def last_records(broker: KafkaBroker) -> None:
-    klamm_out("topics", "create", "tailed", "-p", 3, "-b", broker.bootstrap)
+    create(broker, "tailed", 3)
     for turn in range(6):
         kcat(broker, "-P", "-t", "tailed", "-p", turn % 3, given="".join(f"{turn * 100 + line}\n" for line in range(100)))
     for target in targets(broker):
