@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use klamm_controller::quorum::RoleName;
-use klamm_metadata::{Image, PartitionRegistration, Replay};
+use klamm_metadata::{Image, LeaderRecoveryState, PartitionRegistration, Replay};
 use klamm_record::Batch;
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -295,11 +295,13 @@ fn check_change(
         let last = &then.last_known_elr;
         // The change that completes a move may take the old leader away and the last new replica in.
         let moved = then.replicas != now.replicas && now.adding_replicas.is_empty();
+        let stays_clean =
+            [then.leader_recovery_state, LeaderRecoveryState::Recovered].contains(&now.leader_recovery_state);
         elects_uncleanly
             || then.isr.contains(id)
             || then.eligible_leader_replicas.contains(id)
             || last.contains(id)
-            || (moved && now.isr.contains(id) && now.leader_recovery_state == then.leader_recovery_state)
+            || (moved && now.isr.contains(id) && stays_clean)
     };
     let comes_in = now.isr.iter().filter(|id| !then.isr.contains(id) && now.leader != **id);
     let is_active = |id: &i32| after.broker(*id).is_some_and(|it| !it.fenced && !it.in_controlled_shutdown);

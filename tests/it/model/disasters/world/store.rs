@@ -76,8 +76,13 @@ impl World {
     pub(super) fn go_back(&mut self, choice: usize) {
         let (objects, folder) = (self.objects(), self.folder());
         let Some(key) = objects.keys(&folder).filter(|key| is_manifest(key)).last() else { return };
-        let earlier: Vec<&Vec<u8>> =
-            objects.versions[key].iter().filter(|it| **it != objects.current[key]).collect();
+        let mut earlier: Vec<&Vec<u8>> = Vec::new();
+        for version in &objects.versions[key] {
+            // Going back abandons the versions in between. The broker deletes their objects once it has uploaded those records again.
+            earlier.truncate(earlier.iter().position(|it| *it == version).unwrap_or(usize::MAX));
+            earlier.push(version);
+        }
+        earlier.retain(|it| **it != objects.current[key]);
         if self.may_harm() && !earlier.is_empty() {
             let version = earlier[choice % earlier.len()];
             let (number, end) = (field(version, "number"), field(version, "end_offset"));
