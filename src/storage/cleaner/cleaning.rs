@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klamm_record::{BatchError, BatchHeader, BatchRef};
+use klamm_record::{BatchError, BatchHeader, BatchRef, empty_batch};
 use klamm_types::{Offset, TopicPartition};
 
 use super::conversion::Conversion;
@@ -17,6 +17,7 @@ use super::transactions::CleanedTransactionMetadata;
 use super::{CleanError, CleaningLimits, CompactionRules};
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
+use crate::gaps::shows_compaction;
 use crate::log::{Log, Replacement, SourceSegment};
 use crate::log_files::{LogLocation, Suffix};
 use crate::scan::{ScannedBatch, Scanner};
@@ -84,6 +85,8 @@ struct Output {
     segment: Segment,
     transactions: Option<Arc<dyn DiskFile>>,
     aborted: Vec<AbortedTransaction>,
+    /// The end of its batches, as long as they show no sign of compaction.
+    intact_end: Option<Offset>,
 }
 
 #[derive(Debug)]
@@ -204,7 +207,12 @@ impl Cleaning {
             Phase::Open(base, at) => {
                 let may_abort = !self.aborted.is_empty();
                 let (segment, transactions) = log.create_cleaned(base, may_abort, self.now_ms)?;
-                self.outputs.push(Output { segment, transactions, aborted: Vec::new() });
+                self.outputs.push(Output {
+                    segment,
+                    transactions,
+                    aborted: Vec::new(),
+                    intact_end: Some(base),
+                });
                 self.phase = Phase::Copy(at);
             }
             Phase::Swap => self.swap(log)?,
@@ -370,16 +378,32 @@ impl Cleaning {
         if let (Some(aborted), Some(output)) = (filtered.aborted, self.outputs.last_mut()) {
             output.aborted.push(aborted);
         }
+        if self.retained.len() == before && self.would_look_truncated(&batch.header) {
+            self.retained.extend_from_slice(&empty_batch(&batch.header));
+        }
         let size = (self.retained.len() - before) as u64;
         if size > 0 {
-            let max_timestamp_ms = BatchHeader::parse(&self.retained[before..])?.max_timestamp_ms;
+            let header = BatchHeader::parse(&self.retained[before..])?;
+            if let Some(output) = self.outputs.last_mut() {
+                let is_intact = output.intact_end == Some(header.base_offset) && !shows_compaction(&header);
+                output.intact_end = is_intact.then(|| header.next_offset());
+            }
             self.marks.push(BatchIndexInfo {
                 size,
                 last_offset: batch.header.last_offset(),
-                max_timestamp_ms,
+                max_timestamp_ms: header.max_timestamp_ms,
             });
         }
         Ok(())
+    }
+
+    /// Whether dropping this batch would leave a segment that lacks only its end. If the round does not move the cleaner point
+    /// past that gap, as after a crash, it could not be told from a loss.
+    fn would_look_truncated(&self, dropped: &BatchHeader) -> bool {
+        let end = dropped.next_offset();
+        end > self.done.first_dirty_offset
+            && self.group().last().is_some_and(|segment| segment.end == end)
+            && self.outputs.last().is_some_and(|output| output.intact_end > Some(output.segment.base))
     }
 
     /// Appends the buffered batches to the current output segment.

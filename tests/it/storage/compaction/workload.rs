@@ -339,23 +339,32 @@ fn state(id: i64, base_sequence: i32, is_transactional: bool) -> ProducerState {
     ProducerState { id: ProducerId(id), epoch: ProducerEpoch(0), base_sequence, is_transactional }
 }
 
+fn run_workload(seed: u64) {
+    eprintln!("seed {seed}");
+    let mut run = Run::new(Random::from_seed(seed));
+    for _ in 0..300 {
+        run.step();
+    }
+    for index in 0..3 {
+        run.end_transaction(index);
+    }
+    run.check();
+    run.clean();
+    run.check();
+    run.restart();
+    run.check();
+}
+
 #[test]
 fn random_workloads_leave_what_a_plain_map_holds() {
     let mut seed = Random::new().seed;
     for _ in 0..seeds(SEEDS) {
         seed = seed.wrapping_add(0x9e37_79b9);
-        eprintln!("seed {seed}");
-        let mut run = Run::new(Random::from_seed(seed));
-        for _ in 0..300 {
-            run.step();
-        }
-        for index in 0..3 {
-            run.end_transaction(index);
-        }
-        run.check();
-        run.clean();
-        run.check();
-        run.restart();
-        run.check();
+        run_workload(seed);
     }
+}
+
+#[test]
+fn the_gap_that_a_partial_round_leaves_is_not_taken_for_a_loss() {
+    run_workload(1_798_656_092_065_130_137);
 }
