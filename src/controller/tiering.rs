@@ -54,7 +54,8 @@ pub(super) fn check_not_tiered(image: &Image, topic: &Topic) -> Result<(), ApiEr
         return Ok(());
     }
     let message = format!(
-        "Topic {} is tiered, so it cannot be cut or become a copy; use another name for the copy.",
+        "Topic {} is tiered, so it cannot be cut or become a copy; use another name for the copy, or save the topic with \
+         'klamm backup' and then delete it.",
         topic.name
     );
     Err(ApiError::new(ErrorCode::PolicyViolation, message))

@@ -28,7 +28,6 @@ mod dispatch;
 mod groups;
 mod handlers;
 mod inter_broker;
-mod lists;
 mod metrics;
 mod quorum;
 mod request;
@@ -45,7 +44,6 @@ pub use self::access::certificates::{Certificates, ListenerTlsError, OutgoingOpt
 pub use self::access::connection_limits;
 pub use self::core::Core;
 pub use self::inter_broker::channel::inter_broker_address;
-pub use self::lists::abbreviated_list;
 pub use self::metrics::{MetricsListener, MetricsSource, metric_definitions};
 pub use self::quorum::ControllerService;
 pub use self::quorum::listener::{ControllerListener, ControllerRuntime};

@@ -52,8 +52,8 @@ impl Owner {
             return Ok(());
         }
         Err(BucketError::Rejected(format!(
-            "it is the tier of cluster {}, and this is {cluster_id}; give a prefix of its own, and use 'klamm restore' to get \
-             that cluster's records",
+            "it is the tier of cluster {}, and this is {cluster_id}; give a prefix of its own, delete the file tier-url \
+             in each log directory, and use 'klamm restore' to get that cluster's records",
             self.cluster_id
         )))
     }

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
-use klamm_server::{AbsentDirectory, abbreviated_list};
-use klamm_types::{Offset, TopicPartition, Uuid};
+use klamm_server::AbsentDirectory;
+use klamm_types::{Offset, TopicPartition, Uuid, abbreviated_list};
 use thiserror::Error;
 
 /// Why serving the directories would lose or hide records.

@@ -47,7 +47,7 @@ pub enum StartError {
     /// A misspelled address would divide the records between two tiers.
     #[error(
         "the directory has tiered topics in {found}, but {requested} is configured (--tier, klamm.tier.url). If that has \
-        all objects of the old address, delete {}", path.display()
+        all objects of the old address, or this cluster has never uploaded to the old one, delete {}", path.display()
     )]
     Tier { found: String, requested: String, path: std::path::PathBuf },
     /// A new directory is to join a cluster, and no id is available.

@@ -2,9 +2,7 @@
 
 use std::fmt;
 
-use klamm_types::{TopicPartition, Uuid};
-
-use crate::lists::abbreviated_list;
+use klamm_types::{TopicPartition, Uuid, abbreviated_list};
 
 /// A log directory that holds partitions according to the metadata, but that the node was not started with.
 #[derive(Debug)]

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use klamm_bucket::{PartitionKey, Tier};
 use klamm_metadata::{Image, TierUse};
+use klamm_types::abbreviated_list;
 
 use super::Shared;
 use crate::core::remote::TierError;
-use crate::lists::abbreviated_list;
 
 impl Shared {
     /// The tier, once it is known to be safe for this cluster's writes.
@@ -40,7 +40,8 @@ impl Shared {
             return Err(TierError::Cluster(why));
         } else if let Some(source) = tier.backup_source()?.filter(|id| *id != self.core.cluster_id) {
             return Err(TierError::Cluster(format!(
-                "it has a backup of cluster {source}, and this is {}; give every node a prefix of its own",
+                "it has a backup of cluster {source}, and this is {}; give every node a prefix of its own, and \
+                 delete its tier-url files",
                 self.core.cluster_id
             )));
         }
@@ -75,7 +76,8 @@ impl Shared {
         self.core.remote.note_unknown_folders(in_use.len());
         Err(TierError::Cluster(format!(
             "it is the tier of an earlier cluster: it has {}, which this cluster's metadata does not know. Nothing there is \
-             changed. Give every node a prefix of its own, and get the records with 'klamm restore {}'",
+             changed. Give every node a prefix of its own, delete its tier-url files, and get the records with \
+             'klamm restore {}'",
             abbreviated_list(in_use.iter().map(|key| &key.partition)),
             tier.url().display()
         )))

@@ -7,13 +7,12 @@ use std::time::Duration;
 
 use klamm_bucket::{PartitionKey, Unwanted};
 use klamm_metadata::{Image, TierUse};
-use klamm_types::{Uuid, duration_of_ms};
+use klamm_types::{Uuid, abbreviated_list, duration_of_ms};
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
 use super::Shared;
 use crate::core::remote::TierError;
-use crate::lists::abbreviated_list;
 
 pub(super) struct Sweep {
     shared: Arc<Shared>,
