@@ -97,8 +97,8 @@ pub use tls::{
 };
 pub use tokens::TokenConfig;
 pub use topic::{
-    CLEANUP_POLICY, CleanupPolicy, CompressionSetting, IgnoredSetting, MessageTimestampType, TopicConfig,
-    consequence_for_topics,
+    CLEANUP_POLICY, CleanupPolicy, CompressionSetting, IgnoredSetting, MessageTimestampType, RETENTION_KEYS,
+    TopicConfig, consequence_for_topics, deletes_more,
 };
 pub use transactions::TransactionSettings;
 pub use units::{valid_units, without_unit};

@@ -79,6 +79,24 @@ impl RecordedDefaults {
         let recorded = unset.filter_map(|(name, _)| self.settings.get_key_value(name));
         recorded.map(|(name, value)| format!("{name}={value}")).collect()
     }
+
+    /// The retentions of records and of committed offsets that `config` does not set, and that are longer than Kafka's defaults.
+    pub fn longer_retention(&self, config: &BrokerConfig) -> BTreeMap<String, String> {
+        let mut longer = self.settings.clone();
+        let is_of_records = |name: &str| broker_keys("retention.ms").iter().any(|(key, _)| *key == name);
+        longer.retain(|name, _| is_of_records(name) || name == OFFSETS_RETENTION);
+        if longer.is_empty() {
+            return longer;
+        }
+        let recorded = BrokerConfig::default().with_static(longer.clone());
+        let records_ms = |config: &BrokerConfig| config.topic_defaults.retention_ms.unwrap_or(i64::MAX);
+        let view = View { layers: config.layers(), overrides: &BTreeMap::new() };
+        let keeps_records = !view.is_set("retention.ms") && records_ms(&recorded) > records_ms(config);
+        let keeps_offsets = !config.layers().fixed.contains_key(OFFSETS_RETENTION)
+            && recorded.groups.offsets_retention_ms > config.groups.offsets_retention_ms;
+        longer.retain(|name, _| if is_of_records(name) { keeps_records } else { keeps_offsets });
+        longer
+    }
 }
 
 /// The broker keys that supply topic defaults, expire committed offsets, or turn compaction off.
@@ -133,6 +151,14 @@ impl BrokerConfig {
 
     pub fn is_command(&self) -> bool {
         self.layers().is_command
+    }
+
+    /// This configuration with further static settings, which are valid.
+    #[must_use]
+    pub fn with_static(self, settings: BTreeMap<String, String>) -> Self {
+        let mut layers = self.layers().clone();
+        layers.fixed.extend(settings);
+        self.rebuilt(layers).unwrap_or(self)
     }
 
     /// This configuration with the defaults that a directory has recorded.

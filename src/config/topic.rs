@@ -30,6 +30,19 @@ impl CleanupPolicy {
     }
 }
 
+/// The topic keys that decide which records are deleted.
+pub const RETENTION_KEYS: [&str; 3] = [CLEANUP_POLICY, "retention.ms", "retention.bytes"];
+
+/// Whether `value` deletes records that `other` keeps. `key` is one of [`RETENTION_KEYS`].
+pub fn deletes_more(key: &str, value: &str, other: &str) -> bool {
+    if key == CLEANUP_POLICY {
+        let [policy, other] = [value, other].map(CleanupPolicy::parse);
+        return (policy.delete && !other.delete) || (policy.compact && !other.compact);
+    }
+    let [limit, other] = [value, other].map(|limit| limit.parse::<u64>().unwrap_or(u64::MAX));
+    limit < other
+}
+
 /// The codec batches are stored in.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum CompressionSetting {

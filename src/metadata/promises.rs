@@ -52,6 +52,11 @@ impl Promises {
         self.features().filter(|(_, level)| is_in_force(*level)).find_map(|it| it.0.strip_prefix(KEEP_PREFIX))
     }
 
+    /// Whether this node is one for whose sake no broker applies the built-in retention.
+    pub fn is_keeper(&self, node_id: i32) -> bool {
+        self.0.get(&format!("{KEEP_PREFIX}{node_id}")).is_some_and(|level| is_in_force(*level))
+    }
+
     pub fn hold(&self) -> Hold {
         match self.0.get(HOLD) {
             None => Hold::None,

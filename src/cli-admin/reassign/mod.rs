@@ -8,6 +8,7 @@ mod assignment;
 mod blockers;
 mod cancel;
 mod plan;
+mod retention;
 mod run;
 mod snapshot;
 mod status;

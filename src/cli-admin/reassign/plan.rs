@@ -14,6 +14,7 @@ use klamm_types::{BrokerId, ByteSize, Order as _, TopicPartition, plural};
 
 use super::assignment::{Targets, to_json};
 use super::ids;
+use super::retention::warn_of_shorter;
 use super::snapshot::Sizes;
 
 /// Further rows of the summary are only counted.
@@ -100,6 +101,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             .json(&to_json(targets.iter().map(|(partition, replicas)| (partition, replicas.as_slice()))))?;
         if !args.quiet {
             explain(&placed, &brokers, &changes, output);
+            warn_of_shorter(&cluster, &metadata, &targets, output).await;
             match targets.len() - changes.len() {
                 0 if changes.is_empty() => output.info("no partition has to move"),
                 0 => {}

@@ -17,6 +17,7 @@ use klamm_types::{TopicPartition, parse_duration, plural};
 use super::assignment::{self, RequestedAssignments, Source, Targets};
 use super::blockers::awaited;
 use super::ids;
+use super::retention::warn_of_shorter;
 use super::snapshot::{Sizes, Snapshot};
 use super::throttle::{self, Moving, Rate};
 use super::throttle_removal::ThrottleRemoval;
@@ -105,6 +106,7 @@ async fn execute(
         output.error("nothing was changed");
         return Ok(Exit::Failed);
     }
+    warn_of_shorter(cluster, &snapshot.metadata, &targets, output).await;
     if let Some(path) = &args.rollback {
         write_rollback(path, &snapshot, &targets, output)?;
     }

@@ -8,8 +8,8 @@ use klamm_client::admin::{LogDir, Reassignment};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
 use klamm_types::{BrokerId, TopicPartition};
 
-/// How long to wait for one broker's DescribeLogDirs response.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for one broker's response.
+pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Replica sizes from DescribeLogDirs.
 #[derive(Debug, Clone, Default)]

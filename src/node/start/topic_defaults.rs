@@ -61,6 +61,9 @@ pub(super) fn apply(
         false => (!known.has_builtin_retention).then_some(true),
     };
     if !config.is_command() {
+        let (config, is_retention_kept) = defaults.with_omitted_retention(config, &known);
+        // The nodes that join do not have that retention.
+        let keeps = if is_retention_kept && !validated.is_alone { Some(true) } else { keeps };
         let recorded = defaults.of_serve(&config, &known);
         defaults.store(&recorded, stored.as_deref())?;
         return Ok((defaults.configure_serve(config, &known), keeps));
@@ -116,6 +119,30 @@ impl Defaults<'_> {
         self.validated.is_alone && registered.is_some_and(|broker| broker.endpoints.iter().all(is_default))
     }
 
+    /// Whether `serve` deletes after Kafka's seven days if no retention is set.
+    fn has_builtin_retention(&self, config: &BrokerConfig, known: &RecordedDefaults) -> bool {
+        if self.is_foreign { config.has_file() } else { known.has_builtin_retention }
+    }
+
+    /// Adds the longer retention that a standalone node had, also once it has grown into a cluster. Returns whether there is one.
+    fn with_omitted_retention(&self, config: BrokerConfig, known: &RecordedDefaults) -> (BrokerConfig, bool) {
+        let node_id = self.validated.node_id;
+        let was_standalone = self.image().brokers().keys().all(|id| *id == node_id)
+            || self.image().promises().is_keeper(node_id);
+        let omitted = known.longer_retention(&self.effective(&config));
+        if omitted.is_empty() || !was_standalone || !self.has_builtin_retention(&config, known) {
+            return (config, false);
+        }
+        for (key, value) in &omitted {
+            warn!(
+                "{} was last served with {key}={value}, which this start does not set. That retention still applies, until \
+                you set one with --config or --set",
+                self.dir.display()
+            );
+        }
+        (config.with_static(omitted), true)
+    }
+
     /// What `serve` records.
     fn of_serve(&self, config: &BrokerConfig, known: &RecordedDefaults) -> RecordedDefaults {
         // The user may have forgotten `--config`. A missing retention is harmless, since commands then apply none.
@@ -123,11 +150,7 @@ impl Defaults<'_> {
         let may_be_mistaken = missing.iter().any(|setting| !setting.starts_with("log.retention."));
         RecordedDefaults {
             settings: config.settings_to_record(),
-            has_builtin_retention: if self.is_foreign {
-                config.has_file()
-            } else {
-                known.has_builtin_retention
-            },
+            has_builtin_retention: self.has_builtin_retention(config, known),
             is_complete: !may_be_mistaken && (!self.is_foreign || self.is_backup || config.has_file()),
         }
     }
@@ -157,18 +180,23 @@ impl Defaults<'_> {
     }
 
     fn configure_serve(&self, mut config: BrokerConfig, known: &RecordedDefaults) -> BrokerConfig {
+        for setting in known.missing_from(&self.effective(&config)) {
+            let is_unlimited =
+                !self.has_builtin_retention(&config, known) || self.image().promises().keeper().is_some();
+            let effect = if is_unlimited && setting.starts_with("log.retention.") {
+                "no default retention applies until you set one with --config or --set"
+            } else {
+                "Kafka's default applies instead, and may delete records. To keep them, stop the broker now, and start it \
+                with --config or --set"
+            };
+            warn!(
+                "{} was last served with {setting}, which this start does not set: {effect}",
+                self.dir.display()
+            );
+        }
         // The retention of a foreign directory is disabled together with its other unknown settings.
         if !self.is_foreign && !known.has_builtin_retention {
             config = self.without_builtin_retention(config);
-        }
-        let missing = known.missing_from(&self.effective(&config));
-        if !missing.is_empty() {
-            warn!(
-                "{} was last served with {}, which this start does not set: Kafka's defaults apply instead, and may \
-                delete records. To keep them, stop the broker now, and start it with --config or --set",
-                self.dir.display(),
-                missing.join(" and ")
-            );
         }
         config
     }
@@ -178,7 +206,7 @@ impl Defaults<'_> {
         let (config, disabled) = config.without_builtin_retention();
         let dir = self.dir.display();
         if disabled.contains(&"log.retention.ms") && !has_dynamic_retention {
-            warn!(
+            info!(
                 "no default retention is set, and Kafka's 7 days do not apply to {dir}, because commands may have \
                 stored older records there: topics without a retention.ms of their own keep their records. Set one with \
                 --set log.retention.hours=168, or log.retention.ms=-1 for none"

@@ -47,6 +47,8 @@ pub(super) struct Task {
 /// The result for one partition.
 #[derive(Debug, Default)]
 pub(super) struct Compared {
+    /// The lowest start offset of any replica.
+    pub(super) lowest_start: i64,
     pub(super) from: i64,
     pub(super) to: i64,
     /// The number of replicas that were compared to the end.
@@ -95,6 +97,7 @@ pub(super) struct Partition {
 impl Partition {
     pub(super) fn new(cluster: Cluster, task: Task, bar: ProgressBar) -> Self {
         let from = task.copies.iter().map(|replica| replica.1).max().unwrap_or(0);
+        let lowest_start = task.copies.iter().map(|replica| replica.1).min().unwrap_or(0);
         let replica = |&(broker, _, is_in_sync): &(BrokerId, i64, bool)| Replica {
             broker,
             position: from,
@@ -115,7 +118,7 @@ impl Partition {
             is_led: task.end.is_some(),
             has_rechecked: false,
             extensions: 0,
-            compared: Compared { from, ..Compared::default() },
+            compared: Compared { lowest_start, from, ..Compared::default() },
             bar,
             drawn: from,
         }

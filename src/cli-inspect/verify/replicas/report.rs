@@ -80,6 +80,14 @@ impl Report {
                 output.line(finding.describe(partition, brokers))?;
             }
         }
+        if (compared.lowest_start + 1..=compared.from).contains(&compared.to) {
+            output.warn(format_args!(
+                "{partition}: nothing was compared, because only some replicas still have offsets {} to {}; check that all \
+                 brokers have the same retention",
+                compared.lowest_start,
+                compared.to - 1
+            ));
+        }
         if compared.hidden > 0 {
             output.warn(format_args!("{partition}: {} more findings are not listed", compared.hidden));
         }

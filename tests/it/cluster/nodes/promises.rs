@@ -104,6 +104,40 @@ fn a_directory_that_serve_created_promises_nothing() {
 }
 
 #[test]
+fn a_retention_that_the_command_line_omits_is_kept_also_after_growing() {
+    let mut nodes = three();
+    Server::at(&nodes.dir(0), &words("--listen 127.0.0.1:0 --set log.retention.hours=8760")).stop();
+    on_directory("produce t --timestamp -30d -d", &nodes.dir(0), "one\ntwo\n");
+    grow(&mut nodes);
+    nodes.stop(0).succeeded();
+    nodes.start_all();
+    await_retention(&nodes);
+    assert_eq!(count(&nodes, "t"), 2);
+    assert!(nodes.output_of(&words("configs get broker:1 log.retention.hours"), "").contains("8760"));
+    nodes.output_of(&words("configs set broker log.retention.ms=1000"), "");
+    eventually_blocking("the cluster's retention applies", || count(&nodes, "t") == 0);
+}
+
+#[test]
+fn a_replica_that_keeps_less_is_named_before_its_move_and_by_verify() {
+    let mut nodes = three();
+    nodes.set(0, "log.retention.hours", "8760");
+    nodes.start_all();
+    nodes.output_of(&words("topics create t --replica-assignment 1"), "");
+    nodes.output_of(&words("produce t --timestamp -30d"), "one\n");
+    for line in ["reassign plan t --replication-factor 3", "reassign run t:0=1,2"] {
+        let said = nodes.klamm(&words(line), "").failed(0);
+        assert!(
+            said.contains("broker 2 would delete records of t") && said.contains("ms=31536000000"),
+            "{said}"
+        );
+    }
+    eventually_blocking("the new replica is empty", || {
+        nodes.klamm(&words("verify t"), "").err.contains("nothing was compared")
+    });
+}
+
+#[test]
 fn a_served_backup_is_held_on_all_nodes_until_any_of_them_is_released() {
     for released in [0, 2] {
         let mut nodes = three();

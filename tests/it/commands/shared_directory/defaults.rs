@@ -81,6 +81,28 @@ fn only_serve_applies_the_builtin_retention_of_its_own_directory() {
 }
 
 #[test]
+fn a_longer_retention_stays_until_another_is_set() {
+    let dir = Dir::new();
+    serve_a_round(&dir, "--set log.retention.hours=8760 --set offsets.retention.minutes=99999");
+    dir.output_of("produce old --timestamp -20d", "kept\n");
+    for _ in 0..2 {
+        let log = serve_a_round(&dir, "");
+        assert_eq!(log.matches("That retention still applies").count(), 2, "{log}");
+        assert_eq!(dir.output_of("consume old -e", ""), "kept\n");
+    }
+    serve_a_round(&dir, "--set log.retention.ms=1000");
+    assert_eq!(dir.output_of("consume old -e", ""), "");
+}
+
+#[test]
+fn a_directory_of_commands_is_served_without_a_warning() {
+    let dir = Dir::new();
+    dir.output_of("produce t", "a\n");
+    let log = serve_a_round(&dir, "");
+    assert!(!log.contains("WARN"), "{log}");
+}
+
+#[test]
 fn extending_one_retention_leaves_time_to_extend_another() {
     let dir = Dir::new();
     for topic in ["first", "second", "expiring"] {
