@@ -1,8 +1,8 @@
 //! Finds the mistakes in a query that show without a record.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use jaq_core::load::parse::BinaryOp;
+use jaq_core::load::parse::{self, BinaryOp};
 use jaq_json::{Val, read};
 use regex_syntax::hir::{Hir, HirKind};
 
@@ -139,37 +139,52 @@ pub fn is_empty_pattern(pattern: &str) -> bool {
 
 /// Whether the query searches for a text or a pattern that is empty.
 pub(crate) fn has_empty_search(query: &mut Term<'_>) -> bool {
+    let mut variables = BTreeMap::new();
     let mut open = vec![query];
     while let Some(term) = open.pop() {
-        if let Term::Call(name, arguments) = &*term
-            && let Some(sought) = arguments.first()
-        {
-            let is_empty = |text: String| match *name {
-                "test" | "match" | "capture" | "scan" => is_empty_pattern(&text),
-                "contains" | "startswith" | "endswith" => text.is_empty(),
-                _ => false,
-            };
-            if sought_texts(sought).any(is_empty) {
-                return true;
+        match &*term {
+            Term::BinOp(value, BinaryOp::Pipe(Some(parse::Pattern::Var(name))), _) => {
+                variables.insert(*name, sought_texts(value, &variables));
             }
+            Term::Call(name, arguments) => {
+                let is_empty = |text: String| match *name {
+                    "test" | "match" | "capture" | "scan" => is_empty_pattern(&text),
+                    "contains" | "startswith" | "endswith" => text.is_empty(),
+                    _ => false,
+                };
+                if arguments.iter().take(1).flat_map(|sought| sought_texts(sought, &variables)).any(is_empty)
+                {
+                    return true;
+                }
+            }
+            _ => {}
         }
         open.extend(children(term));
     }
     false
 }
 
-/// The constant strings of an argument, also before a change of case.
-fn sought_texts(argument: &Term<'_>) -> impl Iterator<Item = String> {
-    let argument = match argument {
-        Term::BinOp(text, BinaryOp::Pipe(None), change)
-            if matches!(**change, Term::Call("ascii_downcase" | "ascii_upcase", _)) =>
-        {
-            text
+/// The constant strings of an argument, also in its arrays, objects and `variables`, and before a change of case.
+fn sought_texts(argument: &Term<'_>, variables: &BTreeMap<&str, BTreeSet<String>>) -> BTreeSet<String> {
+    let mut texts = BTreeSet::new();
+    let mut open = vec![argument];
+    while let Some(term) = open.pop() {
+        match term {
+            Term::BinOp(text, BinaryOp::Pipe(None), change)
+                if matches!(**change, Term::Call("ascii_downcase" | "ascii_upcase", _)) =>
+            {
+                open.push(text)
+            }
+            Term::BinOp(left, BinaryOp::Comma, right) => open.extend([&**left, &**right]),
+            Term::Arr(items) => open.extend(items.as_deref()),
+            Term::Obj(members) => open.extend(members.iter().filter_map(|(_, value)| value.as_ref())),
+            Term::Var(name) => texts.extend(variables.get(name).into_iter().flatten().cloned()),
+            _ => {
+                if let Some(Val::TStr(text)) = constant(term, CONSTANT_DEPTH_MAX) {
+                    texts.insert(String::from_utf8_lossy(&text).into_owned());
+                }
+            }
         }
-        other => other,
-    };
-    constants(argument, CONSTANT_DEPTH_MAX).into_iter().filter_map(|value| match value {
-        Val::TStr(text) => Some(String::from_utf8_lossy(&text).into_owned()),
-        _ => None,
-    })
+    }
+    texts
 }

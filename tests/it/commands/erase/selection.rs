@@ -116,6 +116,8 @@ fn mistakes_erase_nothing() {
         ("t --grep ^(secret|)", 2, "is empty"),
         ("t -R --where test(\"\";\"i\")", 2, "is empty"),
         ("t -R --where contains(\"\"|ascii_downcase)", 2, "is empty"),
+        ("t --where contains({user:[\"\"]})", 2, "is empty"),
+        ("t -R --where \"\"as$x|test($x)", 2, "is empty"),
         ("t --grep h:user=", 2, "is empty"),
         ("t -R --where contains(\"\")", 2, "is empty"),
         ("t --where .id=1", 2, "'=='"),
