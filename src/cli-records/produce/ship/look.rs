@@ -1,5 +1,6 @@
 //! One look at the files: lists them, gives each its position, and says what is in doubt. It changes nothing.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
@@ -12,8 +13,8 @@ use super::listing::{self, Listed, Listing};
 use super::matching::{Basis, Candidate, Draft, Matcher, is_current, unlisted_files};
 use super::new_files::{Decision, Surroundings};
 use super::notice::Notice;
-use super::position::{Family, Position, Stamp};
-use super::resemblance::{self, Vanished};
+use super::position::{Family, Position};
+use super::resemblance::{self, SentFiles};
 use super::siblings::{self, Missed};
 use super::store::Stored;
 
@@ -40,11 +41,16 @@ pub(super) struct FamilyLook {
     pub(super) entries: Vec<Entry>,
     /// Whether its current file has got another name since the last look.
     pub(super) has_rotated: bool,
+    /// The latest modification time of the missing files whose positions are dropped now.
+    expired_ns: Option<i64>,
 }
 
 impl FamilyLook {
     /// Moves its positions into `stored`.
     pub(super) fn store_in(&mut self, stored: &mut Stored) {
+        if let Some(modified_ns) = self.expired_ns {
+            self.family.patterns.iter().for_each(|pattern| stored.note_expired(pattern, modified_ns));
+        }
         for path in self.replaces.iter().filter(|path| **path != self.root) {
             stored.set_family(path.clone(), Family::default());
         }
@@ -63,9 +69,12 @@ struct Looking<'a> {
     shipping: &'a Shipping,
     stored: &'a Stored,
     now_ms: i64,
-    vanished: Vanished<'a>,
-    /// The FILEs that may have been rotated to an unknown name, each with the time of its last known change.
-    unaccounted: Vec<(&'a Path, Stamp)>,
+    /// The ids of the positions that have a file.
+    matched: HashSet<u64>,
+    /// Built for the first new file.
+    sent: OnceCell<SentFiles<'a>>,
+    /// The FILEs that may have been rotated to an unknown name, each with its last position.
+    unaccounted: Vec<(&'a Path, Position)>,
     /// The positions of other shippers, with their names, by the name of their FILE.
     foreign: HashMap<&'a std::ffi::OsStr, Vec<(&'a str, &'a Position)>>,
     look: Look,
@@ -80,7 +89,7 @@ pub(super) fn take(
 ) -> anyhow::Result<Option<Look>> {
     let listing = listing::list(&shipping.patterns, &stored.families, shipping.is_text)?;
     let (drafts, mut unlisted) = Matcher::run(&listing, stored, held, shipping.is_text).finish();
-    let vanished = Vanished::new(drafts.iter().flat_map(|draft| &draft.unused).copied());
+    let matched = drafts.iter().flat_map(|draft| &draft.candidates).filter_map(|it| it.position.as_ref());
     let mut foreign = HashMap::<_, Vec<_>>::new();
     for (shipper, root, position) in stored.foreign_positions().filter(|(.., it)| it.has_sent()) {
         foreign.entry(root.file_name().unwrap_or_default()).or_default().push((shipper, position));
@@ -89,7 +98,8 @@ pub(super) fn take(
         shipping,
         stored,
         now_ms,
-        vanished,
+        matched: matched.map(|(position, _)| position.id).collect(),
+        sent: OnceCell::new(),
         unaccounted: Vec::new(),
         foreign,
         look: Look::default(),
@@ -152,7 +162,7 @@ impl<'a> Looking<'a> {
         let has_rotated = draft.candidates.iter().any(|it| {
             it.file.is_rotated && it.position.as_ref().is_some_and(|(position, _)| is_current(position, root))
         });
-        self.unaccounted.extend(draft.last_sign_of_lost_file().map(|stamp| (root, stamp)));
+        self.unaccounted.extend(draft.position_of_lost_file().map(|position| (root, position)));
         let positions = self.positions_of(&mut draft);
         let mut is_readable = listed.unreadable.is_empty();
         let mut entries = Vec::new();
@@ -188,6 +198,7 @@ impl<'a> Looking<'a> {
             replaces: listed.stored.clone(),
             entries,
             has_rotated,
+            expired_ns: None,
         };
         if is_readable {
             self.add_missing(&mut look, &draft.unused);
@@ -220,6 +231,8 @@ impl<'a> Looking<'a> {
             current: files().next_back().filter(|(file, _)| !file.is_rotated),
             known: files().filter_map(|(file, position)| Some((file, position?))).collect(),
             unused: &draft.unused,
+            expired_ns: draft.listed.patterns.iter().filter_map(|it| self.stored.expired_ns(it)).max(),
+            has_new_rotation: files().any(|(file, position)| file.is_rotated && position.is_none()),
             is_first_run: !has_run,
             follows: self.shipping.follows,
             now_ms: self.now_ms,
@@ -230,12 +243,14 @@ impl<'a> Looking<'a> {
         );
         let mut left_out = Vec::new();
         let mut positions = Vec::new();
-        for (candidate, equal) in draft.candidates.iter().zip(equals) {
+        for (index, (candidate, equal)) in draft.candidates.iter().zip(equals).enumerate() {
             let file = &candidate.file;
             let position = match &candidate.position {
                 _ if candidate.error.is_some() => Ok(None),
                 Some((position, basis)) => {
-                    self.continued(file, position, *basis == Basis::Name && !is_copied).map(Some)
+                    let is_in_doubt = (*basis == Basis::Name && !is_copied)
+                        || (position.has_sent() && draft.is_ambiguous(index));
+                    self.continued(file, position, is_in_doubt).map(Some)
                 }
                 None => self.begun(file, &surroundings),
             };
@@ -248,20 +263,21 @@ impl<'a> Looking<'a> {
             positions.push(position);
         }
         if let Some(newest) = left_out.last() {
-            let is_shipped = self.stored.foreign_positions().any(|(_, root, _)| root == draft.root);
-            let hint = if is_shipped {
-                "; if only the host name is new, give every run '--shipper NAME'"
-            } else {
-                ""
-            };
-            self.warn(format!(
-                "this first run leaves out {}, up to {}; a pattern that names rotated files sends them too, as in \
-                 'app.log*'{hint}",
-                plural(left_out.len(), "rotated file"),
-                newest.path.display()
-            ));
+            self.warn_of_left_out(draft.root, left_out.len(), newest);
         }
         positions
+    }
+
+    fn warn_of_left_out(&mut self, root: &Path, count: usize, newest: &Found) {
+        let is_shipped = self.stored.foreign_positions().any(|(_, other, _)| other == root);
+        let hint =
+            if is_shipped { "; if only the host name is new, give every run '--shipper NAME'" } else { "" };
+        self.warn(format!(
+            "this first run leaves out {}, up to {}; a pattern that names rotated files sends them too, as in \
+             'app.log*'{hint}",
+            plural(count, "rotated file"),
+            newest.path.display()
+        ));
     }
 
     /// The position of a file that has been seen before. If it `is_replaced`, only its name and its content say so.
@@ -333,12 +349,16 @@ impl<'a> Looking<'a> {
             }
             Decision::SendEqual(original) => {
                 let start = file.start()?;
-                self.warn(resemblance::warning(file, start.known_bytes, &original));
+                self.warn(resemblance::warning(
+                    file,
+                    &resemblance::begins_with(start.known_bytes, &original),
+                ));
                 Ok(Some(start))
             }
             Decision::Send => {
                 let start = file.start()?;
-                let warning = self.vanished.warning(file, &start, &surroundings.related())?;
+                let sent = self.sent.get_or_init(|| SentFiles::new(self.stored, &self.matched));
+                let warning = sent.warning(file, &start, surroundings)?;
                 warning.into_iter().for_each(|warning| self.warn(warning));
                 Ok(Some(start))
             }
@@ -352,11 +372,13 @@ impl<'a> Looking<'a> {
         }
         let unused: Vec<&Position> =
             unused.iter().copied().filter(|it| !it.is_empty() && !it.is_beside_copy()).collect();
-        for position in unused.iter().skip(unused.len().saturating_sub(MISSING_KEPT_MAX)) {
+        for (rank, position) in unused.iter().rev().enumerate() {
             let since_ms = position.missing_since_ms.unwrap_or(self.now_ms);
-            if self.now_ms - since_ms < MISSING_KEPT_MS {
+            if rank < MISSING_KEPT_MAX && self.now_ms - since_ms < MISSING_KEPT_MS {
                 let missing = Position { missing_since_ms: Some(since_ms), ..(*position).clone() };
                 look.family.positions.entry(position.id).or_insert(missing);
+            } else if position.has_sent() {
+                look.expired_ns = look.expired_ns.max(Some(position.stamp.modified_ns));
             }
         }
     }
@@ -431,18 +453,17 @@ impl<'a> Looking<'a> {
             let beside = root.parent().and_then(|directory| unlisted.get(directory));
             missed.extend(siblings::of_renamed(root, &found, beside.map_or(&[], Vec::as_slice), &known));
         }
-        for (root, last_seen) in &self.unaccounted {
+        let mut equal = Vec::new();
+        for (root, position) in &self.unaccounted {
             let Some(directory) = root.parent() else { continue };
             let beside = unlisted.entry(directory.to_owned());
             let beside = beside.or_insert_with(|| unlisted_files(directory, &known, self.shipping.is_text));
-            missed.extend(siblings::of_lost(root, *last_seen, beside, &known));
+            missed.extend(siblings::of_lost(root, position.stamp, beside, &known));
+            equal.extend(siblings::with_content_of(position, beside, &known));
         }
         let mut named = HashSet::new();
-        for Missed { paths, pattern } in missed {
-            for path in paths.into_iter().filter(|path| named.insert(path.clone())) {
-                let reason = format!(
-                    "it looks like a rotated file, but no argument names it; add '{pattern}' to send it"
-                );
+        for (path, reason) in missed.into_iter().flat_map(Missed::with_reasons).chain(equal) {
+            if named.insert(path.clone()) {
                 self.warn(format!("{} is not sent: {reason}", path.display()));
                 self.look.passed_over.push((path, reason));
             }

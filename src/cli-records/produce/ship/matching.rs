@@ -1,15 +1,7 @@
 //! Decides which stored position belongs to which file.
 //!
-//! Programs write equal files, so content alone proves nothing. Each position goes to at most one file that has its content,
-//! on the first of these kinds of evidence:
-//!
-//! 1. The same inode and birth time, under any name. Only this counts for a position of another shipper.
-//! 2. The same modification time: compression, or a copy that keeps it.
-//! 3. The name is one that rotation has made of the old one: `copytruncate`, or compression that loses the time.
-//! 4. The same name, which gets a warning.
-//!
-//! A deleted file that is still open comes last, since a compression or an editor may have replaced it with a copy.
-//!
+//! Programs write equal files, so content alone proves nothing. Each position goes to at most one file that has its content, in
+//! the first pass of [`Matcher::run`] that finds further evidence. `docs/internals/shipper.md` has the terms and the passes.
 //! [`super::new_files`] decides about the files that remain.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -122,6 +114,7 @@ impl<'a> Matcher<'a> {
         matcher.by_search(false);
         matcher.drafts.iter_mut().for_each(|draft| draft.by_name(false));
         matcher.by_deleted_file();
+        matcher.drafts.iter().for_each(Draft::assert_invariants);
         matcher
     }
 
@@ -171,7 +164,9 @@ impl<'a> Matcher<'a> {
             }
         }
         for draft in &mut self.drafts {
-            draft.unused.retain(|position| !used.contains(&position.id));
+            // Two stored families can have a version of the same position.
+            let mut seen = HashSet::new();
+            draft.unused.retain(|position| !used.contains(&position.id) && seen.insert(position.id));
             draft.unused.iter_mut().for_each(|position| *position = latest[&position.id].0);
         }
     }
@@ -319,14 +314,41 @@ impl<'a> Matcher<'a> {
 }
 
 impl Draft<'_> {
-    /// The stamp that its current file had at the last look, if that file is gone, or was empty and may have been truncated.
-    pub(super) fn last_sign_of_lost_file(&self) -> Option<Stamp> {
+    /// Stored positions may be inconsistent after a restore, which must not stop a shipper, so only tests check those.
+    fn assert_invariants(&self) {
+        let root = self.root.display();
+        let mut current = self.candidates.iter().filter(|it| !it.file.is_rotated);
+        assert!(current.nth(1).is_none(), "{root} has two current files");
+        let mut inodes = HashMap::new();
+        for Candidate { file, position, .. } in &self.candidates {
+            let Some((position, _)) = position else { continue };
+            let inode = *inodes.entry(position.id).or_insert(file.stamp.inode);
+            debug_assert_eq!(inode, file.stamp.inode, "a position of {root} has two files");
+        }
+        debug_assert!(
+            !self.unused.iter().any(|it| inodes.contains_key(&it.id)),
+            "a position of {root} is both used and unused"
+        );
+    }
+
+    /// Whether only its place among similar files has given a rotated file's position to the candidate at `index`.
+    pub(super) fn is_ambiguous(&self, index: usize) -> bool {
+        let Some((position, Basis::Rotation)) = &self.candidates[index].position else { return false };
+        let begins_alike =
+            |it: &&Candidate| it.file.head().is_ok_and(|head| position.fingerprint.begins_like(head));
+        !self.has_kept_inode
+            && !is_current(position, self.root)
+            && self.candidates.iter().filter(begins_alike).nth(1).is_some()
+    }
+
+    /// The position that its current file had at the last look, if that file is gone, or was empty and may have been truncated.
+    pub(super) fn position_of_lost_file(&self) -> Option<Position> {
         let gone = self.unused.iter().copied().filter(|it| it.missing_since_ms.is_none());
         let changed = self.candidates.last().and_then(|current| {
             let (position, _) = current.position.as_ref()?;
             (position.is_empty() && position.stamp != current.file.stamp).then_some(position)
         });
-        gone.chain(changed).find(|it| is_current(it, self.root)).map(|position| position.stamp)
+        gone.chain(changed).find(|it| is_current(it, self.root)).cloned()
     }
 
     /// After `copytruncate`, a program may write the same again. The position then belongs to the copy.
@@ -514,10 +536,17 @@ fn copy_basis(file: &Found, position: &Position, root: &Path) -> Option<Basis> {
     let is_distinct = names::is_compressed(name) || !position.is_short();
     let is_rotation = names::uncompressed(name) == position.name
         || (is_current(position, root)
-            && (name.starts_with(&position.name)
-                || (is_distinct && names::is_derived(name, &position.name))));
+            && (names::has_suffix_after(name, &position.name)
+                || (is_distinct && names::is_rotation_of(name, &position.name))));
     let is_new = file.stamp.modified_ns >= position.stamp.kept_times()[1];
-    let by_time = file.stamp.has_time_of(position.stamp).then_some(Basis::Time);
+    // Two programs can write at the same moment, but only a copy is older than its inode and ends where the original did.
+    let is_copy = || {
+        (file.stamp.has_kept_time() || file.stamp.created_ns.is_none())
+            && file.last_tail().is_ok_and(|tail| tail.end <= position.known_bytes)
+    };
+    let has_its_time =
+        file.stamp.has_time_of(position.stamp) && (is_rotation || name == position.name || is_copy());
+    let by_time = has_its_time.then_some(Basis::Time);
     by_time.or((is_rotation && is_new).then_some(Basis::Rotation))
 }
 

@@ -13,6 +13,10 @@ const BACKUP: [&str; 5] = ["~", ".bak", ".backup", ".orig", ".save"];
 /// A longer number is a date or a time.
 const COUNTER_DIGITS_MAX: usize = 5;
 const DATE_DIGITS_MIN: usize = 8;
+/// The words that rotation adds to a name. Their first three letters count too.
+const ROTATION_WORDS: &str = "t z utc old bak backup archive archived rotated prev previous orig save tmp temp part \
+    monday tuesday wednesday thursday friday saturday sunday \
+    january february march april may june july august september october november december";
 
 /// The name that a file had before it was compressed.
 pub(super) fn uncompressed(name: &str) -> &str {
@@ -42,6 +46,32 @@ pub(super) fn is_derived(name: &str, original: &str) -> bool {
     let continues_number =
         |at: usize| stem.ends_with(is_digit) && name[at + stem.len()..].starts_with(is_digit);
     name != original && name.match_indices(stem).any(|(at, _)| !continues_number(at))
+}
+
+/// Like [`is_derived`], but false for a name that may be another program's, such as `app-error.log` or `app2.log.1`.
+pub(super) fn is_rotation_of(name: &str, original: &str) -> bool {
+    fn words(text: &str) -> impl Iterator<Item = &str> {
+        text.split(|character: char| !character.is_alphabetic()).filter(|word| !word.is_empty())
+    }
+    let plain = uncompressed(name);
+    let is_expected = |word: &str| {
+        let is_it = |known: &str| {
+            word.eq_ignore_ascii_case(known) || word.eq_ignore_ascii_case(&known[..known.len().min(3)])
+        };
+        words(original).any(|own| own == word) || words(ROTATION_WORDS).any(is_it)
+    };
+    let has_stem = words(original).next().is_none_or(|stem| words(plain).any(|word| word == stem));
+    let extension = original.rfind('.').map_or(original, |at| &original[at..]);
+    let is_of_other = |other: &String| other != plain && other != original && other.ends_with(extension);
+    is_derived(name, original)
+        && has_stem
+        && words(plain).all(is_expected)
+        && !originals(name).iter().any(is_of_other)
+}
+
+/// Whether `name` is `original` with a suffix that does not continue its last word.
+pub(super) fn has_suffix_after(name: &str, original: &str) -> bool {
+    name.strip_prefix(original).is_some_and(|suffix| !suffix.starts_with(char::is_alphabetic))
 }
 
 fn is_stamp(text: &str) -> bool {
@@ -145,6 +175,18 @@ mod tests {
         for name in ["app.log", "app-2.log", "app2.log", "app.log.swp", "app.error.log", "app.log2", ".1", ""]
         {
             assert!(!is_rotated(name), "{name}");
+        }
+    }
+
+    #[test]
+    fn the_names_of_other_programs_are_no_rotations() {
+        for name in
+            ["g-1.log.gz", "2026-01-10-g.log", "g.Jan 01.log", "g-old.log", "g.bak", "g-01-Jan-2026.log"]
+        {
+            assert!(is_rotation_of(name, "g.log"), "{name}");
+        }
+        for name in ["z.log.1.gz", "1.log", "g-error.log", "big.log.gz", "g2.log.1.gz", "other_g.log"] {
+            assert!(!is_rotation_of(name, "g.log"), "{name}");
         }
     }
 

@@ -21,6 +21,10 @@ pub(super) struct Surroundings<'a> {
     pub(super) known: Vec<(&'a Found, &'a Position)>,
     /// The positions that have no file.
     pub(super) unused: &'a [&'a Position],
+    /// See [`super::records::Value::expired_ns`].
+    pub(super) expired_ns: Option<i64>,
+    /// Whether any rotated file has no position.
+    pub(super) has_new_rotation: bool,
     pub(super) is_first_run: bool,
     pub(super) follows: bool,
     pub(super) now_ms: i64,
@@ -61,13 +65,6 @@ impl Surroundings<'_> {
             return Ok(Decision::Duplicate(None));
         }
         self.duplicate(file)
-    }
-
-    /// The positions whose lines a new file may have: those without a file, and a long one that was current.
-    pub(super) fn related(&self) -> Vec<&Position> {
-        let known = self.known.iter().map(|(_, position)| *position);
-        let moved = known.filter(|it| is_current(it, self.root) && !it.is_short());
-        self.unused.iter().copied().chain(moved).collect()
     }
 
     /// Whether `copytruncate` may be between its two steps: `file` was copied from `current`, which still has those lines.

@@ -71,6 +71,11 @@ impl Stamp {
         self.modified_ns.saturating_add(fraction_ns) <= other.modified_ns
     }
 
+    /// Whether it was created or last written no later than that.
+    pub(super) fn has_existed_at(self, time_ns: i64) -> bool {
+        self.modified_ns <= time_ns || self.created_ns.is_some_and(|it| i128::from(it) <= time_ns.into())
+    }
+
     pub(super) fn idle_ms(self, now_ms: i64) -> i64 {
         now_ms.saturating_sub(self.modified_ns / 1_000_000)
     }

@@ -56,6 +56,9 @@ pub(super) struct Value {
     /// Of a pattern: that of the topic that is shipped to.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) topic_id: Option<String>,
+    /// Of a pattern: the latest modification time of its files whose positions have expired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) expired_ns: Option<i64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     family: Option<FamilyValue>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -82,10 +85,6 @@ pub(super) struct Written {
 }
 
 impl Value {
-    pub(super) fn of_pattern(topic_id: Option<String>) -> Self {
-        Self { topic_id, ..Self::default() }
-    }
-
     pub(super) fn positions(&self) -> impl Iterator<Item = &Position> {
         self.family.iter().flat_map(|family| &family.files)
     }

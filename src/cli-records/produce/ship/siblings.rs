@@ -8,7 +8,7 @@ use klamm_types::Order as _;
 
 use super::content::Found;
 use super::names;
-use super::position::Stamp;
+use super::position::{Position, Stamp};
 
 /// The wildcards for a number or a date, and for the name of a weekday or a month.
 const NUMBER: &str = "[0-9]*";
@@ -18,6 +18,35 @@ const WORD: &str = "[A-Z]*";
 pub(super) struct Missed {
     pub(super) paths: Vec<PathBuf>,
     pub(super) pattern: String,
+}
+
+impl Missed {
+    pub(super) fn with_reasons(self) -> impl Iterator<Item = (PathBuf, String)> {
+        let Self { paths, pattern } = self;
+        let reason =
+            format!("it looks like a rotated file, but no argument names it; add '{pattern}' to send it");
+        paths.into_iter().map(move |path| (path, reason.clone()))
+    }
+}
+
+/// The files that have the content of a lost one under an unrelated name, each with the reason why it is not sent.
+pub(super) fn with_content_of(
+    lost: &Position,
+    beside: &[Found],
+    known: &HashSet<u64>,
+) -> Vec<(PathBuf, String)> {
+    let has_it = |file: &&Found| {
+        lost.has_sent()
+            && file.stamp.modified_ns >= lost.stamp.kept_times()[1]
+            && !known.contains(&file.stamp.inode)
+            && file.has(lost).unwrap_or(false)
+    };
+    let reason = format!(
+        "it begins like the earlier {}, but may be another program's file; if it is a copy, send what follows its line {} \
+         with 'klamm produce'",
+        lost.name, lost.sent_lines
+    );
+    beside.iter().filter(has_it).map(|file| (file.path.clone(), reason.clone())).collect()
 }
 
 /// The siblings of the files to which `root` has been `renamed`. `known` has the inodes that have positions.

@@ -130,7 +130,18 @@ impl Stored {
     }
 
     pub(super) fn set_pattern(&mut self, pattern: &str, topic_id: Option<String>) {
-        self.others.insert(Subject::Pattern(pattern.to_owned()), Value::of_pattern(topic_id));
+        self.others.entry(Subject::Pattern(pattern.to_owned())).or_default().topic_id = topic_id;
+    }
+
+    /// See [`Value::expired_ns`].
+    pub(super) fn expired_ns(&self, pattern: &str) -> Option<i64> {
+        self.others.get(&Subject::Pattern(pattern.to_owned()))?.expired_ns
+    }
+
+    pub(super) fn note_expired(&mut self, pattern: &str, modified_ns: i64) {
+        if let Some(value) = self.others.get_mut(&Subject::Pattern(pattern.to_owned())) {
+            value.expired_ns = value.expired_ns.max(Some(modified_ns));
+        }
     }
 
     pub(super) fn is_registered(&self, id: &str) -> bool {

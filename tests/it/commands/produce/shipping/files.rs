@@ -204,3 +204,60 @@ fn a_dry_run_accounts_for_each_file_and_writes_nothing() {
     assert!(rows[0]["passed_over"].as_str().unwrap().contains("first run"));
     assert_eq!(site.run("count t").succeeded(), "1\n");
 }
+
+#[test]
+fn a_file_of_another_program_with_equal_content_is_named_and_not_sent() {
+    for (other, script) in [
+        ("z.log.1.gz", "seq 1040 | gzip > z.log.1.gz"),
+        ("g-error.log", "seq 1040 > g-error.log"),
+        ("twin", "seq 1040 > twin; touch twin; touch -r twin g.log"),
+    ] {
+        let site = Site::new();
+        site.ship_after(&format!("seq 1000 > g.log; {script}"), "g.log", 0);
+        let said = site.ship_after("echo new > next; mv next g.log", "g.log", 0);
+        assert!(said.contains(&format!("{other} is not sent")), "{said}");
+        assert_eq!(site.shipped().lines().count(), 1_001, "{other}");
+    }
+}
+
+#[test]
+fn an_edited_file_is_sent_again_with_a_warning() {
+    let rotate = "mv a.log a.log.1; : > a.log";
+    for (first, then) in [
+        (":", "sed -i 500d a.log"),
+        (":", "sed -i 1d a.log"),
+        (":", &format!("sed -i 900d a.log; {rotate}")),
+        (rotate, "sed -i 500d a.log.1"),
+        (rotate, "sed -i 1d a.log.1"),
+        (rotate, "sed -i 500d a.log.1; mv a.log.1 a.log.2; gzip a.log.2"),
+    ] {
+        let site = Site::new();
+        site.ship_after("seq 1000 > a.log; touch -d '-1 minute' a.log", "a.log", 0);
+        assert_eq!(site.ship_after(first, "a.log", 0), "");
+        assert!(site.ship_after(then, "a.log", 0).contains("may arrive twice"), "{then}");
+        assert_eq!(site.shipped().lines().count(), 1_999, "{then}");
+    }
+}
+
+#[test]
+fn logs_that_have_moved_to_another_disk_are_sent_again_with_a_warning() {
+    for count in [3, 1_000] {
+        let site = Site::new();
+        site.ship_after(&format!("mkdir old; seq {count} > old/a.log"), "old/a.log", 0);
+        let said = site.ship_after("cp -r old new; rm -r old; echo more >> new/a.log", "new/a.log", 0);
+        assert!(said.contains("may arrive twice"), "{said}");
+    }
+}
+
+#[test]
+fn a_file_that_returns_after_its_position_has_expired_is_sent_with_a_warning() {
+    let site = Site::new();
+    site.ship_after("mkdir away; : > a.log; for n in $(seq 9); do echo $n > a.log.$n; done", "a.log*", 0);
+    site.ship_after("mv a.log.? away", "a.log*", 0);
+    let said = site.ship_after("mv away/* .", "a.log*", 0);
+    assert_eq!(
+        (said.matches("positions expired").count(), site.shipped().lines().count()),
+        (1, 10),
+        "{said}"
+    );
+}
