@@ -119,7 +119,10 @@ pub(super) fn time_ranges(dump: &mut Dump<'_>, target: &Target, base: Offset) ->
             index.confirmed_by(&*log, LogId::of(&PartitionFiles::new(Arc::clone(&dump.disk), target.dir())));
     }
     if index.has_unused_bytes {
-        dump.output.warn(format_args!("{target}: from entry {} on, it is stale or damaged, and not used; 'klamm verify --repair' rebuilds it", index.entries.len() + 1));
+        dump.output.warn(format_args!(
+            "{target}: from entry {} on, it is stale or damaged, and not used; 'klamm verify --repair' rebuilds it",
+            index.entries.len() + 1
+        ));
     }
     Ok(())
 }
@@ -185,7 +188,8 @@ fn max_timestamp(bytes: &[u8], scratch: &mut Scratch) -> Result<i64, BatchError>
     }
     let batch = BatchRef::first(bytes)?;
     if !batch.header.is_full() {
-        // The record with that timestamp may have been compacted or erased. Kafka's tool reports a false mismatch here, even for Kafka's own logs.
+        // The record with that timestamp may have been compacted or erased. Kafka's tool reports a
+        // false mismatch here, even for Kafka's own logs.
         return Ok(batch.header.max_timestamp_ms);
     }
     let mut records = batch.records(&LIMITS, scratch)?;

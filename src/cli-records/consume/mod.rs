@@ -187,10 +187,15 @@ pub struct Args {
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     // `-C 3` works if 3 is a topic, so only the error can tell that grep's flag was meant.
     let number = args.topics.iter().find(|topic| args.kcat_consumer && topic.parse::<u32>().is_ok()).cloned();
-    consume(args, output).map_err(|error| match number {
-Some(number) if error.is::<Usage>() || error.to_string().contains(&no_such_topic(&number)) => usage(format!(
-"'-C' is kcat's flag here, so {number} is taken for a topic; write '--context {number}' for the records around each match")),
-_ => error, })
+    consume(args, output).map_err(|error| {
+        let is_cause =
+            |number: &String| error.is::<Usage>() || error.to_string().contains(&no_such_topic(number));
+        let Some(number) = number.filter(is_cause) else { return error };
+        usage(format!(
+            "'-C' is kcat's flag here, so {number} is taken for a topic; write '--context {number}' for \
+             the records around each match"
+        ))
+    })
 }
 
 fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -198,14 +203,19 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     take_position(&mut args)?;
     let input = files::open(&mut args, output)?;
     let args = &args;
-    setup(args, output.is_terminal()).run(sink(args, output.is_terminal())?, output, |mut config, sink, output| {
+    let sink = sink(args, output.is_terminal())?;
+    setup(args, output.is_terminal()).run(sink, output, |mut config, sink, output| {
         config.consumer.skips_corrupt = args.skip_damaged;
         if args.decode {
             sink.decoder = Some(Decoder::with_internal_topics(sink.decoder.take(), &topic_names(args))?);
         }
         let group_id = args.group.clone().or_else(|| config.group.id.clone());
-        let is_assigned =
-            input.files.is_some() || args.skip_damaged || args.cursor.is_some() || args.times.is_given() || args.search.reverse || args.search.has_context();
+        let is_assigned = input.files.is_some()
+            || args.skip_damaged
+            || args.cursor.is_some()
+            || args.times.is_given()
+            || args.search.reverse
+            || args.search.has_context();
         let group = group_id.as_deref().filter(|_| !is_assigned);
         if let Some(topic) =
             args.topics.iter().find(|it| group.is_some() && it.contains(':') && !it.starts_with('^'))
@@ -219,17 +229,20 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         if group.is_some() || args.cursor.is_some() {
             anyhow::ensure!(
                 !was_stdout_closed(),
-                "standard output is closed, so the position would pass records that nobody gets; to do that on purpose, \
-                 redirect it to /dev/null"
+                "standard output is closed, so the position would pass records that nobody gets; \
+                 to do that on purpose, redirect it to /dev/null"
             );
             sink.decoder.iter_mut().for_each(Decoder::store_positions);
         }
         let outcome = match group {
             Some(group) => {
-if has_view(args, output.is_terminal()) {
-let shows_topic = args.topics.len() > 1 || args.topics.iter().any(|topic| topic.starts_with('^'));
-sink.renderer.set_view(args.search.view(shows_topic, &[], output)); }
-group::run(args, group, config, sink, output) }
+                if has_view(args, output.is_terminal()) {
+                    let shows_topic =
+                        args.topics.len() > 1 || args.topics.iter().any(|topic| topic.starts_with('^'));
+                    sink.renderer.set_view(args.search.view(shows_topic, &[], output));
+                }
+                group::run(args, group, config, sink, output)
+            }
             None => assigned::run(args, input.directory()?, config, sink, output),
         };
         // Write the audit counts even if consuming failed.

@@ -6,8 +6,9 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 
-use nix::unistd::geteuid;
 use rustix::fs::Stat;
+
+use super::links::is_root;
 
 const GROUP_WRITE: u32 = 0o020;
 const OTHERS_WRITE: u32 = 0o002;
@@ -67,7 +68,7 @@ impl NewEntry {
             Self::Own => return,
         };
         let shared_bits = inherited_bits.filter(|_| is_shared_mode(directory.st_mode));
-        let is_for_another = geteuid().is_root() && (directory.st_uid != 0 || directory.st_gid != 0);
+        let is_for_another = is_root() && (directory.st_uid != 0 || directory.st_gid != 0);
         if !is_for_another && shared_bits.is_none() {
             return;
         }

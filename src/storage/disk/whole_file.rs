@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use rustix::fs::OFlags;
 
 use super::absent_is_fine;
+use super::links::is_root;
 use super::location::Location;
 use super::owner::NewEntry;
 
@@ -27,7 +28,7 @@ fn write_draft(path: &Path, text: &str, mode: u32) -> io::Result<PathBuf> {
 /// Replaces a file atomically.
 pub fn replace_with_mode(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let location = Location::to_write(path)?;
-    if nix::unistd::geteuid().is_root() {
+    if is_root() {
         // `text` may have lines of the old file. If that is a user's link, it must be one that the user can read.
         absent_is_fine(location.open(OFlags::RDONLY | OFlags::NONBLOCK).map(drop))?;
     }

@@ -246,20 +246,20 @@ impl Member<'_> {
         let Self { runtime, membership, consumer, clock, interrupt, output, has_hinted, .. } = self;
         Ok(runtime.block_on(async {
             tokio::select! {
-                            biased;
-                            event = membership.next() => Next::Event(event),
-                            event = next_event(consumer) => Next::ConsumerEvent(event),
-                            () = interrupt.wait() => Next::Stop,
-                            _ = output.closed() => Next::Time,
-                            () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Idle,
-                            () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
-                            () = clock.wait_until(pause_at), if may_wait_long && !*has_hinted => {
-                                *has_hinted = true;
-                                sink.renderer.selection.conditions.report_mistakes(output);
-            hint(WAITING_HINT);
-                                Next::Time
-                            }
-                        }
+                biased;
+                event = membership.next() => Next::Event(event),
+                event = next_event(consumer) => Next::ConsumerEvent(event),
+                () = interrupt.wait() => Next::Stop,
+                _ = output.closed() => Next::Time,
+                () = clock.wait_until(timeout), if timeout != Duration::MAX => Next::Idle,
+                () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
+                () = clock.wait_until(pause_at), if may_wait_long && !*has_hinted => {
+                    *has_hinted = true;
+                    sink.renderer.selection.conditions.report_mistakes(output);
+                    hint(WAITING_HINT);
+                    Next::Time
+                }
+            }
         }))
     }
 
