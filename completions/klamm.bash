@@ -757,7 +757,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__backup)
-            opts="-f -b -d -F -X -h --exclude --follow --interval --keep --cut --metrics --status --fail-above --release --throttle --json --bootstrap --dir --timeout --command-config --help"
+            opts="-f -b -d -F -X -h --exclude --follow --interval --keep --prune --cut --metrics --status --fail-above --release --throttle --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

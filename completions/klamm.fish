@@ -465,6 +465,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand backup" -l timeout -d 'Fail 
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s f -l follow -d 'Keep copying until SIGTERM or SIGINT'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l prune -d 'Remove what was kept because all topics left the source at once. These are its ACLs and quotas and, with --keep, the topics whose time has passed'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l cut -d 'Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost records in a repair or has a defect. The records from there on move to a topic old.N.TOPIC'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l status -d 'Copy nothing, but show the runs of DIR, the age of the last complete one, gaps, defects and stopped partitions'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l release -d 'Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served'

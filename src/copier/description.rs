@@ -1,6 +1,6 @@
 //! What a source holds besides its records.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use klamm_bucket::RemoteLog;
@@ -39,6 +39,27 @@ impl Description {
     pub fn bounds(&self, partition: &TopicPartition) -> Option<Bounds> {
         let topic = self.topic(partition.topic.as_str())?;
         *topic.partitions.get(usize::try_from(partition.partition).ok()?)?
+    }
+
+    /// Whether the source has lost these ACLs and quotas together with these topics, as a cluster that has started again
+    /// without its disks. That is no revocation.
+    pub(crate) fn has_lost_all<'a>(
+        &self,
+        topic_ids: &BTreeSet<Uuid>,
+        acls: impl IntoIterator<Item = &'a Acl>,
+        quotas: &[Quota],
+    ) -> bool {
+        if topic_ids.is_empty() || self.topics.iter().filter_map(|it| it.id).any(|id| topic_ids.contains(&id))
+        {
+            return false;
+        }
+        let acls = BTreeSet::from_iter(acls);
+        let entities: BTreeSet<_> = quotas.iter().map(|quota| &quota.entity).collect();
+        let is_any_read =
+            (self.acls.is_some() && !acls.is_empty()) || (self.quotas.is_some() && !quotas.is_empty());
+        is_any_read
+            && !self.acls.iter().flatten().any(|acl| acls.contains(acl))
+            && !self.quotas.iter().flatten().any(|quota| entities.contains(&quota.entity))
     }
 }
 
@@ -111,13 +132,10 @@ pub fn kafka_default(key: &str) -> Option<&'static str> {
     KAFKA_DEFAULTS.iter().find(|(name, _)| *name == key).map(|(_, value)| *value)
 }
 
-/// Settings that describe the source's brokers and replicas, not the topic.
-const LOCAL_SETTINGS: [&str; 4] = [
-    "follower.replication.throttled.replicas",
-    "leader.replication.throttled.replicas",
-    "min.insync.replicas",
-    "unclean.leader.election.enable",
-];
+/// These settings name replicas, which a copy places anew.
+const THROTTLES: [&str; 2] =
+    ["follower.replication.throttled.replicas", "leader.replication.throttled.replicas"];
+pub const MIN_INSYNC_REPLICAS: &str = "min.insync.replicas";
 
 impl Topic {
     pub fn topic_partitions(&self) -> impl Iterator<Item = (TopicPartition, Option<Bounds>)> {
@@ -151,13 +169,24 @@ impl Topic {
         let all = self.inherited_settings.iter().chain(own);
         all.filter(|(key, _)| is_portable(key)).map(|(key, value)| (key.clone(), value.clone())).collect()
     }
+
+    /// Those of its own settings that depend on its cluster's replicas or tier, without throttles.
+    pub fn local_settings(&self) -> BTreeMap<String, String> {
+        let mut own = self.settings.clone().unwrap_or_default();
+        own.retain(|key, _| is_local(key));
+        own
+    }
 }
 
 pub(crate) fn is_portable(key: &str) -> bool {
-    !LOCAL_SETTINGS.contains(&key) && !is_of_tier(key)
+    !is_local(key) && !THROTTLES.contains(&key)
 }
 
-pub(crate) fn is_of_tier(key: &str) -> bool {
+fn is_local(key: &str) -> bool {
+    [MIN_INSYNC_REPLICAS, "unclean.leader.election.enable"].contains(&key) || is_of_tier(key)
+}
+
+pub fn is_of_tier(key: &str) -> bool {
     ["remote.", "local.retention."].iter().any(|prefix| key.starts_with(prefix))
 }
 
@@ -239,7 +268,7 @@ pub enum SkippedKind {
     Defect,
     /// An ACL or a quota that only the target has, and that the source may have removed.
     Removal,
-    /// Records of a partition that were left to a tier, which does not have them.
+    /// Records that were left to a tier which does not have them, or that a restore has not yet written into the source.
     Records,
 }
 

@@ -49,6 +49,8 @@ pub enum PartitionEvent<'a> {
     Resumed,
     Stopped(&'a str),
     Cut(Divergence),
+    /// The target has lost copied records, so the copy continues at the end that it has now.
+    LostInTarget,
     /// It is copied again from its start.
     Recopied(MissedTombstones),
     /// Copying it from its start takes longer than the source keeps tombstones and markers.

@@ -36,8 +36,8 @@ mod target;
 mod throttle;
 
 pub use description::{
-    Acl, Bounds, Description, Group, GroupKind, GroupOffset, KAFKA_DEFAULTS, Quota, SkippedItem, SkippedKind,
-    Topic, Uploaded, acl_of, kafka_default,
+    Acl, Bounds, Description, Group, GroupKind, GroupOffset, KAFKA_DEFAULTS, MIN_INSYNC_REPLICAS, Quota,
+    SkippedItem, SkippedKind, Topic, Uploaded, acl_of, is_of_tier, kafka_default,
 };
 pub(crate) use description::{binding_of, is_portable};
 pub use engine::{Stop, copy};

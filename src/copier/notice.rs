@@ -9,6 +9,9 @@ use klamm_types::{TopicPartition, plural};
 use super::{PartitionError, SkippedItem};
 use crate::losses;
 
+const EMPTIED_SOURCE: &str = "all topics left the source at once, as when a cluster starts again without its disks. Bring \
+    back what is kept with 'klamm restore', or remove it with 'klamm backup --prune'";
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Notice {
     /// A backup's source has deleted the topic since the last run.
@@ -31,6 +34,11 @@ pub enum Notice {
     /// It is due to be removed, but the source may have lost it.
     TopicSpared {
         topic: String,
+    },
+    /// The source has lost so many ACLs and quotas together with all its topics.
+    AccessSpared {
+        acls: usize,
+        quotas: usize,
     },
     /// The bucket has objects of manifests after the present one, with these numbers.
     ObjectsSpared {
@@ -89,11 +97,13 @@ impl fmt::Display for Notice {
             Self::TopicExpired { topic } => {
                 write!(f, "topic {topic} is removed: the source has not had it for longer than '--keep'")
             }
-            Self::TopicSpared { topic } => write!(
-                f,
-                "'--keep' does not remove topic {topic}: all topics left the source at once, as when a cluster starts again \
-                 without its disks. Restore it, or back up into a new directory"
-            ),
+            Self::TopicSpared { topic } => {
+                write!(f, "'--keep' does not remove topic {topic}: {EMPTIED_SOURCE}")
+            }
+            Self::AccessSpared { acls, quotas } => {
+                let (acls, quotas) = (plural(acls, "ACL"), plural(quotas, "quota"));
+                write!(f, "the backup keeps {acls} and {quotas} that the source lacks: {EMPTIED_SOURCE}")
+            }
             Self::ObjectsSpared { numbers } => write!(
                 f,
                 "the bucket has objects with the numbers {} to {}, which its manifest does not know, as after an earlier version \
@@ -111,12 +121,10 @@ impl fmt::Display for Notice {
                 "topic {topic} is in the bucket twice: its tier is in the same prefix, but its copy is older and may outlast \
                  the tier's records, so it is continued in full"
             ),
-            Self::PartitionCut { partition, offset, kept_in } => {
-                write!(
-                    f,
-                    "{partition} is cut at offset {offset}; the records from there on are kept in {kept_in}"
-                )
-            }
+            Self::PartitionCut { partition, offset, kept_in } => write!(
+                f,
+                "{partition} is cut at offset {offset}; the records from there on are kept in {kept_in}"
+            ),
             Self::RecordsLost { partition, offsets } => {
                 write!(f, "{}; the source no longer has them", losses::describe(partition, offsets))
             }

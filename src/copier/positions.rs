@@ -4,6 +4,7 @@
 //! shippers keep theirs. A backup copies the whole topic, so that it can be served.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_client::denial::{is_denial, not_authorized_message};
@@ -25,6 +26,8 @@ use crate::{ReadError, Selection, SkippedItem, SkippedKind};
 
 /// The keys that say only that something has run. They stay in a target, where their absence would look like a loss.
 const KEPT_KINDS: [&str; 2] = ["pattern", "shipper"];
+/// How often a mirror checks that its target still has the positions.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Error)]
 pub enum PositionsError {
@@ -81,7 +84,11 @@ impl Reader {
             ))
         };
         let topic_id = match cluster.topic(POSITIONS_TOPIC, false).await {
-            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => return Ok(false),
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => {
+                self.history = History::default();
+                self.read_to = None;
+                return Ok(false);
+            }
             Err(error) if is_denial(error.code()) => return Err(denied()),
             topic => topic?.id,
         };
@@ -96,7 +103,11 @@ impl Reader {
         let end = offset(LATEST).await?;
         let start = match self.read_to.filter(|(id, read_to)| *id == topic_id && *read_to <= end) {
             Some((_, read_to)) => read_to,
-            None => offset(EARLIEST).await?,
+            None => {
+                self.history = History::default();
+                self.read_to = None;
+                offset(EARLIEST).await?
+            }
         };
         if start >= end {
             return Ok(false);
@@ -307,12 +318,13 @@ pub struct Mirror {
     selection: Selection,
     /// Whether the target lacks positions that have been read, because it does not have their lines yet.
     is_behind: bool,
+    recheck_at: Duration,
 }
 
 impl Mirror {
     pub fn new(source: &Cluster, target: &Cluster, selection: Selection) -> Self {
         let writer = Writer { is_mirror: true, ..Writer::new(target) };
-        Self { source: Reader::new(source), writer, selection, is_behind: false }
+        Self { source: Reader::new(source), writer, selection, is_behind: false, recheck_at: Duration::ZERO }
     }
 
     pub fn copy(&mut self) -> Boxed<'_, Result<(), PositionsError>> {
@@ -320,9 +332,12 @@ impl Mirror {
             let selection = &self.selection;
             let is_selected = |name: &str| TopicName::new(name).is_ok_and(|name| selection.includes(&name));
             self.is_behind |= self.source.read(&is_selected).await? && self.source.has_any();
+            let now = self.source.cluster.clock().elapsed();
+            self.is_behind |= now >= self.recheck_at && self.source.has_any();
             if !self.is_behind {
                 return Ok(());
             }
+            self.recheck_at = now + RECHECK_INTERVAL;
             let (topics, are_all) = self.mirrored_topics().await?;
             self.bound_unmarked(&topics).await?;
             if self.writer.write(&self.source.history, &topics).await? {

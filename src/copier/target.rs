@@ -50,6 +50,8 @@ pub struct Prepared {
     pub promoted: Vec<TopicName>,
     /// The partitions whose logs begin again elsewhere. What has been read for them is dropped.
     pub restarted: Vec<TopicPartition>,
+    /// The partitions of which the target has lost copied records. They are restarted too.
+    pub lost: Vec<TopicPartition>,
     /// For example, settings that the target does not know.
     pub skipped: Vec<SkippedItem>,
 }

@@ -76,6 +76,11 @@ pub struct Args {
     #[arg(long, value_name = "DURATION", value_parser = parse_with_unit)]
     keep: Option<Duration>,
 
+    /// Remove what was kept because all topics left the source at once. These are its ACLs and quotas and, with --keep, the
+    /// topics whose time has passed
+    #[arg(long, conflicts_with_all = ["status", "release"])]
+    prune: bool,
+
     /// Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost
     /// records in a repair or has a defect. The records from there on move to a topic old.N.TOPIC
     #[arg(long)]
@@ -134,6 +139,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let settings = Settings {
         selection: args.selection.selection(),
         keep: args.keep,
+        prunes: args.prune,
         cuts_at_losses: args.cut,
         ..Settings::default()
     };
@@ -157,10 +163,11 @@ fn check_source(source: &Path, backup: &Path) -> anyhow::Result<()> {
     reject_nested(backup, source)
 }
 
-/// Whether `dir` is a backup that no broker has served, and no command has written to.
+/// Whether `dir` is a backup that has not been served, released or written to.
 pub(crate) fn is_unused_backup(dir: &Path) -> anyhow::Result<bool> {
     Ok(dir.is_dir()
-        && Marker::read(&*RealDisk::new(), dir)?.is_some_and(|marker| marker.stage == Stage::Backup))
+        && Marker::read(&*RealDisk::new(), dir)?
+            .is_some_and(|marker| marker.stage == Stage::Backup && !marker.is_released))
 }
 
 /// Fails if `target`, which need not exist, is the log directory `source` or lies in it.

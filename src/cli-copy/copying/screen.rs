@@ -190,6 +190,9 @@ fn message_of(event: PartitionEvent<'_>) -> (Level, String) {
         PartitionEvent::Resumed => (Level::Info, "copying again".to_owned()),
         PartitionEvent::Stopped(why) => (Level::Error, format!("stopped: {why}")),
         PartitionEvent::Cut(divergence) => (Level::Warning, format!("{divergence}, which are cut")),
+        PartitionEvent::LostInTarget => {
+            (Level::Warning, "the target no longer has all that was copied, so it is copied again".to_owned())
+        }
         PartitionEvent::SlowPass => (
             Level::Warning,
             "copying it takes longer than its delete.retention.ms, so if the source compacts it meanwhile, the copy may keep \

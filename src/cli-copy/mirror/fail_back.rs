@@ -6,6 +6,7 @@ use std::io;
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::Cluster;
 use klamm_client::mirror::{MirrorSource, MirrorTopic, Mirrors, Promotion};
+use klamm_config::{REMOTE_STORAGE_ENABLE, is_true};
 use klamm_copier::cluster_target::is_copy_of;
 use klamm_copier::mirror_target::{Demotion, FailBack, describe};
 use klamm_copier::{Description, GroupOffset, Selection};
@@ -52,6 +53,7 @@ impl FailBackPlan {
         }
         let in_target =
             snapshot(target, &Selection::exactly(plan.changes.topics.iter().map(|it| &it.name))).await?;
+        reject_tiered(&in_target, target)?;
         let mut moved: BTreeMap<TopicPartition, usize> = BTreeMap::new();
         for group in &in_target.groups {
             let moves = |it: &&GroupOffset| {
@@ -144,6 +146,20 @@ impl FailBackPlan {
         }
         output.table(&table)
     }
+}
+
+/// The target would refuse a tiered topic only after others have become mirrors.
+fn reject_tiered(in_target: &Description, target: &Cluster) -> anyhow::Result<()> {
+    let tiered = in_target.topics.iter().filter(|it| it.setting(REMOTE_STORAGE_ENABLE).is_some_and(is_true));
+    let names: Vec<&str> = tiered.map(|topic| topic.name.as_str()).collect();
+    anyhow::ensure!(
+        names.is_empty(),
+        "nothing was changed: these topics of {} are tiered, so they cannot become mirrors: {}. Save them with 'klamm backup' \
+         and delete them there, so that the mirror copies them whole; or leave them out with '--exclude'",
+        target.bootstrap(),
+        names.join(", ")
+    );
+    Ok(())
 }
 
 /// One cluster's topic.

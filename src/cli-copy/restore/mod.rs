@@ -2,6 +2,8 @@
 
 mod download;
 mod execution;
+mod local_settings;
+mod moved_groups;
 mod plan;
 mod readiness;
 mod retention;
@@ -172,9 +174,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 
 fn check_target(source: &Path, target: &Path) -> anyhow::Result<()> {
     require_local(target)?;
-    if !klamm_bucket::is_bucket(source) && is_unused_backup(target)? && !is_unused_backup(source)? {
+    if !klamm_bucket::is_bucket(source) && is_unused_backup(target)? {
         return Err(usage(format!(
-            "{} is a backup, which a restore into it would end; write 'klamm restore BACKUP -d TARGET'",
+            "{} is a backup, which a restore into it would end; write 'klamm restore BACKUP -d TARGET', or end it \
+             with 'klamm backup --release'",
             target.display()
         )));
     }

@@ -20,7 +20,7 @@ use klamm_types::{Order as _, Uuid, plural};
 use serde::Serialize;
 
 use super::target_state::{Present, TargetSnapshot};
-use super::{Args, Until, retention};
+use super::{Args, Until, local_settings, retention};
 use klamm_directory::contents::{Contents, GroupChoice};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
@@ -151,6 +151,9 @@ impl Plan {
         plan.check_defects(args, contents.defects);
         plan.check_settings().await?;
         plan.check_groups().await;
+        if args.name.is_none() {
+            plan.name_moved_groups(&contents.all_groups).await;
+        }
         plan.check_acls().await?;
         plan.check_quotas().await;
         Ok(plan)
@@ -158,6 +161,11 @@ impl Plan {
 
     pub(super) fn is_rejected(&self) -> bool {
         !self.rejections.is_empty() || self.steps.iter().any(|step| step.action == Action::Reject)
+    }
+
+    /// Whether the target is the cluster that the backup was made of.
+    pub(super) fn is_same_cluster(&self) -> bool {
+        self.cluster_id.is_some() && self.cluster_id == self.cluster.latest().cluster_id
     }
 
     /// Whether the target has been restored from an earlier run of the backup.
@@ -220,8 +228,15 @@ impl Plan {
             && self.until.is_none()
             && self.produce_reason.is_none()
             && step.action != Action::Reject;
+        let positions = positions::stored(&step.stored, self.until.map(|until| until.time_ms))?;
+        // A position names the ID of its topic, and a topic that was created beforehand keeps its own.
+        let has_other_id = |it: &Step| it.present.is_some() && it.stored.topic.id != Some(it.present_id());
+        let is_shipped_to = |it: &Step| positions.versions(it.stored.name().as_str()).next().is_some();
+        let is_begun = matches!(step.action, Action::Resume | Action::Promote);
+        let is_whole =
+            is_whole && (is_begun || !self.steps.iter().any(|it| has_other_id(it) && is_shipped_to(it)));
         if !is_whole || step.action == Action::None {
-            self.positions = positions::stored(&step.stored, self.until.map(|until| until.time_ms))?;
+            self.positions = positions;
         }
         if !is_whole {
             self.steps.remove(at);
@@ -257,6 +272,7 @@ impl Plan {
     async fn choose_settings(&mut self) -> anyhow::Result<()> {
         let overridden = settings::overridden_defaults(&settings::topic_defaults(&self.cluster).await);
         let now_ms = self.cluster.clock().now_ms();
+        let is_same_cluster = self.is_same_cluster();
         for step in self.steps.iter_mut().filter(|step| step.action.writes_records()) {
             let own = step.present.as_ref().map(|present| present.settings.clone()).unwrap_or_default();
             let mut chosen = step.inspection.unsuspended(own.clone());
@@ -271,6 +287,7 @@ impl Plan {
             step.settings.clone_from(&overridden);
             step.settings.extend(step.stored.topic.portable_settings());
             step.settings.extend(chosen.clone());
+            self.warnings.extend(local_settings::add(step, is_same_cluster));
             self.rejections.extend(retention::compacted_and_tiered(step));
             let may_lift = !chosen.contains_key(retention::RETENTION_MS);
             self.warnings.extend(retention::check(step, may_lift, now_ms)?);

@@ -1,6 +1,8 @@
 //! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
 
-use klamm_config::{CLEANUP_POLICY, CleanupPolicy, REMOTE_STORAGE_ENABLE, is_true};
+use klamm_config::{
+    CLEANUP_POLICY, CleanupPolicy, REMOTE_STORAGE_ENABLE, RETENTION_KEYS, deletes_more, is_true,
+};
 use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::kafka_default;
 use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
@@ -56,18 +58,10 @@ pub(super) fn check(step: &mut Step, may_lift: bool, now_ms: i64) -> anyhow::Res
 
 /// A message for each setting of an existing topic by which it deletes what the source kept, unless the user has `given` it.
 pub(super) fn stricter_settings(step: &Step, present: &Settings, given: &Settings) -> Vec<String> {
-    let limit = |value: &str| value.parse::<u64>().unwrap_or(u64::MAX);
     let stricter = |key: &str| {
         let own = present.get(key).filter(|_| !given.contains_key(key))?;
         let stored = step.stored.topic.setting(key)?;
-        let deletes_more = match key {
-            CLEANUP_POLICY => {
-                let [own, stored] = [own.as_str(), stored].map(CleanupPolicy::parse);
-                (own.delete && !stored.delete) || (own.compact && !stored.compact)
-            }
-            _ => limit(own) < limit(stored),
-        };
-        deletes_more.then(|| {
+        deletes_more(key, own, stored).then(|| {
             format!(
                 "topic {} has {key}={own} in the target, which deletes more than the backup's {stored}; choose one with \
                  '--config {key}=VALUE'",
@@ -75,7 +69,7 @@ pub(super) fn stricter_settings(step: &Step, present: &Settings, given: &Setting
             )
         })
     };
-    [CLEANUP_POLICY, RETENTION_MS, RETENTION_BYTES].into_iter().filter_map(stricter).collect()
+    RETENTION_KEYS.into_iter().filter_map(stricter).collect()
 }
 
 /// A note if a compacted topic does not get some keys of `--config`.

@@ -114,6 +114,7 @@ impl CursorFile {
         if is_first_run && spans.is_empty() {
             self.save(Entries::new())?;
         }
+        self.follow_new_ids(source, spans, output).await?;
         let mismatches = self.mismatches(source, spans).await?;
         for (partition, mismatch) in &mismatches {
             if matches!(mismatch, Mismatch::Ends { .. }) && source.is_one_replica_of(partition) {
@@ -146,6 +147,37 @@ impl CursorFile {
             }
         }
         Ok(mismatches.into_keys().collect())
+    }
+
+    /// Keeps the positions whose topic has another ID, but the same last record. A restore into an empty topic leaves that.
+    async fn follow_new_ids(
+        &mut self,
+        source: &Source,
+        spans: &[Span],
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        let mark = |span: &Span| {
+            let mark = self.entries.get(&id_of(&span.partition))?.last_record?;
+            (span.earliest..span.latest).contains(&mark.offset).then(|| (span.partition.clone(), mark))
+        };
+        let marks = spans.iter().filter(|span| self.entry_of(span).is_none()).filter_map(mark).collect();
+        let matches = source.matches(&marks).await?;
+        let topics: BTreeSet<_> = matches.iter().map(|partition| &partition.topic).collect();
+        for span in spans.iter().filter(|span| topics.contains(&span.partition.topic)) {
+            if let Some(entry) = self.entries.get_mut(&id_of(&span.partition))
+                && (entry.offset == 0 || matches.binary_search(&span.partition).is_ok())
+            {
+                entry.topic_id = id_text(span.topic_id);
+            }
+        }
+        for topic in topics {
+            output.warn(format_args!(
+                "topic {topic} has a new ID, but the same record before the cursor, as after a restore, so reading continues \
+                 there; without {}, it is read from the beginning",
+                self.path.display()
+            ));
+        }
+        Ok(())
     }
 
     /// `None` also if the topic has been recreated.

@@ -123,7 +123,7 @@ impl ClusterSource {
             selected.iter().map(|(_, topic)| (topic.name.clone(), Arc::clone(topic))).collect();
         self.sessions.lock().retain(|partition, _| metadata.topics.contains_key(partition.topic.as_str()));
         let mut topics = topics::with_settings(&self.cluster, &selected, &mut skipped).await?;
-        topics::add_mirrored_ends(&self.cluster, &mut topics).await;
+        topics::add_mirrored_ends(&self.cluster, &mut topics, &mut skipped).await;
         let (acls, quotas) =
             if self.reads_access { access::read(&self.cluster, &mut skipped).await? } else { (None, None) };
         let find_hidden =

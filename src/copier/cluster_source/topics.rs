@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_client::IsolationLevel::ReadUncommitted;
 use klamm_client::admin::{ConfigResource, Configs, EARLIEST, LATEST, Offsets};
 use klamm_client::denial::not_authorized_message;
-use klamm_client::mirror::Mirrors;
+use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, TopicMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
@@ -99,7 +99,11 @@ pub(super) async fn with_settings(
 }
 
 /// Apache Kafka has no mirrors, and a cluster that has lost its quorum is copied without the answer.
-pub(super) async fn add_mirrored_ends(cluster: &Cluster, topics: &mut [Topic]) {
+pub(super) async fn add_mirrored_ends(
+    cluster: &Cluster,
+    topics: &mut [Topic],
+    skipped: &mut Vec<SkippedItem>,
+) {
     let mirrors = Mirrors::new(cluster.clone());
     let copies = tokio::select! {
         copies = mirrors.describe(None) => copies.unwrap_or_default(),
@@ -107,6 +111,10 @@ pub(super) async fn add_mirrored_ends(cluster: &Cluster, topics: &mut [Topic]) {
     };
     for copy in copies {
         let Ok(at) = topics.binary_search_by(|topic| topic.name.as_str().cmp(&copy.name)) else { continue };
+        if copy.state == MirrorState::Restore {
+            let why = "its restore into the source has not finished";
+            skipped.push(SkippedItem::warning(SkippedKind::Records, &copy.name, why));
+        }
         for (number, partition) in (0..).zip(&copy.partitions) {
             let promoted_at = partition.promotions.last().map_or(0, |promotion| promotion.offset.0);
             topics[at]

@@ -60,7 +60,7 @@ pub async fn differing(cluster: &Cluster, groups: &[Group], side: Ordering) -> V
     let found = concurrently(groups.iter().cloned(), |group| {
         let handle = klamm_client::Group::new(cluster, &group.name);
         async move {
-            let present = present_offsets(&handle, &group).await.ok()?;
+            let present = present_offsets(&handle, group.kind).await.ok()?;
             group.offsets.iter().find_map(|it| {
                 let partition = it.topic_partition();
                 let offset = present.get(&partition).filter(|offset| (*offset).cmp(&it.offset) == side)?;
@@ -105,7 +105,7 @@ async fn commit_group(cluster: &Cluster, group: &Group, existing: Existing) -> R
     let handle = klamm_client::Group::new(cluster, &group.name);
     // A broker rejects offsets in a topic that it has not learned of yet.
     let attempt = || async {
-        let present = present_offsets(&handle, group).await?;
+        let present = present_offsets(&handle, group.kind).await?;
         let moves =
             |it: &&GroupOffset| existing.moves(present.get(&it.topic_partition()).copied(), it.offset);
         let offsets: Vec<&GroupOffset> = group.offsets.iter().filter(moves).collect();
@@ -140,11 +140,11 @@ fn committed(offset: &GroupOffset, existing: Existing) -> Committed {
     }
 }
 
-async fn present_offsets(
+pub async fn present_offsets(
     handle: &klamm_client::Group,
-    group: &Group,
+    kind: GroupKind,
 ) -> Result<BTreeMap<TopicPartition, i64>, ClientError> {
-    let found = match group.kind {
+    let found = match kind {
         GroupKind::Share => handle.share_offsets().await.map(|all| {
             all.into_iter().filter_map(|(partition, it)| Some((partition, it.ok()?.start?))).collect()
         }),

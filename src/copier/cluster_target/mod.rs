@@ -6,6 +6,7 @@ pub mod access;
 mod deleted_offsets;
 pub mod groups;
 pub mod last_batches;
+mod mirrored_access;
 mod own_records;
 pub mod replication;
 pub mod settings;
@@ -16,15 +17,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use access::{Access, Scope};
+use access::Scope;
 use groups::Existing;
-use klamm_client::admin::concurrently;
+use klamm_client::admin::{LATEST, concurrently};
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors, RestorePoint};
-use klamm_client::{Assignment, ClientError, Cluster};
+use klamm_client::{Assignment, ClientError, Cluster, IsolationLevel};
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_protocol::ErrorCode;
 use klamm_storage::backup::gap_batches;
 use klamm_types::{Boxed, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+use mirrored_access::MirroredAccess;
 pub use own_records::cuts_to_reopen;
 pub(crate) use own_records::has_holes;
 use replication::Replication;
@@ -41,6 +43,8 @@ use crate::{
 /// The target expires the offsets of groups without members, even if they still have members in the source. And its brokers'
 /// defaults for topics may change.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// How long a partition without a leader may delay a round. The next round asks for its end again.
+const ENDS_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
@@ -115,12 +119,7 @@ pub struct ClusterTarget {
     recheck_at: Duration,
     /// Whether the target may still have offsets that the source has deleted.
     may_have_deleted_offsets: bool,
-    /// The ACLs and quotas as they were last stored.
-    access: Access,
-    /// What the target did not take of them.
-    skipped_access: Vec<SkippedItem>,
-    /// The ACLs and quotas that only the target had in the first round. Later removals follow the source.
-    surplus: Option<Vec<SkippedItem>>,
+    access: MirroredAccess,
 }
 
 impl ClusterTarget {
@@ -137,9 +136,7 @@ impl ClusterTarget {
             logs: BTreeMap::new(),
             leader_epochs: BTreeMap::new(),
             groups: BTreeMap::new(),
-            access: Access::default(),
-            skipped_access: Vec::new(),
-            surplus: None,
+            access: MirroredAccess::default(),
         })
     }
 
@@ -157,6 +154,7 @@ impl ClusterTarget {
         let present = self.topics.mirrors.describe(Some(&names)).await?;
         let mut present: BTreeMap<String, MirrorTopic> =
             present.into_iter().map(|topic| (topic.name.clone(), topic)).collect();
+        let missing: BTreeSet<&str> = names.into_iter().filter(|name| !present.contains_key(*name)).collect();
         let work = description.topics.iter().map(|topic| {
             let source = self.topics.source_of(description.cluster_id.as_deref(), topic);
             let known = self.copies.get(&topic.name).cloned();
@@ -167,26 +165,48 @@ impl ClusterTarget {
             async move { (topics.prepare(&topic, &source, present.as_ref(), known).await, topic.name) }
         });
         let mut prepared = Prepared::default();
+        let mut copied = Vec::new();
         for (outcome, name) in outcomes.await {
             match outcome {
                 Ok(copy) => {
                     prepared.skipped.extend(copy.rejected.iter().cloned());
-                    if self.id_of(&name) != copy.id && self.copies.contains_key(&name) {
-                        self.forget(&name);
+                    let partitions =
+                        description.topic(name.as_str()).into_iter().flat_map(Topic::topic_partitions);
+                    let known = partitions.map(|(it, _)| it).filter(|it| self.logs.contains_key(it));
+                    if missing.contains(name.as_str()) || self.id_of(&name) != copy.id {
+                        prepared.lost.extend(known);
+                    } else {
+                        copied.extend(known);
                     }
                     self.copies.insert(name, copy);
                 }
                 Err(error) => prepared.rejected.push((name, error)),
             }
         }
+        prepared.lost.extend(self.shortened(&copied).await);
+        if !prepared.lost.is_empty() {
+            self.forget_stored();
+        }
         Ok(prepared)
     }
 
-    /// The copy was deleted in the target, with its groups' offsets, and has been created again.
-    fn forget(&mut self, topic: &TopicName) {
-        self.logs.retain(|partition, _| partition.topic != *topic);
-        self.leader_epochs.retain(|partition, _| partition.topic != *topic);
+    /// The partitions that end earlier than after their last write. No write would notice that in a quiet one.
+    async fn shortened(&self, partitions: &[TopicPartition]) -> Vec<TopicPartition> {
+        let cluster = &self.topics.cluster;
+        let mut ends =
+            cluster.offsets_within(partitions, LATEST, IsolationLevel::ReadUncommitted, ENDS_TIMEOUT).await;
+        ends.retain(|partition, found| {
+            let end = found.as_ref().ok().and_then(|found| found.offset);
+            end.zip(self.logs.get(partition)).is_some_and(|(end, log)| end < log.end)
+        });
+        ends.into_keys().collect()
+    }
+
+    /// Has epochs, groups, ACLs and quotas stored again, because a target that has lost records may have lost them too.
+    fn forget_stored(&mut self) {
+        self.leader_epochs.clear();
         self.groups.clear();
+        self.access.may_be_lost = true;
     }
 
     async fn send(&mut self, writes: Vec<MirrorWrite>) -> Vec<Result<MirrorLog, PartitionError>> {
@@ -194,7 +214,9 @@ impl ClusterTarget {
         let outcomes = self.topics.mirrors.write(writes).await.into_iter().zip(partitions);
         let note = |(outcome, partition): (Result<MirrorLog, ClientError>, _)| match outcome {
             Ok(log) => {
-                self.logs.insert(partition, log.clone());
+                if self.logs.insert(partition, log.clone()).is_some_and(|earlier| log.end < earlier.end) {
+                    self.forget_stored();
+                }
                 Ok(log)
             }
             // The copier asks for the end and continues there.
@@ -340,27 +362,6 @@ impl ClusterTarget {
         self.groups.extend(stored.map(|group| (group.name.clone(), group)));
         skipped
     }
-
-    async fn store_access(&mut self, description: &Description) -> Result<Vec<SkippedItem>, CopyError> {
-        let scope = self.topics.options.access;
-        let earlier = &mut self.access;
-        let skipped = &mut self.skipped_access;
-        if self.surplus.is_none() {
-            self.surplus = Some(surplus::find(&self.topics.cluster, description, scope).await?);
-        }
-        if scope == Scope::Topics {
-            // A topic that is no longer copied, as after its promotion, keeps its ACLs.
-            earlier.acls.retain(|acl| description.topic(&acl.resource_name).is_some());
-        }
-        let desired = Access::of(description, scope, earlier);
-        if desired != *earlier {
-            *skipped = desired.apply(&self.topics.cluster, earlier).await?;
-            if !skipped.iter().any(|item| item.is_failure) {
-                *earlier = desired;
-            }
-        }
-        Ok(skipped.iter().chain(self.surplus.iter().flatten()).cloned().collect())
-    }
 }
 
 impl Target for ClusterTarget {
@@ -406,7 +407,8 @@ impl Target for ClusterTarget {
                 self.copies.entry(name.clone()).and_modify(|copy| copy.earlier_delete_retention_ms = None);
             }
             let mut skipped = self.store_groups(checkpoint).await;
-            skipped.extend(self.store_access(&checkpoint.description).await?);
+            let Topics { cluster, options, .. } = &self.topics;
+            skipped.extend(self.access.store(cluster, &checkpoint.description, options.access).await?);
             Ok(skipped)
         })
     }

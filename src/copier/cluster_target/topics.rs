@@ -106,7 +106,7 @@ impl Topics {
             earlier_delete_retention_ms: None,
         };
         let mut copy = known.filter(|known| known.id == id && present.is_some()).unwrap_or(unknown);
-        let desired = topic.portable_settings();
+        let desired = self.settings_of(topic);
         if copy.settings.as_ref() != Some(&desired) {
             let before =
                 settings::describe(&self.cluster, &ConfigResource::topic(topic.name.as_str())).await?;
@@ -119,8 +119,17 @@ impl Topics {
         Ok(copy)
     }
 
+    /// The plan of a restore leaves a topic only those local settings that apply in the target.
+    fn settings_of(&self, topic: &Topic) -> Settings {
+        let mut settings = topic.portable_settings();
+        if self.options.mode == Mode::Restore {
+            settings.extend(topic.local_settings());
+        }
+        settings
+    }
+
     async fn create(&self, topic: &Topic, source: &MirrorSource) -> Result<Uuid, ClientError> {
-        let mut configs = topic.portable_settings();
+        let mut configs = self.settings_of(topic);
         configs.extend(self.options.settings_for(topic));
         match self.mirrors.create(&self.new_topic(topic, source, configs), false).await {
             // They are then applied one by one.

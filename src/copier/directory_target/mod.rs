@@ -10,6 +10,7 @@
 //!
 //! A bucket gets the directory only as a clean shutdown would leave it, so that no later run has to download a log to recover it.
 
+mod access;
 mod append;
 mod coordinator_logs;
 mod defects;
@@ -50,6 +51,8 @@ pub struct Settings {
     pub selection: Selection,
     /// How long to keep what the source has deleted; `None` is forever.
     pub keep: Option<Duration>,
+    /// Whether what the source has lost together with all its topics counts as deleted on purpose.
+    pub prunes: bool,
     /// Whether a partition is cut and copied again from the first record that a repair has dropped, or from its start if it
     /// has a defect.
     pub cuts_at_losses: bool,
@@ -65,6 +68,7 @@ impl Default for Settings {
         Self {
             selection: Selection::default(),
             keep: None,
+            prunes: false,
             cuts_at_losses: false,
             segment_bytes: klamm_storage::backup::log_options().segment_bytes,
             coordinator_partitions: 50,

@@ -27,7 +27,7 @@ impl Store {
             Some((name.clone(), !was_cut(topic) && is_total_loss(&self.catalog, missed_ms)))
         });
         for (topic, is_spared) in expired.collect::<Vec<_>>() {
-            if is_spared {
+            if is_spared && !self.settings.prunes {
                 self.notify_once(Notice::TopicSpared { topic });
             } else {
                 self.move_topic(&topic, None)?;
@@ -66,13 +66,11 @@ fn was_cut(topic: &Topic) -> bool {
 }
 
 /// Whether the source had none of its topics left at `time_ms`. A cluster that has lost its disks, and has started again
-/// under its ID, looks like that. A single topic that has been replaced does not count.
+/// under its ID, looks like that.
 fn is_total_loss(catalog: &Catalog, time_ms: i64) -> bool {
     let missed_ms = |topic: &Topic| topic.deleted_ms.or(gone_ms(topic)).unwrap_or(i64::MAX);
     let had = catalog.topics.values().filter(|it| !was_cut(it) && it.found_ms < Some(time_ms));
-    let ends: Vec<i64> = had.map(missed_ms).filter(|missed_ms| *missed_ms >= time_ms).collect();
-    ends.iter().all(|missed_ms| *missed_ms == time_ms)
-        && (ends.len() > 1 || !catalog.topics.values().any(Topic::is_current))
+    had.map(missed_ms).all(|missed_ms| missed_ms <= time_ms)
 }
 
 impl Slot {

@@ -8,7 +8,7 @@ use klamm_log_reader::backup::{self as lists, Catalog};
 use klamm_storage::backup::{CATALOG_FILE, Marker};
 use klamm_storage::disk::{read_small, replace_file};
 use klamm_storage::{Disk, LogDirectory};
-use klamm_types::{Order as _, TopicName, TopicPartition};
+use klamm_types::{TopicName, TopicPartition};
 
 use super::coordinator_logs::CoordinatorLogs;
 use super::groups::Groups;
@@ -115,7 +115,8 @@ impl Store {
         self.apply_retention(description)?;
         self.logs.sync(self.now_ms)?;
         self.groups.merge(description);
-        let mut catalog = self.catalog_with_access_rules(description);
+        let mut catalog = self.catalog_with_group_settings(description);
+        self.follow_access(&mut catalog, description);
         for name in report.complete_topics() {
             catalog
                 .topics
@@ -128,16 +129,8 @@ impl Store {
         Ok(self.defects())
     }
 
-    fn catalog_with_access_rules(&self, description: &Description) -> Catalog {
+    fn catalog_with_group_settings(&self, description: &Description) -> Catalog {
         let mut catalog = self.catalog.clone();
-        if let Some(acls) = &description.acls {
-            catalog.acls.clone_from(acls);
-            catalog.acls.order();
-            catalog.acls.dedup();
-        }
-        if let Some(quotas) = &description.quotas {
-            catalog.quotas.clone_from(quotas);
-        }
         let has_settings = description.skipped.iter().all(|it| it.kind != SkippedKind::GroupSettings);
         if has_settings {
             catalog.group_settings.retain(|name, _| self.groups.has(name));

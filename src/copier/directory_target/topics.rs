@@ -3,6 +3,7 @@
 use klamm_log_reader::backup as lists;
 use klamm_types::{TopicName, Uuid, random};
 
+use super::access;
 use super::store::Store;
 use crate::description::DELETE_RETENTION_MS;
 use crate::{CopyError, Description, Notice, SkippedKind, Topic, kafka_default};
@@ -16,6 +17,7 @@ impl Store {
             self.make_way_for(topic)?;
         }
         let mut catalog = self.catalog.clone();
+        access::note_loss(&mut catalog, description);
         for topic in &description.topics {
             let copy = catalog.topics.entry(topic.name.to_string()).or_insert_with(|| lists::Topic {
                 id: topic.id.unwrap_or_else(random::id),
@@ -87,7 +89,7 @@ impl Store {
     }
 }
 
-fn source_id(copy: &lists::Topic) -> Option<Uuid> {
+pub(super) fn source_id(copy: &lists::Topic) -> Option<Uuid> {
     copy.has_source_id.then_some(copy.id).or_else(|| copy.later_source_id.as_ref()?.parse().ok())
 }
 
@@ -118,6 +120,7 @@ fn follow(copy: &mut lists::Topic, topic: &Topic) {
     copy.has_unread_settings = topic.settings.is_none();
     if !copy.has_unread_settings {
         copy.settings.clear();
+        copy.local_settings = topic.local_settings();
     }
     copy.settings.extend(topic.portable_settings());
     copy.was_compacted = was_compacted && !copy.is_compacted();

@@ -194,7 +194,11 @@ impl Engine<'_> {
         self.report_skipped(&prepared.skipped);
         self.forget_replaced_topics(&description);
         self.leave_promoted(&mut description, prepared.promoted.into_iter().collect());
-        self.partitions.all.extend(prepared.restarted.into_iter().map(|name| (name, Partition::new())));
+        for name in &prepared.lost {
+            self.observer.event(Event::Partition(name, PartitionEvent::LostInTarget));
+        }
+        let restarted = prepared.restarted.into_iter().chain(prepared.lost);
+        self.partitions.all.extend(restarted.map(|name| (name, Partition::new())));
         let rejected: BTreeMap<TopicName, PartitionError> = prepared.rejected.into_iter().collect();
         for topic in &description.topics {
             for (name, bounds) in topic.topic_partitions() {

@@ -3,6 +3,7 @@
 mod fail_back;
 mod saved;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -37,6 +38,8 @@ pub struct MirrorTarget {
     is_in_use: bool,
     /// The topics that had been promoted before the first round, while the source has further records.
     left_behind: Option<Vec<SkippedItem>>,
+    /// The topics that were promoted as of the last round.
+    promoted: Vec<TopicName>,
     on_notice: Box<dyn Fn(Notice) + Send + Sync>,
 }
 
@@ -79,6 +82,7 @@ impl MirrorTarget {
             uncut: BTreeMap::new(),
             copies_nothing: false,
             left_behind: None,
+            promoted: Vec::new(),
             on_notice: Box::new(on_notice),
         })
     }
@@ -90,7 +94,12 @@ impl MirrorTarget {
 
     async fn prepare_topics(&mut self, description: &Description) -> Result<Prepared, CopyError> {
         self.demote().await?;
-        let mut prepared = self.inner.prepare(description).await?;
+        let deleted = self.deleted_since_promotion().await?;
+        let mut description = Cow::Borrowed(description);
+        if !deleted.is_empty() {
+            description.to_mut().topics.retain(|topic| !deleted.contains(&topic.name));
+        }
+        let mut prepared = self.inner.prepare(&description).await?;
         let present = describe(&self.mirrors, prepared.rejected.iter().map(|(name, _)| name)).await?;
         self.copies_nothing = prepared.rejected.len() == description.topics.len();
         let mut left_behind = Vec::new();
@@ -123,7 +132,15 @@ impl MirrorTarget {
             left_behind.extend(kinds.map(|kind| SkippedItem::warning(kind, "", &why)));
         }
         prepared.skipped.extend_from_slice(self.left_behind.get_or_insert(left_behind));
+        prepared.promoted.extend(deleted);
+        self.promoted.clone_from(&prepared.promoted);
         Ok(prepared)
+    }
+
+    /// The promoted topics that the target no longer has. They are the target's own, so they are not copied again.
+    async fn deleted_since_promotion(&self) -> Result<BTreeSet<TopicName>, ClientError> {
+        let present = describe(&self.mirrors, self.promoted.iter()).await?;
+        Ok(self.promoted.iter().filter(|name| !present.contains_key(name.as_str())).cloned().collect())
     }
 
     /// Saves the groups, and makes the topics mirrors. If the process is killed before it cuts them, the next one finds

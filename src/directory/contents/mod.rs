@@ -64,6 +64,8 @@ pub struct Contents {
     pub quotas: Vec<Quota>,
     /// The groups that have settings, but no offsets in any topic.
     pub idle_groups: Vec<Group>,
+    /// The groups with their offsets in all topics, also in those that are not chosen. Sorted by name.
+    pub all_groups: Vec<Group>,
     /// What no backup has, such as users.
     pub notes: Vec<String>,
     /// What the directory is known to lack.

@@ -26,15 +26,16 @@ pub(super) fn read(
     // Groups are read first, so that none is ahead of its partition if a broker is running.
     let stored = StoredGroups::read(directory)?;
     let directory = &*stored.directory;
-    let (groups, idle_groups) =
+    let (all_groups, idle_groups) =
         groups_of(&stored).into_iter().partition::<Vec<_>, _>(|group| !group.offsets.is_empty());
-    let mut groups = groups_by_topic(groups);
+    let mut groups = groups_by_topic(all_groups.clone());
     let (disk, tier) = (directory.location().disk(), directory.location().tier());
     let meta = DirectoryReader::open(disk.clone(), directory.path())?.meta_properties()?;
     let tier_owner = tier.and_then(|tier| Some(tier.owner.clone().ok()?.cluster_id));
     let mut contents = Contents {
         cluster_id: meta.and_then(|meta| meta.cluster_id).or(tier_owner),
         idle_groups,
+        all_groups,
         ..Contents::default()
     };
     match directory.image() {

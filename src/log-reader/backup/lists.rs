@@ -20,6 +20,11 @@ pub struct Catalog {
     pub group_settings: BTreeMap<String, BTreeMap<String, String>>,
     pub acls: Vec<Acl>,
     pub quotas: Vec<Quota>,
+    /// Those of `acls` and `quotas` that the source lost together with all its topics. They stay until it has them again.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_acls: Vec<Acl>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_quotas: Vec<Quota>,
     /// The IDs of the topics that were being uploaded to the tier beside the backup. Version 0.2.0 did not copy them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub tiered_topics: BTreeMap<String, String>,
@@ -60,6 +65,9 @@ pub struct Topic {
     /// At the source.
     pub replication_factor: i16,
     pub settings: BTreeMap<String, String>,
+    /// The settings that apply only in the source's cluster, such as `min.insync.replicas`. A served backup does not have them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub local_settings: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub gaps: Vec<Gap>,
     /// The empty batches that came from the source, which look like those that a repair leaves.

@@ -244,3 +244,33 @@ fn a_worker_and_a_pipe_say_what_their_groups_have_lost() {
     site.must("klamm offsets trim t=10 --execute -d a");
     assert!(site.run("klamm work t -g w -e -d a -- true").err.contains("from 2 to 9"));
 }
+
+#[test]
+fn a_shipper_and_a_cursor_continue_after_a_restore_into_empty_topics() {
+    let site = Site::with_brokers(2);
+    site.must(&format!("seq 10 > app.log; {SHIP} $A"));
+    site.await_lines("$A", 10);
+    site.must("klamm consume t -e --cursor c $A; klamm backup safe $A; klamm topics create t $B");
+    site.must("klamm restore safe --execute $B; klamm verify --against safe --all $B; echo 11 >> app.log");
+    assert_eq!(site.run(&format!("{SHIP} $B")).failed(0), "");
+    site.await_lines("$B", 11);
+    assert_eq!(site.must("klamm consume t -e --cursor c $B"), "11\n");
+}
+
+#[test]
+fn a_restore_of_one_topic_names_the_groups_that_it_puts_out_of_step() {
+    let site = Site::with_brokers(1);
+    let pipe = "seq 3 | klamm produce in $A; klamm pipe in out -g piper -e $A -- cat";
+    site.must(&format!(
+        "{pipe}; klamm consume in -g idle -e $A; klamm backup all $A; klamm backup one out $A; {pipe}"
+    ));
+    site.must("klamm topics delete out --execute $A");
+    let said = |line: &str| site.run(&format!("klamm restore {line} $A")).failed(0);
+    assert!(
+        said("all out")
+            .contains("groups have moved since the backup, and stay where they are: piper in topic in.")
+    );
+    assert!(said("one out").contains("groups may have moved"));
+    site.must("klamm topics delete in --execute $A");
+    assert!(said("all in").contains("repeat any work that they have done since: idle, piper"));
+}

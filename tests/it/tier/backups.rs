@@ -11,8 +11,8 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use super::retention::NO_DELAY;
-use super::{SERVE, Scene, User, lines, manifest_of, serve};
-use crate::support::{Process, eventually_blocking, run};
+use super::{SERVE, Scene, TIERED, User, lines, manifest_of, serve};
+use crate::support::{Process, Server, eventually_blocking, run};
 
 /// Only sealed segments are uploaded, and they stay on the disk.
 const CREATE: &str =
@@ -345,7 +345,7 @@ fn a_run_is_restored_only_with_the_folders_that_it_has_relied_on() {
 #[test]
 fn a_copy_from_after_a_deletion_counts_in_place_of_the_tier() {
     for later in [0..0, 500..520, 500..700] {
-        let scene = set_back("");
+        let scene = set_back("--config remote.storage.enable=false");
         scene.user().produce("t", later.clone());
         back_up(&scene);
         let read = scene.offline("consume t -e -d s3://b/p");
@@ -389,4 +389,41 @@ fn a_prefix_that_is_named_like_a_partition_is_verified() {
             .retain(|key, _| !(key.starts_with("us-east-1/") && key.ends_with(lost)));
         scene.offline("verify s3://b/us-east-1").failed(3);
     }
+}
+
+#[test]
+fn a_topic_is_verified_through_a_slow_tier_and_is_tiered_again_after_its_restore() {
+    let mut scene = Scene::with("");
+    let safe = scene.home.path().join("safe").display().to_string();
+    scene.run(&format!("topics create t {TIERED}")).succeeded();
+    scene.user().produce("t", 0..10);
+    scene.user().await_all_remote();
+    scene.run(&format!("backup {safe}")).succeeded();
+    scene.restart(Signal::SIGTERM);
+    let mut delayed = std::collections::BTreeSet::new();
+    scene.bucket.fail(move |request| {
+        let is_first_read = request.key.ends_with(".log") && delayed.insert(request.key.clone());
+        is_first_read.then_some(crate::support::bucket::Fault::RetryAfter("1"))
+    });
+    scene.run(&format!("verify t --against {safe}")).succeeded();
+    scene.bucket.recover();
+    scene.run("topics delete t --execute").succeeded();
+    scene.run(&format!("restore {safe} t --execute")).succeeded();
+    scene.user().await_all_remote();
+    assert_eq!(scene.run("consume t -e").succeeded(), lines(0..10));
+}
+
+#[test]
+fn a_fail_back_changes_nothing_while_its_target_has_a_tiered_topic() {
+    let (scene, standby) = (Scene::filled(""), Server::start(&[]));
+    scene.user().produce("u", 0..1);
+    standby.run(&["mirror", "run", "--once", "--from", scene.server.address()]).succeeded();
+    standby.run(&["mirror", "promote", "--execute", "--from", scene.server.address()]).succeeded();
+    let fail_back = format!("mirror run --fail-back --once --execute --from {}", standby.address());
+    let fail_back = format!("{fail_back} --save-to {}/cut", scene.home.path().display());
+    assert!(scene.run(&fail_back).failed(1).contains("cannot become mirrors: t."));
+    scene.user().produce("u", 1..2);
+    scene.run("topics delete t --execute").succeeded();
+    scene.run(&fail_back).succeeded();
+    assert_eq!(scene.run("consume t -e").succeeded(), lines(0..200));
 }

@@ -120,7 +120,13 @@ async fn from_leader(
             Ok(Some(fetched)) if !fetched.bytes.is_empty() => return Ok(fetched.bytes),
             // A new leader's high watermark may still be rising.
             Ok(Some(fetched)) if fetched.high_watermark < end => {}
-            Ok(Some(fetched)) if was_empty => return Ok(fetched.bytes),
+            Ok(Some(fetched)) if was_empty => {
+                // A broker also answers with nothing while it waits for its tier.
+                let is_remote = cluster.is_remote(&partition.partition, position).await;
+                if !is_remote.map_err(|error| Unread::Failed(error.to_string()))? {
+                    return Ok(fetched.bytes);
+                }
+            }
             Ok(Some(_)) => was_empty = true,
             Ok(None) => {}
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
@@ -135,5 +141,5 @@ async fn from_leader(
         }
         cluster.clock().wait(POLL_INTERVAL).await;
     }
-    Err(Unread::Failed("the leader returns no records".to_owned()))
+    Err(Unread::Failed("the leader returns no records in time; '--timeout' waits longer".to_owned()))
 }

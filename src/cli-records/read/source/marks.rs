@@ -68,6 +68,17 @@ impl Source {
         Ok(mismatches)
     }
 
+    /// The partitions whose logs have the marked record. Each mark is below the end of its log.
+    pub(crate) async fn matches(
+        &self,
+        marks: &BTreeMap<TopicPartition, Mark>,
+    ) -> anyhow::Result<Vec<TopicPartition>> {
+        let offsets = marks.iter().map(|(partition, mark)| (partition.clone(), mark.offset));
+        let mut batches = self.batches_at(offsets.collect()).await?;
+        batches.retain(|partition, bytes| marks[partition].compare(bytes) == Comparison::Same);
+        Ok(batches.into_keys().collect())
+    }
+
     /// The marks for positions that no read has led to. One is missing if the record before it is gone.
     pub(crate) async fn marks_before(
         &self,

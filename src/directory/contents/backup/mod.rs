@@ -6,7 +6,7 @@ mod until;
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
-use klamm_copier::directory_source::{Piece, StoredLog, StoredTopic};
+use klamm_copier::directory_source::{Piece, StoredLog, StoredTopic, merged_groups};
 use klamm_copier::losses;
 use klamm_copier::{Gap, Group, GroupKind, GroupOffset, Topic};
 use klamm_log_reader::backup::{self as lists, Backup, Catalog, Omitted, OmittedKind, Run};
@@ -61,6 +61,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
         quotas: catalog.quotas.clone(),
         backup_id: files.meta_properties()?.and_then(|meta| meta.directory_id).unwrap_or_default(),
         idle_groups: idle_groups_of(run),
+        all_groups: merged_groups(reader.groups.values().flatten().cloned()),
         notes,
         warnings,
         ..Contents::default()
@@ -383,7 +384,9 @@ impl Reader<'_> {
                 replication_factor: listed.replication_factor,
                 partitions: Vec::new(),
                 leader_epochs: vec![self.catalog.leader_epoch; logs.len()],
-                settings: (!is_unread).then(|| listed.settings.clone()),
+                settings: (!is_unread).then(|| {
+                    listed.settings.clone().into_iter().chain(listed.local_settings.clone()).collect()
+                }),
                 inherited_settings: BTreeMap::new(),
                 mirrored_ends: BTreeMap::new(),
             },

@@ -2,6 +2,7 @@
 //! mirrors alike.
 
 mod defects;
+mod emptied;
 mod groups;
 mod restores;
 mod settings;

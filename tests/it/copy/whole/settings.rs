@@ -187,3 +187,22 @@ fn neither_an_empty_standby_nor_a_former_source_overwrites_the_quotas_of_product
     assert!(mirror(&main, &standby, "run --once").failed(0).contains("the target keeps its own"));
     assert!(quotas(&standby).contains("7000"));
 }
+
+#[test]
+fn local_settings_return_in_their_cluster_if_they_fit_and_are_named_otherwise() {
+    const UNCLEAN: &str = "unclean.leader.election.enable";
+    const THROTTLE: &str = "leader.replication.throttled.replicas";
+    let [source, other] = [broker(""), broker("")];
+    produce(&source, "t", "a");
+    at(&source, &format!("configs set topic:t {UNCLEAN}=true min.insync.replicas=2 {THROTTLE}=0:1"))
+        .succeeded();
+    let backup = Backup::of(&source);
+    for flags in ["", "--produce"] {
+        at(&source, "topics delete t --execute").succeeded();
+        let said = backup.restore(&source, flags).failed(0);
+        assert!(said.contains("does not get its earlier min.insync.replicas=2, because"), "{said}");
+        assert_eq!([UNCLEAN, THROTTLE].map(|key| setting(&source, "topic:t", key)), ["true", ""]);
+    }
+    assert!(backup.restore(&other, "").failed(0).contains(&format!("{UNCLEAN}=true")));
+    assert_eq!(setting(&other, "topic:t", UNCLEAN), "false");
+}

@@ -71,7 +71,7 @@ impl World {
     }
 
     fn restore(&mut self, place: &str, topic: Topic, tiers: bool) -> Checked {
-        let settings = if tiers { TIERED } else { "" };
+        let settings = if tiers { TIERED } else { "--config remote.storage.enable=false" };
         let line =
             format!("restore {place} {} -r {} {settings} --execute", name(topic), self.model.cluster.nodes);
         let mut output = self.shell.run(&format!("klamm {line} $at {TIMEOUT}"))?;
