@@ -6,6 +6,7 @@
 pub mod contents;
 pub mod erase;
 mod findings;
+pub mod follow;
 pub mod groups;
 pub mod paths;
 mod reader;
@@ -16,7 +17,7 @@ pub mod transactions;
 
 pub use findings::{Finding, Findings, Severity, in_one_line, time_text};
 pub use reader::{
-    BadPaths, Directory, PartitionReader, TieredLog, TieredTopic, added_readers, check_log_directory,
-    copy_of_stream, first_difference, has_segments, is_log_path, note_whole_topics, read_image,
-    reject_partition_directory, require_log_directory, unread,
+    BadPaths, Directory, PartitionReader, TieredLog, TieredTopic, check_log_directory, copy_of_stream,
+    first_difference, has_segments, is_log_path, read_image, reject_partition_directory,
+    require_log_directory, unread,
 };

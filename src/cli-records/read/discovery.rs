@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_client::{Cluster, Topics};
+use klamm_directory::follow::Watch;
 use klamm_directory::{Directory, has_segments};
 use klamm_log_reader::DirectoryReader;
 use klamm_protocol::ErrorCode;
@@ -13,7 +14,6 @@ use klamm_types::{Clock, TopicName, TopicPartition, Uuid, task};
 use regex::Regex;
 use tokio::sync::{Notify, watch};
 
-use super::source::watch::Watch;
 use super::source::{Source, is_among};
 
 /// The pause between two Metadata requests grows with the size of the response, to spare large clusters.

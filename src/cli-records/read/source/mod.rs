@@ -1,8 +1,6 @@
 //! One interface for reading records from a cluster or from a log directory.
 
-mod directory;
 pub(crate) mod marks;
-pub(super) mod watch;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +19,7 @@ use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_client::{
     Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
 };
-use klamm_directory::Directory;
+use klamm_directory::{Directory, follow};
 use klamm_log_reader::{LogReader, OtherTimes};
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, Offset, SystemClock, TopicName, TopicPartition, Uuid};
@@ -321,7 +319,7 @@ impl Source {
                 ))
             }
             Self::Directory { directory, is_committed_only, skips_corrupt, other_times, clock } => {
-                directory::start(
+                follow::start(
                     directory,
                     assignments,
                     share.map(usize::try_from).transpose()?,

@@ -26,7 +26,7 @@ const EVENT_BYTES: usize = 4 << 10;
 /// A directory's list of names has changed.
 const NAMES: WatchFlags = WatchFlags::CREATE.union(WatchFlags::DELETE).union(WatchFlags::MOVE);
 
-pub(crate) enum Changes {
+pub enum Changes {
     /// The partition directories that were written to, and the entries that a log directory has gained or lost.
     In(BTreeSet<PathBuf>),
     /// Anything may have changed.
@@ -42,7 +42,7 @@ impl Changes {
     }
 }
 
-pub(crate) struct Watch {
+pub struct Watch {
     location: Location,
     inotify: Option<AsyncFd<OwnedFd>>,
     log_dirs: BTreeSet<PathBuf>,
@@ -57,7 +57,7 @@ pub(crate) struct Watch {
 
 impl Watch {
     /// Must be called within a runtime.
-    pub(crate) fn new(location: Location, clock: Arc<dyn Clock>) -> Self {
+    pub fn new(location: Location, clock: Arc<dyn Clock>) -> Self {
         let inotify = inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok();
         #[allow(
             deprecated,
@@ -77,7 +77,7 @@ impl Watch {
     }
 
     /// Watches which entries a log directory has.
-    pub(crate) fn add_log_dir(&mut self, path: &Path) {
+    pub fn add_log_dir(&mut self, path: &Path) {
         if self.log_dirs.insert(path.to_owned()) {
             self.install(path);
         }
@@ -91,7 +91,7 @@ impl Watch {
     }
 
     /// Adds to `known` what has changed since the last call, and waits until there is something.
-    pub(crate) async fn changes(&mut self, mut known: BTreeSet<PathBuf>) -> Changes {
+    pub async fn changes(&mut self, mut known: BTreeSet<PathBuf>) -> Changes {
         loop {
             let interval = if self.is_complete { POLL_INTERVAL_WATCHED } else { POLL_INTERVAL_UNWATCHED };
             let poll_at = self.polled_at + interval;

@@ -7,23 +7,25 @@
 //! Missing records are reported at their position and reading continues; a corrupt batch ends its partition. When
 //! following, a recreated topic is picked up by name, as `tail -F` does with a file.
 
+mod watch;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
-use klamm_directory::{Directory, PartitionReader, added_readers, note_whole_topics};
 use klamm_log_reader::OtherTimes;
 use klamm_storage::scan::BULK_READ_BYTES;
 use klamm_types::{Clock, TopicPartition, task};
 use tokio::sync::mpsc;
 
-use super::watch::{Changes, Watch};
+pub use self::watch::{Changes, Watch};
+use crate::reader::{Directory, PartitionReader, added_readers, note_whole_topics};
 
 /// The capacity of the channel to the printer, in events.
 const WAITING_MAX: usize = 4;
 
 /// Starts reading on the current runtime. A reader that merges partitions gets at most `share` of each at a time.
-pub(super) fn start(
+pub fn start(
     directory: &Arc<Directory>,
     assignments: Vec<Assignment>,
     share: Option<usize>,
