@@ -30,13 +30,13 @@ use klamm_cli_admin::{
 use klamm_cli_base::args::Timeout;
 use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
+pub use klamm_cli_base::process::Allocator;
 use klamm_cli_base::{UNOPTIMIZED, buckets, directory};
 use klamm_cli_copy::{backup, mirror, restore, tier};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, count, erase, get, pipe, produce, tail, work};
 use klamm_observe::printable;
-pub use klamm_storage::disk::Allocator;
 use klamm_storage::disk::{raise_open_files_limit, restore_open_files_limit};
 
 /// Apache Kafka's core as one Unix program.

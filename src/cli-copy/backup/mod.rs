@@ -188,7 +188,7 @@ pub(crate) fn reject_nested(target: &Path, source: &Path) -> anyhow::Result<()> 
 /// Begins again if the bucket changes while it is being opened, as when the last request of a killed backup arrives late.
 async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> anyhow::Result<Exit> {
     // Objects of a few MiB would fragment the heap to twice its content.
-    klamm_storage::disk::return_allocations_from(1);
+    klamm_cli_base::process::return_allocations_from(1);
     let mut attempts = 0;
     loop {
         let bucket = BucketDirectory::open_for_writing(&args.backup, buckets::on_failure)?;

@@ -4,8 +4,8 @@ use std::io;
 
 use klamm_cli_base::exit::{Exit, Signals};
 use klamm_cli_base::output::warn_directly;
+use klamm_cli_base::process::return_large_allocations;
 use klamm_cli_base::runtime::Runtime;
-use klamm_storage::disk::return_large_allocations;
 use klamm_types::task;
 use tokio::sync::mpsc;
 

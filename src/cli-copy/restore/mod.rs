@@ -148,7 +148,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let is_bucket = klamm_bucket::is_bucket(&args.directory);
     if is_bucket {
         // Cached blocks would fragment the heap.
-        klamm_storage::disk::return_allocations_from(1);
+        klamm_cli_base::process::return_allocations_from(1);
     }
     if let Target::Dir(dir) = args.connection.target()? {
         check_target(&args.directory, &dir)?;

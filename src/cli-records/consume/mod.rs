@@ -15,10 +15,10 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, Usage, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{no_such_topic, split_position};
+use klamm_cli_base::process::was_stdout_closed;
 use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
-use klamm_storage::disk::was_stdout_closed;
 use klamm_types::parse_duration;
 
 use crate::audit::{AuditArgs, Auditor};

@@ -11,11 +11,11 @@ use jiff::tz::TimeZone;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::process::explain_lack_of_memory;
 use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Periods, Statistic};
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_query::{LineFormat, Printed};
-use klamm_storage::disk::explain_lack_of_memory;
 use klamm_types::{Order as _, parse_duration, plural};
 
 use self::empty::EmptyPeriods;

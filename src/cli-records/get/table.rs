@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 
 use klamm_cli_base::exit::Exit;
+use klamm_cli_base::process::explain_lack_of_memory;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
-use klamm_storage::disk::explain_lack_of_memory;
 use klamm_types::plural;
 
 use crate::read::follow;

@@ -30,6 +30,7 @@ use klamm_cli_base::args::parse_property;
 use klamm_cli_base::buckets::{check_tier, require_local};
 use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::process::return_large_allocations;
 use klamm_cli_base::text_file;
 use klamm_client::files::{ClientCertificate, ClientFiles};
 use klamm_config::{BrokerConfig, ConfigError, Layers, ListenerTls, SecurityProtocol, properties};
@@ -39,7 +40,7 @@ use klamm_node::{
     AuditFile, AuditLog, AuditTarget, BootstrapCertificates, BootstrapTopic, BootstrapUser, BootstrapUsers,
     NodeOptions, PasswordSecrets, Ready, RunningNode, StopError,
 };
-use klamm_storage::disk::{create_dir_with_mode, replace_with_mode, return_large_allocations};
+use klamm_storage::disk::{create_dir_with_mode, replace_with_mode};
 use klamm_types::{TopicName, parse_duration};
 pub(crate) use review::review;
 use topics::TopicArgs;

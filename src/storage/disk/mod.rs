@@ -8,10 +8,7 @@
 //! Reads and writes are positional. A write returns when all of it is in the page cache; only [`DiskFile::sync`] and
 //! [`Disk::sync_dir`] make it durable.
 
-#![allow(
-    unsafe_code,
-    reason = "some system calls have no safe wrapper; this is the one module that may use them"
-)]
+#![allow(unsafe_code, reason = "some system calls have no safe wrapper")]
 
 mod durable;
 mod failures;
@@ -25,7 +22,6 @@ mod region;
 mod stats;
 mod whole_file;
 
-use std::alloc::{GlobalAlloc, Layout, System};
 use std::fmt;
 use std::fs;
 use std::io;
@@ -37,8 +33,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 pub(crate) use durable::rename_into_place;
@@ -542,26 +537,6 @@ fn set_files_limits_of(command: &mut Command, soft: u64, hard: u64) {
     unsafe { command.pre_exec(set) };
 }
 
-/// Makes glibc return large allocations to the system when they are freed. By default its mmap threshold adapts: after
-/// one request of 30 MB, the memory of every later one of that size stays resident.
-pub fn return_large_allocations() {
-    return_allocations_from(4);
-}
-
-/// Like [`return_large_allocations`], for those of so many MiB or more.
-#[cfg_attr(not(target_env = "gnu"), allow(unused_variables))]
-pub fn return_allocations_from(mebibytes: u8) {
-    #[cfg(target_env = "gnu")]
-    {
-        // SAFETY: `mallopt` takes two integers and only tunes the allocator, which does its own locking. A failure is
-        // harmless.
-        unsafe {
-            libc::mallopt(libc::M_MMAP_THRESHOLD, libc::c_int::from(mebibytes) << 20);
-            libc::mallopt(libc::M_TRIM_THRESHOLD, 8 << 20);
-        }
-    }
-}
-
 /// Sets the supplementary groups of this thread only. The C library's function sets those of all threads.
 fn set_thread_groups(groups: &[Gid]) -> io::Result<()> {
     let groups: Vec<libc::gid_t> = groups.iter().map(|group| group.as_raw()).collect();
@@ -594,81 +569,6 @@ fn set_signal_action(signal: Signal, action: SignalAction) -> io::Result<SignalA
         SigHandler::SigIgn => SignalAction::Ignore,
         _ => SignalAction::Note,
     })
-}
-
-static WAS_STDOUT_CLOSED: AtomicBool = AtomicBool::new(false);
-
-// SAFETY: the C library calls the functions in this section before `main`, and this one needs nothing of Rust's runtime.
-#[unsafe(link_section = ".init_array")]
-#[used]
-static AT_START: extern "C" fn() = note_stdout;
-
-extern "C" fn note_stdout() {
-    // SAFETY: F_GETFD takes no pointer, and only fails for a descriptor that is not open.
-    let flags = unsafe { libc::fcntl(libc::STDOUT_FILENO, libc::F_GETFD) };
-    WAS_STDOUT_CLOSED.store(flags == -1, Ordering::Relaxed);
-}
-
-/// Whether the process was started without a standard output. By `main`, Rust has opened /dev/null in its place.
-pub fn was_stdout_closed() -> bool {
-    WAS_STDOUT_CLOSED.load(Ordering::Relaxed)
-}
-
-static LACK_OF_MEMORY: OnceLock<&str> = OnceLock::new();
-
-/// From now on, an allocation that fails prints `message` and exits with 1, where Rust would abort. It is for commands that
-/// only read, and whose memory grows with the data: any allocation of any thread can be the one that fails.
-pub fn explain_lack_of_memory(message: &'static str) {
-    LACK_OF_MEMORY.get_or_init(|| message);
-}
-
-/// The system's allocator, with [`explain_lack_of_memory`].
-pub struct Allocator;
-
-#[inline]
-fn checked(memory: *mut u8) -> *mut u8 {
-    if memory.is_null()
-        && let Some(message) = LACK_OF_MEMORY.get()
-    {
-        static IS_ENDING: AtomicBool = AtomicBool::new(false);
-        // SAFETY: `write` only reads the message, and none of the calls allocates.
-        unsafe {
-            // Another thread is about to end the process.
-            while IS_ENDING.swap(true, Ordering::Relaxed) {
-                libc::pause();
-            }
-            libc::write(libc::STDERR_FILENO, message.as_ptr().cast(), message.len());
-            libc::_exit(1);
-        }
-    }
-    memory
-}
-
-// SAFETY: every call is passed to the system's allocator as it is, and its result is returned unless the process ends.
-unsafe impl GlobalAlloc for Allocator {
-    #[inline]
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: the caller keeps the same contract.
-        checked(unsafe { System.alloc(layout) })
-    }
-
-    #[inline]
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: as above.
-        checked(unsafe { System.alloc_zeroed(layout) })
-    }
-
-    #[inline]
-    unsafe fn realloc(&self, memory: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        // SAFETY: as above.
-        checked(unsafe { System.realloc(memory, layout, size) })
-    }
-
-    #[inline]
-    unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
-        // SAFETY: as above.
-        unsafe { System.dealloc(memory, layout) }
-    }
 }
 
 #[cfg(test)]

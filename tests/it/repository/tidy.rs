@@ -341,8 +341,10 @@ fn only_hot_paths_compile_a_sort_of_their_own() {
 }
 
 #[test]
-fn system_calls_and_unsafe_stay_in_storage_disk() {
-    forbid(&["unsafe "], |source| source.path != "storage/disk/mod.rs");
+fn system_calls_and_unsafe_stay_in_their_modules() {
+    forbid(&["unsafe "], |source| {
+        !["storage/disk/mod.rs", "cli-base/process.rs"].contains(&source.path.as_str())
+    });
     forbid(&["std::fs"], |source| source.module() == "storage" && !source.path.starts_with("storage/disk/"));
 }
 
