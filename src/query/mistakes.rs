@@ -173,7 +173,7 @@ fn sought_texts(argument: &Term<'_>, variables: &BTreeMap<&str, BTreeSet<String>
             Term::BinOp(text, BinaryOp::Pipe(None), change)
                 if matches!(**change, Term::Call("ascii_downcase" | "ascii_upcase", _)) =>
             {
-                open.push(text)
+                open.push(text);
             }
             Term::BinOp(left, BinaryOp::Comma, right) => open.extend([&**left, &**right]),
             Term::Arr(items) => open.extend(items.as_deref()),
