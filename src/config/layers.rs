@@ -58,6 +58,8 @@ pub(super) struct BrokerLayers {
     pub is_command: bool,
     /// That command only reads, as a backup does.
     pub is_of_reader: bool,
+    /// A log directory does not tell upper from lower case in names.
+    pub ignores_case: bool,
     /// The log directory may be served with topic defaults that are not in `fixed`.
     pub lacks_defaults: bool,
     /// The directory was created by a command.

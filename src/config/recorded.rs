@@ -134,6 +134,16 @@ impl BrokerConfig {
         self.layers().is_of_reader
     }
 
+    /// This configuration for a log directory that does not tell upper from lower case in names.
+    #[must_use]
+    pub fn ignoring_case(self) -> Self {
+        self.rebuilt(BrokerLayers { ignores_case: true, ..self.layers().clone() }).unwrap_or(self)
+    }
+
+    pub fn ignores_case(&self) -> bool {
+        self.layers().ignores_case
+    }
+
     /// This configuration for a directory that a command has created, which is to have few and small files.
     #[must_use]
     pub fn for_directory_of_commands(self) -> Self {

@@ -103,6 +103,7 @@ fn create_one(
     validate_only: bool,
 ) -> Result<CreatedTopic, ApiError> {
     let name = check_name(context.image(), &topic.name)?;
+    check_case(context, name.as_str())?;
     let settings = check_settings(context, topic)?;
     let replicas = choose_replicas(context, topic)?;
     let topic_id = if validate_only {
@@ -154,6 +155,21 @@ fn check_name(image: &Image, name: &str) -> Result<TopicName, ApiError> {
         return Err(ApiError::new(ErrorCode::InvalidTopicException, message));
     }
     Ok(name)
+}
+
+/// Two topics would share their partitions' directories on a file system that ignores case.
+fn check_case(context: &Context<'_>, name: &str) -> Result<(), ApiError> {
+    if context.config.ignores_case()
+        && let Some(other) =
+            context.image().topics().iter().find(|it| it.name.as_str().eq_ignore_ascii_case(name))
+    {
+        let message = format!(
+            "Topic '{name}' collides with existing topic {}, because the file system ignores case; choose another name.",
+            other.name
+        );
+        return Err(ApiError::new(ErrorCode::InvalidTopicException, message));
+    }
+    Ok(())
 }
 
 /// An existing topic whose name differs only in `.` and `_`.

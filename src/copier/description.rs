@@ -1,5 +1,6 @@
 //! What a source holds besides its records.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
@@ -39,6 +40,14 @@ impl Description {
     pub fn bounds(&self, partition: &TopicPartition) -> Option<Bounds> {
         let topic = self.topic(partition.topic.as_str())?;
         *topic.partitions.get(usize::try_from(partition.partition).ok()?)?
+    }
+
+    pub(crate) fn without_topics(&self, is_left_out: impl Fn(&TopicName) -> bool) -> Cow<'_, Self> {
+        let mut rest = Cow::Borrowed(self);
+        if self.topics.iter().any(|topic| is_left_out(&topic.name)) {
+            rest.to_mut().topics.retain(|topic| !is_left_out(&topic.name));
+        }
+        rest
     }
 
     /// Whether the source has lost these ACLs and quotas together with these topics, as a cluster that has started again

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -9,7 +10,7 @@ use klamm_storage::checkpoint::{
     self, CLEAN_SHUTDOWN_FILE, CheckpointError, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
     RECOVERY_POINT_FILE,
 };
-use klamm_storage::disk::{Access, Disk, DiskFile, DiskSpace, FileStat, read_small};
+use klamm_storage::disk::{Access, Disk, DiskFile, DiskSpace, read_small};
 use klamm_storage::gaps::State;
 use klamm_storage::{PartitionDir, StorageError};
 use klamm_types::{Offset, Order as _, TopicPartition};
@@ -46,16 +47,34 @@ pub struct DirectoryReader {
 
 #[derive(Debug)]
 struct ParsedCheckpoint {
-    /// Brokers replace a checkpoint by renaming another over it. The open file shows that, even if both have the same
-    /// length and time.
-    file: Arc<dyn DiskFile>,
-    stat: Option<FileStat>,
+    version: FileVersion,
     offsets: BTreeMap<TopicPartition, Offset>,
 }
 
-impl ParsedCheckpoint {
-    fn is_current(&self, stat: Option<FileStat>) -> bool {
-        self.stat == stat && matches!(self.file.presence(), Ok(Some(presence)) if presence.has_name)
+/// Tells a checkpoint from the one that replaces it. Keeping the file open would too, but SMB cannot replace an open file.
+#[derive(Debug, PartialEq, Eq)]
+struct FileVersion {
+    inode: u64,
+    changed: (i64, i64),
+    len: u64,
+    /// An inode can be reused within one tick of the file system's clock.
+    head: Vec<u8>,
+}
+
+impl FileVersion {
+    const HEAD_BYTES: u64 = 16 << 10;
+
+    /// `None` on a disk without inodes.
+    fn of(file: &dyn DiskFile) -> io::Result<Option<Self>> {
+        let Some(found) = file.permissions()? else { return Ok(None) };
+        let mut head = vec![0; found.len().min(Self::HEAD_BYTES) as usize];
+        file.read_at(&mut head, 0)?;
+        Ok(Some(Self {
+            inode: found.ino(),
+            changed: (found.ctime(), found.ctime_nsec()),
+            len: found.len(),
+            head,
+        }))
     }
 }
 
@@ -152,15 +171,16 @@ impl DirectoryReader {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             opened => opened.map_err(StorageError::io("read", &path))?,
         };
-        let stat = self.disk.stat(&path).map_err(StorageError::io("read", &path))?;
+        let version = FileVersion::of(&*file).map_err(StorageError::io("read", &path))?;
+        drop(file);
         let mut parsed = self.parsed_checkpoints.lock();
-        if let Some(known) = parsed.get(name).filter(|known| known.is_current(stat)) {
+        if let Some(known) = parsed.get(name).filter(|known| Some(&known.version) == version.as_ref()) {
             return Ok(known.offsets.get(partition).copied());
         }
-        // Read last, so that the content is at least as new as `file` and `stat`.
+        // Read last, so that the content is at least as new as `version`.
         let offsets = self.checkpoint(name)?;
         let entry = offsets.get(partition).copied();
-        parsed.insert(name, ParsedCheckpoint { file, stat, offsets });
+        parsed.extend(version.map(|version| (name, ParsedCheckpoint { version, offsets })));
         Ok(entry)
     }
 

@@ -3,6 +3,7 @@
 //!
 //! The queue is in memory; the next startup removes whatever a shutdown leaves behind.
 
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use klamm_types::Offset;
@@ -10,15 +11,20 @@ use parking_lot::Mutex;
 
 use super::disk::Disk;
 use super::error::StorageError;
+use super::guard::is_refusal;
 use super::log_files::{DELETED_SUFFIX, LogLocation, Suffix, file_name};
 
-#[derive(Debug)]
+/// When a removal that the file system has refused is tried again.
+const RETRY_MS: i64 = 10_000;
+
+#[derive(Debug, Default)]
 struct PendingDeletion {
     path: PathBuf,
     is_dir: bool,
     due_ms: i64,
     /// It is being removed under this path.
     is_taken: bool,
+    was_refused: bool,
 }
 
 /// One queue serves all logs of a log directory.
@@ -30,7 +36,7 @@ pub struct DeletionQueue {
 impl DeletionQueue {
     /// Queues a file that was already renamed.
     pub fn add_file(&self, path: PathBuf, due_ms: i64) {
-        self.pending.lock().push(PendingDeletion { path, is_dir: false, due_ms, is_taken: false });
+        self.pending.lock().push(PendingDeletion { path, is_dir: false, due_ms, ..Default::default() });
     }
 
     /// Renames and queues all files of a segment, including its producer snapshot.
@@ -64,7 +70,7 @@ impl DeletionQueue {
     }
 
     pub(super) fn add_dir(&self, path: PathBuf, due_ms: i64) {
-        self.pending.lock().push(PendingDeletion { path, is_dir: true, due_ms, is_taken: false });
+        self.pending.lock().push(PendingDeletion { path, is_dir: true, due_ms, ..Default::default() });
     }
 
     /// Renames a log's directory. The files that are queued in it stay queued, even if their removal has begun.
@@ -92,18 +98,34 @@ impl DeletionQueue {
 
     /// Removes the entries that are due and returns their number. Blocks on the disk.
     ///
-    /// Stops at the first error, and leaves the other due entries to the next startup.
+    /// An entry that is still in use is tried again later. One that fails otherwise is left to the next startup.
     pub fn remove_due(&self, disk: &dyn Disk, now_ms: i64) -> Result<usize, StorageError> {
         let mut due = Vec::new();
-        for one in self.pending.lock().iter_mut().filter(|one| one.due_ms <= now_ms) {
+        for one in self.pending.lock().iter_mut().filter(|one| one.due_ms <= now_ms && !one.is_taken) {
             one.is_taken = true;
             due.push((one.path.clone(), one.is_dir));
         }
-        let removed = due.iter().try_for_each(|(path, is_dir)| {
-            let removed = if *is_dir { disk.remove_dir(path) } else { disk.remove_file(path) };
-            removed.map_err(StorageError::io("remove", path))
+        let mut outcomes = HashMap::new();
+        for (path, is_dir) in due {
+            let removed = if is_dir { disk.remove_dir(&path) } else { disk.remove_file(&path) };
+            outcomes.insert(path, removed);
+        }
+        self.pending.lock().retain_mut(|one| match outcomes.get(&one.path).filter(|_| one.is_taken) {
+            Some(Err(error)) if is_refusal(error) => {
+                if !std::mem::replace(&mut one.was_refused, true) {
+                    tracing::warn!(
+                        "{} cannot be removed yet, and is tried again: {error}",
+                        one.path.display()
+                    );
+                }
+                (one.is_taken, one.due_ms) = (false, now_ms.saturating_add(RETRY_MS));
+                true
+            }
+            outcome => outcome.is_none(),
         });
-        self.pending.lock().retain(|one| !one.is_taken);
-        removed.map(|()| due.len())
+        outcomes.into_iter().try_fold(0, |count, (path, removed)| match removed {
+            Err(error) if is_refusal(&error) => Ok(count),
+            removed => removed.map(|()| count + 1).map_err(StorageError::io("remove", &path)),
+        })
     }
 }

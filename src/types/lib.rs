@@ -3,6 +3,9 @@
 //! This crate has no files, sockets or protocol messages. Only `clock.rs` reads the system time, only `random.rs` the
 //! system's randomness, and only `task.rs` uses the runtime.
 
+#[cfg(not(target_os = "linux"))]
+compile_error!("klamm runs only on Linux. On other systems, use its container image: see docs/containers.md");
+
 mod backoff;
 mod clock;
 mod descriptors;

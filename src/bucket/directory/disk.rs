@@ -205,7 +205,7 @@ impl Disk for BucketDirectory {
     }
 
     fn space(&self, _: &Path) -> io::Result<DiskSpace> {
-        Ok(DiskSpace { total_bytes: u64::MAX, usable_bytes: u64::MAX })
+        Ok(DiskSpace::UNKNOWN)
     }
 
     fn stats(&self) -> &DiskStats {

@@ -133,7 +133,7 @@ impl Disk for TierFiles {
     }
 
     fn space(&self, _: &Path) -> io::Result<DiskSpace> {
-        Ok(DiskSpace { total_bytes: u64::MAX, usable_bytes: u64::MAX })
+        Ok(DiskSpace::UNKNOWN)
     }
 
     fn stats(&self) -> &DiskStats {

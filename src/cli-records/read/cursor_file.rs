@@ -11,7 +11,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context as _, bail};
+use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_cli_base::exit::bad_file;
 use klamm_cli_base::output::Output;
@@ -331,18 +331,29 @@ impl CursorFile {
         if text.is_empty() && self.has_run {
             text.push(b'\n');
         }
-        let name = self.path.file_name().unwrap_or_default().display();
-        let temporary = self.path.with_file_name(format!(".{name}.klamm-tmp"));
+        let temporary = temporary_of(&self.path);
         // Only a killed command leaves one.
         let _ = fs::remove_file(&temporary);
         let mut file = File::create_new(&temporary)?;
-        flock(&file, FlockOperation::NonBlockingLockExclusive)?;
+        lock(&file)?;
         copy_permissions(&self.file.metadata()?, &file)?;
         file.write_all(&text)?;
         file.sync_data()?;
-        fs::rename(&temporary, &self.path)?;
+        let renamed = fs::rename(&temporary, &self.path);
         self.file = file;
-        Ok(())
+        // SMB replaces only a closed file. Meanwhile, the lock on the new one keeps other commands away.
+        renamed.or_else(|_| fs::rename(&temporary, &self.path))
+    }
+}
+
+fn temporary_of(path: &Path) -> PathBuf {
+    path.with_file_name(format!(".{}.klamm-tmp", path.file_name().unwrap_or_default().display()))
+}
+
+fn lock(file: &File) -> io::Result<()> {
+    match flock(file, FlockOperation::NonBlockingLockExclusive) {
+        Err(rustix::io::Errno::WOULDBLOCK) => Err(io::Error::other("another command is using it")),
+        locked => Ok(locked?),
     }
 }
 
@@ -353,11 +364,11 @@ fn open_locked(path: &Path) -> anyhow::Result<File> {
         anyhow::ensure!(opened.is_file(), "it is not a regular file");
         let is_opened = |other: fs::Metadata| (other.dev(), other.ino()) == (opened.dev(), opened.ino());
         anyhow::ensure!(!fs::metadata("/dev/stdout").is_ok_and(is_opened), "it is the standard output too");
-        match flock(&file, FlockOperation::NonBlockingLockExclusive) {
-            Err(rustix::io::Errno::WOULDBLOCK) => bail!("another command is using it"),
-            locked => locked?,
+        lock(&file)?;
+        if let Ok(replacement) = File::options().write(true).open(temporary_of(&path.canonicalize()?)) {
+            lock(&replacement)?;
         }
-        // That command may have replaced it just before it ended.
+        // Another command may have replaced it meanwhile.
         if fs::metadata(path)?.ino() == opened.ino() {
             return Ok(file);
         }

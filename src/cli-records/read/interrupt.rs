@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_cli_base::exit::{Exit, Signals};
 use klamm_cli_base::runtime::Runtime;
+use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::Notify;
 
 /// Set by SIGINT and, optionally, by SIGTERM and SIGHUP. A second signal exits the process immediately.
@@ -16,10 +17,21 @@ pub(crate) struct Interrupt {
     set: Notify,
 }
 
+/// Does what the default action of SIGTERM would, which the first process of a container does not have.
+async fn exit_on_terminate() {
+    if let Ok(mut terminate) = signal(SignalKind::terminate()) {
+        terminate.recv().await;
+        std::process::exit(128 + SignalKind::terminate().as_raw_value());
+    }
+}
+
 impl Interrupt {
     pub(crate) fn listen(runtime: &Runtime, handles_terminate: bool) -> Arc<Self> {
         let interrupt = Arc::<Self>::default();
         let listening = Arc::clone(&interrupt);
+        if !handles_terminate && std::process::id() == 1 {
+            runtime.spawn(exit_on_terminate());
+        }
         runtime.spawn(async move {
             let signals = if handles_terminate { Signals::all() } else { Signals::interrupts() };
             let Ok(mut signals) = signals else { return };

@@ -183,6 +183,8 @@ impl DirectoryTarget {
                 self.store = Some(store);
             }
         }
+        let rejected = self.with_store(|store| Ok(store.colliding_topics(description)))?;
+        let description = &*description.without_topics(|name| rejected.iter().any(|(it, _)| it == name));
         self.with_store(|store| store.prepare(description))?;
         let prepared = self.with_store(|store| store.follow_tier(description))?;
         if is_first {
@@ -191,7 +193,7 @@ impl DirectoryTarget {
             }
             self.with_store(|store| store.check_for_losses(description))?;
         }
-        Ok(prepared)
+        Ok(Prepared { rejected, ..prepared })
     }
 }
 

@@ -1,12 +1,14 @@
 //! Brings the catalog's topics in line with the source's. It only adds: what the source has deleted is marked and kept.
 
+use std::collections::BTreeMap;
+
 use klamm_log_reader::backup as lists;
 use klamm_types::{TopicName, Uuid, random};
 
 use super::access;
 use super::store::Store;
 use crate::description::DELETE_RETENTION_MS;
-use crate::{CopyError, Description, Notice, SkippedKind, Topic, kafka_default};
+use crate::{CopyError, Description, Notice, PartitionError, SkippedKind, Topic, kafka_default};
 
 impl Store {
     pub(super) fn prepare(&mut self, description: &Description) -> Result<(), CopyError> {
@@ -52,6 +54,27 @@ impl Store {
             }
         }
         self.update(catalog)
+    }
+
+    /// The topics whose names the file system cannot tell from that of another one, each with its error.
+    pub(super) fn colliding_topics(&self, description: &Description) -> Vec<(TopicName, PartitionError)> {
+        if !self.directory.ignores_case() {
+            return Vec::new();
+        }
+        let mut taken: BTreeMap<_, _> =
+            self.catalog.topics.keys().map(|name| (name.to_lowercase(), name.as_str())).collect();
+        let mut colliding = Vec::new();
+        for name in description.topics.iter().map(|topic| &topic.name) {
+            let other = *taken.entry(name.as_str().to_lowercase()).or_insert(name.as_str());
+            if other != name.as_str() {
+                let why = format!(
+                    "the backup has topic {other}, and its file system ignores case; use '--exclude {name}', and give that \
+                     topic a backup of its own"
+                );
+                colliding.push((name.clone(), PartitionError::Permanent(why)));
+            }
+        }
+        colliding
     }
 
     /// Leaves under the topic's name either its own copy or nothing.

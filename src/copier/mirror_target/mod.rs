@@ -3,7 +3,6 @@
 mod fail_back;
 mod saved;
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
@@ -95,10 +94,7 @@ impl MirrorTarget {
     async fn prepare_topics(&mut self, description: &Description) -> Result<Prepared, CopyError> {
         self.demote().await?;
         let deleted = self.deleted_since_promotion().await?;
-        let mut description = Cow::Borrowed(description);
-        if !deleted.is_empty() {
-            description.to_mut().topics.retain(|topic| !deleted.contains(&topic.name));
-        }
+        let description = description.without_topics(|name| deleted.contains(name));
         let mut prepared = self.inner.prepare(&description).await?;
         let present = describe(&self.mirrors, prepared.rejected.iter().map(|(name, _)| name)).await?;
         self.copies_nothing = prepared.rejected.len() == description.topics.len();

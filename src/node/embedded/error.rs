@@ -37,7 +37,8 @@ pub enum EmbeddedError {
     /// `address` is where the lock holder serves clients, if it is a broker that has no socket in the directory.
     #[error(
         "{} is in use by another process{}, which has not responded for {} (--timeout): it is suspended, an older klamm, \
-        or 'verify --repair'. Resume or stop it{}",
+        'verify --repair' or on another machine, or the file system has no sockets, so that only one command can write at a \
+        time. Resume or stop it{}",
         dir.display(),
         pid_of(*pid),
         print_duration(*timeout),

@@ -60,6 +60,8 @@ pub(super) fn open(prepared: Prepared, cluster_id: String) -> Result<Opened, Sta
         None if is_adopted => enforcing(adopted(config), found.image().acls().count()),
         None => enforcing(config, found.image().acls().count()),
     };
+    let config =
+        if directories.all().iter().any(|it| it.ignores_case()) { config.ignoring_case() } else { config };
     let config = Arc::new(config.with_node_id(node_id));
     warn_of_unusable_tokens(found.image(), &config);
     if !certificates.is_empty() {

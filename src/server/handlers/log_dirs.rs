@@ -65,8 +65,8 @@ fn describe_one(directory: &LogDirectory, is_cordoned: bool, logs: &[Described])
         log_dir: name_of(directory.path()),
         is_cordoned,
         topics: topics.collect(),
-        total_bytes: i64::try_from(space.total_bytes).unwrap_or(i64::MAX),
-        usable_bytes: i64::try_from(space.usable_bytes).unwrap_or(i64::MAX),
+        total_bytes: i64::try_from(space.total_bytes).unwrap_or(-1),
+        usable_bytes: i64::try_from(space.usable_bytes).unwrap_or(-1),
         ..DescribeLogDirsResult::default()
     }
 }

@@ -18,6 +18,7 @@ use super::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CheckpointError, LEADER_EPOCH_FILE, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
     PARTITION_METADATA_FILE, parse_clean_shutdown, parse_partition_metadata, render_clean_shutdown,
 };
+use super::deletions::DeletionQueue;
 use super::disk::{
     Disk, DiskLock, DiskSpace, LockError, create_dir_durably, read_small, rename_into_place, replace_file,
 };
@@ -161,14 +162,15 @@ impl LogDirectory {
     /// Removes the `-delete` directories left by the last run, to free their space now.
     fn remove_deleted(&self) -> Result<(), StorageError> {
         let list = StorageError::io("list", &self.path);
+        let deleted = DeletionQueue::default();
         for entry in self.context.disk.list(&self.path).map_err(list)? {
             let dir = self.path.join(&entry.name);
             let found = PartitionDir::parse(&dir).filter(|_| entry.is_dir);
             if found.is_some_and(|found| found.kind == DirKind::Deleted) {
-                self.context.disk.remove_dir(&dir).map_err(StorageError::io("remove", &dir))?;
+                deleted.add_dir(dir, 0);
             }
         }
-        Ok(())
+        deleted.remove_due(&*self.context.disk, 0).map(drop)
     }
 
     pub fn write_meta(&self, meta: MetaProperties) -> Result<(), StorageError> {
@@ -195,6 +197,11 @@ impl LogDirectory {
 
     pub fn space(&self) -> Result<DiskSpace, StorageError> {
         self.context.disk.space(&self.path).map_err(StorageError::io("statvfs", &self.path))
+    }
+
+    /// Whether its file system takes names that differ only in case for the same.
+    pub fn ignores_case(&self) -> bool {
+        matches!(self.context.disk.stat(&self.path.join(LOCK_FILE.to_uppercase())), Ok(Some(_)))
     }
 
     pub fn partition_count(&self) -> usize {

@@ -102,6 +102,11 @@ pub struct DiskSpace {
     pub usable_bytes: u64,
 }
 
+impl DiskSpace {
+    /// Such a disk never counts as full.
+    pub const UNKNOWN: Self = Self { total_bytes: u64::MAX, usable_bytes: u64::MAX };
+}
+
 /// A file system.
 pub trait Disk: Send + Sync + fmt::Debug {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>>;
@@ -337,6 +342,13 @@ fn absent_is_fine(result: io::Result<()>) -> io::Result<()> {
     }
 }
 
+fn ignoring(ignored: &[Errno], result: io::Result<()>) -> io::Result<()> {
+    match result {
+        Err(error) if Errno::from_io_error(&error).is_some_and(|number| ignored.contains(&number)) => Ok(()),
+        other => other,
+    }
+}
+
 impl Disk for RealDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
         let file = Arc::new(match access {
@@ -385,7 +397,8 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        Location::to_read(dir).open(OFlags::DIRECTORY)?.sync_all()
+        // Some shared folders cannot sync a directory.
+        ignoring(&[Errno::INVAL], Location::to_read(dir).open(OFlags::DIRECTORY)?.sync_all())
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -407,6 +420,10 @@ impl Disk for RealDisk {
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
         let found = nix::sys::statvfs::fstatvfs(Location::to_read(dir).open(OFlags::PATH)?)?;
+        // ramfs and some FUSE file systems report no size.
+        if found.blocks() == 0 {
+            return Ok(DiskSpace::UNKNOWN);
+        }
         let unit = found.fragment_size() as u64;
         Ok(DiskSpace {
             total_bytes: unit.saturating_mul(found.blocks() as u64),
@@ -452,7 +469,9 @@ impl DiskFile for RealFile {
     fn presence(&self) -> io::Result<Option<Presence>> {
         // Asking for the times too would make the next write update them in the journal.
         let requested = StatxFlags::SIZE | StatxFlags::NLINK;
-        if let Ok(found) = statx(&self.file, c"", AtFlags::EMPTY_PATH, requested) {
+        // A network or FUSE file system would answer from its cache, which lacks what others have written.
+        if let Ok(found) = statx(&self.file, c"", AtFlags::EMPTY_PATH | AtFlags::STATX_FORCE_SYNC, requested)
+        {
             return Ok(Some(Presence { len: found.stx_size, has_name: found.stx_nlink > 0 }));
         }
         let found = self.file.metadata()?;
@@ -495,7 +514,11 @@ impl DiskFile for RealFile {
 
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {
         let since_epoch = duration_of_ms(modified_ms);
-        self.file.set_modified(UNIX_EPOCH + since_epoch)
+        // Only a file's owner may set its time, and on some mounts all files have one owner.
+        ignoring(
+            &[Errno::PERM, Errno::ACCESS, Errno::NOTSUP],
+            self.file.set_modified(UNIX_EPOCH + since_epoch),
+        )
     }
 
     fn permissions(&self) -> io::Result<Option<Permissions>> {

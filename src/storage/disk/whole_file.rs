@@ -6,11 +6,16 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
+use rustix::io::Errno;
 
-use super::absent_is_fine;
 use super::links::is_root;
 use super::location::Location;
 use super::owner::NewEntry;
+use super::{absent_is_fine, ignoring};
+
+/// The answers of a file system that has no modes, or no hard links.
+const UNSUPPORTED: [Errno; 4] = [Errno::PERM, Errno::ACCESS, Errno::NOTSUP, Errno::NOSYS];
+const READ_BY_OTHERS: u32 = 0o044;
 
 /// Writes a new file beside `path`, which only its owner can open before it has `mode`.
 fn write_draft(path: &Path, text: &str, mode: u32) -> io::Result<PathBuf> {
@@ -19,7 +24,14 @@ fn write_draft(path: &Path, text: &str, mode: u32) -> io::Result<PathBuf> {
     // Another user may have put a file there, and kept it open.
     absent_is_fine(location.remove_file())?;
     let mut file = location.create(OFlags::WRONLY | OFlags::EXCL, NewEntry::Private)?;
-    file.set_permissions(fs::Permissions::from_mode(mode))?;
+    // Some mounts give all files one mode, and either refuse or ignore a change.
+    ignoring(&UNSUPPORTED, file.set_permissions(fs::Permissions::from_mode(mode)))?;
+    if file.metadata()?.permissions().mode() & !mode & READ_BY_OTHERS != 0 {
+        tracing::warn!(
+            "{} has a secret, but its file system lets other users read it; keep it on one that has permissions",
+            path.display()
+        );
+    }
     file.write_all(text.as_bytes())?;
     file.sync_all()?;
     Ok(draft)
@@ -35,13 +47,17 @@ pub fn replace_with_mode(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     Location::to_write(&write_draft(path, text, mode)?)?.rename(&location)
 }
 
-/// Creates a secret file atomically, unless it exists. If several processes race, the first one wins.
+/// Creates a secret file atomically, unless it exists. If several processes race, the first one wins, provided that
+/// the file system has hard links.
 pub fn create_secret_file(path: &Path, text: &str) -> io::Result<()> {
     let draft = write_draft(path, text, 0o600)?;
     let draft = Location::to_write(&draft)?;
-    let linked = draft.link(&Location::to_write(path)?);
-    draft.remove_file()?;
-    linked.or_else(|error| if error.kind() == io::ErrorKind::AlreadyExists { Ok(()) } else { Err(error) })
+    let secret = Location::to_write(path)?;
+    let linked = ignoring(&UNSUPPORTED, ignoring(&[Errno::EXIST], draft.link(&secret)));
+    if linked.is_ok() && secret.stat()?.is_none() {
+        return draft.rename(&secret);
+    }
+    draft.remove_file().and(linked)
 }
 
 /// Opens a file for appending. A new one is private to this process's user.

@@ -3,10 +3,12 @@
 //!
 //! All logs of a log directory share one [`GuardedDisk`]. After a failed write, sync, rename or removal, or a read that
 //! returned EIO, every call fails with [`DirectoryOffline`] and nothing is retried. Regions that were already handed
-//! out stay readable. A segment that another program removes or shortens counts as a failed write.
+//! out stay readable. A segment that another program removes, shortens or extends counts as a failed write.
 //!
-//! A write that is refused for lack of space has not failed yet: it is repeated once with the reserved space.
+//! A write that is refused for lack of space has not failed yet: it is repeated once with the reserved space. Nor has a
+//! refused removal of files that are already renamed as deleted.
 
+mod garbage;
 mod segments;
 
 use std::io;
@@ -14,6 +16,7 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+pub(crate) use garbage::is_refusal;
 use segments::{WatchedSegment, WatchedSegments};
 
 use super::disk::{
@@ -86,6 +89,15 @@ impl DirectoryHealth {
     /// Like [`Self::write_op`], for an operation that may need space and can be repeated.
     fn allocating_op<T>(&self, what: &str, path: &Path, op: impl FnMut() -> io::Result<T>) -> io::Result<T> {
         self.write_op(what, path, || self.budget.with_reserve(op))
+    }
+
+    /// Like [`Self::write_op`], but garbage that is still in use leaves the directory online.
+    fn removing_op(&self, path: &Path, op: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        self.check()?;
+        match op() {
+            Err(error) if is_refusal(&error) && garbage::is_garbage(path) => Err(error),
+            removed => self.write_op("remove", path, || removed),
+        }
     }
 
     /// Runs a read-only operation. Only EIO takes the directory offline.
@@ -170,17 +182,17 @@ impl Disk for GuardedDisk {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.health.segments.forget(from);
         self.health.segments.forget(to);
-        self.health.allocating_op("rename", from, || self.inner.rename(from, to))
+        self.health.allocating_op("rename", from, || garbage::rename(&*self.inner, from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
         self.health.segments.forget(path);
-        self.health.write_op("remove", path, || self.inner.remove_file(path))
+        self.health.removing_op(path, || self.inner.remove_file(path))
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
         self.health.segments.forget(path);
-        self.health.write_op("remove", path, || self.inner.remove_dir(path))
+        self.health.removing_op(path, || self.inner.remove_dir(path))
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {

@@ -1,5 +1,5 @@
-//! Notices when another program removes or shortens a segment that is being written. Writes and syncs would go on
-//! succeeding: into a file without a name, or behind a hole.
+//! Notices when another program removes, shortens or extends a segment that is being written. Writes and syncs would go
+//! on succeeding: into a file without a name, behind a hole, or over that program's records.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -88,6 +88,7 @@ impl WatchedSegment {
         let mut expected = self.0.lock();
         let Some(expected) = &mut *expected else { return change(0).map(drop) };
         match file.presence()? {
+            Some(found) if found.len > expected.len => return Err(extended(found.len - expected.len)),
             Some(found) if found.has_name => expected.check_len(found.len)?,
             // Some file systems count no links.
             _ => expected.check_path(disk, path)?,
@@ -118,4 +119,11 @@ const REMEDY: &str =
 
 pub(super) fn removed() -> io::Error {
     io::Error::other(format!("another program has removed or renamed the segment: {REMEDY}"))
+}
+
+fn extended(bytes: u64) -> io::Error {
+    io::Error::other(format!(
+        "another program has added {bytes} bytes to the segment, which a write would destroy: if two mounts or machines \
+         share this directory, they do not see each other's lock, so write through only one of them"
+    ))
 }

@@ -281,6 +281,8 @@ impl Log {
 
     pub(super) fn rename_dir(&mut self, name: &str) -> Result<PathBuf, StorageError> {
         self.abort_cleaning();
+        // SMB refuses to rename a directory that has open files.
+        self.close_files();
         let target = self.directory().join(name);
         self.deletions.rename_dir(&*self.location.disk, &self.location.dir, &target)?;
         self.location.dir.clone_from(&target);

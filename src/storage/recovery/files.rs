@@ -11,6 +11,7 @@ use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::gaps::has_time_entries;
+use crate::guard::is_refusal;
 use crate::kept::rename_to_kept;
 use crate::log_files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
@@ -46,7 +47,10 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
     let entries = location.disk.list(dir).map_err(StorageError::io("list", dir))?;
     let remove = |name: &str| {
         let path = location.named(name);
-        location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))
+        match location.disk.remove_file(&path) {
+            Err(error) if is_refusal(&error) && name.ends_with(DELETED_SUFFIX) => Ok(()),
+            removed => removed.map_err(StorageError::io("remove", &path)),
+        }
     };
     let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
     let mut cleaned_from: Option<Offset> = None;

@@ -97,6 +97,8 @@ struct State {
     failed: Option<String>,
     /// Every modifying call under these paths fails with the errno.
     dead: Vec<(PathBuf, i32)>,
+    /// This call fails with the errno for exactly this path.
+    refused: Vec<(&'static str, PathBuf, i32)>,
     locked: Vec<NodeId>,
     random: Random,
     space: DiskSpace,
@@ -123,6 +125,7 @@ impl FaultyDisk {
             failing: None,
             failed: None,
             dead: Vec::new(),
+            refused: Vec::new(),
             locked: Vec::new(),
             random: Random::new(1),
             space: DiskSpace { total_bytes: 1 << 40, usable_bytes: 1 << 39 },
@@ -188,7 +191,13 @@ impl FaultyDisk {
         self.state.lock().dead.push((path.to_owned(), error_number));
     }
 
+    /// Lets every `call`, such as "rename" or "remove", fail for `path` until [`Self::revive`].
+    pub fn refuse(&self, call: &'static str, path: &Path, error_number: i32) {
+        self.state.lock().refused.push((call, path.to_owned(), error_number));
+    }
+
     pub fn revive(&self) {
+        self.state.lock().refused.clear();
         self.state.lock().dead.clear();
     }
 
@@ -250,6 +259,11 @@ impl State {
         self.calls += 1;
         self.changes += 1;
         if let Some((_, number)) = self.dead.iter().find(|(dead, _)| path.starts_with(dead)) {
+            return Err(*number);
+        }
+        if let Some((.., number)) =
+            self.refused.iter().find(|(call, refused, _)| *call == what && refused == path)
+        {
             return Err(*number);
         }
         if let Some((at, Failure::Errno(number))) = self.failing

@@ -8,7 +8,9 @@ use klamm_storage::{
     AppendError, AppendOrigin, Checkpoint, DirectoryError, Disk, Log, LogCheckpoint, LogDirectories,
     LogOptions, RealDisk, StorageError,
 };
+use klamm_test_support::faulty_disk;
 use klamm_types::{Offset, Uuid};
+use nix::libc;
 
 use super::hostile::FaultyDisk;
 use super::world::{EPOCH, NOW, append, append_times, batch, names, partition, sized, values};
@@ -275,4 +277,61 @@ fn a_checkpoint_gathered_before_a_truncation_leaves_the_recovery_point_where_the
     drop(create(&directories, "t-0"));
     directories.write_checkpoint(Checkpoint::RecoveryPoint, &gathered);
     assert_eq!(recovery_point(), Offset(0));
+}
+
+/// A log `a-0` with one record, on a disk in memory.
+fn log_on_faulty_disk() -> (Arc<faulty_disk::FaultyDisk>, LogDirectories, Log) {
+    let disk = faulty_disk::FaultyDisk::new();
+    let directories = LogDirectories::open(&(disk.clone() as Arc<dyn Disk>), &["/d".into()]).unwrap();
+    let mut log = create(&directories, "a-0");
+    append(&mut log, &batch(&["a"]));
+    (disk, directories, log)
+}
+
+#[test]
+fn a_log_that_cannot_be_renamed_is_deleted_in_place_unless_its_disk_has_failed() {
+    for (errno, stays_online) in [(libc::EXDEV, true), (libc::EACCES, true), (libc::EIO, false)] {
+        let (disk, directories, mut log) = log_on_faulty_disk();
+        disk.refuse("rename", "/d/a-0".as_ref(), errno);
+        assert_eq!(directories.delete_log(&mut log, Uuid([7; 16]), NOW).is_ok(), stays_online);
+        assert_eq!(directories.all()[0].health().failure().is_none(), stays_online);
+        assert_eq!(disk.stat("/d/a-0".as_ref()).unwrap().is_none(), stays_online);
+    }
+}
+
+#[test]
+fn a_stray_log_that_cannot_be_renamed_keeps_its_files() {
+    let (disk, directories, log) = log_on_faulty_disk();
+    drop(log);
+    let count = disk.list("/d/a-0".as_ref()).unwrap().len();
+    disk.refuse("rename", "/d/a-0".as_ref(), libc::EXDEV);
+    let stray = directories.plan(NOW).unwrap().remove(0).rename_as_stray(Uuid([7; 16])).unwrap();
+    assert_eq!((disk.list(&stray).unwrap().len(), disk.stat("/d/a-0".as_ref()).unwrap()), (count, None));
+}
+
+#[test]
+fn garbage_that_is_in_use_is_removed_later() {
+    for errno in [libc::ENOTEMPTY, libc::EBUSY] {
+        let (disk, directories, mut log) = log_on_faulty_disk();
+        directories.delete_log(&mut log, Uuid([7; 16]), NOW).unwrap();
+        disk.refuse("remove", log.dir(), errno);
+        let retry_ms = directories.tick(NOW + 60_000).unwrap();
+        assert!(directories.all()[0].health().failure().is_none());
+        disk.revive();
+        assert_eq!((directories.tick(retry_ms), disk.stat(log.dir()).unwrap()), (None, None));
+    }
+}
+
+#[test]
+fn a_segment_that_another_program_has_extended_is_not_overwritten() {
+    let node = Node::new();
+    let directories = node.start(1);
+    let mut log = create(&directories, "a-0");
+    append(&mut log, &batch(&["a"]));
+    let path = log.dir().join("00000000000000000000.log");
+    let extended = std::fs::read(&path).unwrap().repeat(2);
+    std::fs::write(&path, &extended).unwrap();
+    assert!(log.append_as_leader(&batch(&["b"]), EPOCH, AppendOrigin::Client, NOW).is_err());
+    assert!(log.close_clean().is_err());
+    assert_eq!(std::fs::read(&path).unwrap(), extended);
 }
