@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use klamm_metadata::snapshot::SnapshotWriteError;
 use klamm_storage::{AppendError, StorageError, disk_full_hint};
+use klamm_types::abbreviated_to;
 use thiserror::Error;
 
 /// Why the controller could not start, or its metadata log failed.
@@ -108,12 +109,9 @@ pub enum ControllerError {
 const TOPICS_NAMED_MAX: usize = 10;
 
 fn tiered(topics: &[String]) -> String {
-    let named = topics.iter().take(TOPICS_NAMED_MAX).map(String::as_str).collect::<Vec<_>>().join(", ");
+    let named = abbreviated_to(TOPICS_NAMED_MAX, topics.iter());
     match topics.len() {
         1 => format!("topic {named} has records in remote storage"),
-        count if count <= TOPICS_NAMED_MAX => format!("the topics {named} have records in remote storage"),
-        count => {
-            format!("the topics {named} and {} more have records in remote storage", count - TOPICS_NAMED_MAX)
-        }
+        _ => format!("the topics {named} have records in remote storage"),
     }
 }

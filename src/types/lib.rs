@@ -27,7 +27,7 @@ pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use descriptors::DescriptorBudget;
 pub use ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
-pub use lists::abbreviated_list;
+pub use lists::{abbreviated_list, abbreviated_to};
 pub use message_limit::MessageLimit;
 pub use order::Order;
 pub use plural::plural;

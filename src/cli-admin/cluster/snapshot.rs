@@ -13,7 +13,7 @@ use klamm_client::admin::{ConfigResource, LogDir, Quorum, TransactionFilter};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, abbreviated_to};
 use tokio::task::JoinSet;
 
 use super::share_coordinator;
@@ -42,12 +42,7 @@ impl Blocker {
 
 /// The first few of `names`, and how many more there are.
 pub(crate) fn some_of(names: impl IntoIterator<Item = impl Display>) -> String {
-    let mut names = names.into_iter();
-    let first: Vec<String> = names.by_ref().take(NAMES_MAX).map(|name| name.to_string()).collect();
-    match names.count() {
-        0 => first.join(", "),
-        more => format!("{} and {more} more", first.join(", ")),
-    }
+    abbreviated_to(NAMES_MAX, Vec::from_iter(names).iter())
 }
 
 #[derive(Debug)]

@@ -19,10 +19,11 @@ impl Plan {
     pub(super) async fn name_moved_groups(&mut self, backed_up: &[Group]) {
         let written =
             || self.steps.iter().filter(|step| step.action.writes_records()).map(|step| &step.stored);
-        if written().next().is_none() {
+        let restored: BTreeSet<_> = written().map(|stored| stored.name()).collect();
+        if restored.is_empty() {
             return;
         }
-        let restored: BTreeSet<_> = written().map(|stored| stored.name()).collect();
+        let is_same_cluster = self.is_same_cluster();
         let offsets = backed_up.iter().flat_map(|group| group.offsets.iter().map(move |it| (group, it)));
         let earlier: BTreeMap<_, _> =
             offsets.map(|(group, it)| ((group.name.clone(), it.topic_partition()), it.offset)).collect();
@@ -34,7 +35,7 @@ impl Plan {
                 match earlier.get(&(group.clone(), partition)) {
                     Some(earlier) if *earlier == offset => {}
                     Some(_) => drop(moved.insert(name)),
-                    None => unknown.extend(self.is_same_cluster().then_some(name)),
+                    None => unknown.extend(is_same_cluster.then_some(name)),
                 }
             }
         }
@@ -49,7 +50,7 @@ impl Plan {
                 ));
             }
         }
-        if self.is_same_cluster() && !rewound.is_empty() {
+        if is_same_cluster && !rewound.is_empty() {
             self.notes.push(format!(
                 "these groups get their offsets from the backup, so they repeat any work that they have done since: {}",
                 abbreviated_list(rewound.iter())

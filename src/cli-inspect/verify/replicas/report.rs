@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
-use klamm_types::{ByteSize, Order as _, TopicPartition};
+use klamm_types::{ByteSize, Order as _, TopicPartition, abbreviated_to};
 use serde_json::json;
 
 use crate::verify::comparison::read::Kind;
@@ -124,13 +124,8 @@ impl Report {
     pub(super) fn conclude(self, output: &mut Output) -> anyhow::Result<Exit> {
         for ((broker, why), mut partitions) in self.not_compared {
             partitions.order();
-            let all = partitions.len();
-            partitions.truncate(NAMED_MAX);
-            let more = if all > NAMED_MAX { format!(" and {} more", all - NAMED_MAX) } else { String::new() };
-            output.line(format_args!(
-                "not compared: broker {broker}: {why}: {}{more}",
-                partitions.join(", ")
-            ))?;
+            let named = abbreviated_to(NAMED_MAX, partitions.iter());
+            output.line(format_args!("not compared: broker {broker}: {why}: {named}"))?;
         }
         let unjudged: u64 = self.rows.values().map(|row| row.unjudged).sum();
         if unjudged > 0 {

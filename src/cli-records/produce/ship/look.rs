@@ -243,13 +243,13 @@ impl<'a> Looking<'a> {
         );
         let mut left_out = Vec::new();
         let mut positions = Vec::new();
-        for (index, (candidate, equal)) in draft.candidates.iter().zip(equals).enumerate() {
+        for (candidate, equal) in draft.candidates.iter().zip(equals) {
             let file = &candidate.file;
             let position = match &candidate.position {
                 _ if candidate.error.is_some() => Ok(None),
                 Some((position, basis)) => {
                     let is_in_doubt = (*basis == Basis::Name && !is_copied)
-                        || (position.has_sent() && draft.is_ambiguous(index));
+                        || (position.has_sent() && draft.is_ambiguous(candidate));
                     self.continued(file, position, is_in_doubt).map(Some)
                 }
                 None => self.begun(file, &surroundings),

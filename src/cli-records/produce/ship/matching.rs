@@ -319,21 +319,24 @@ impl Draft<'_> {
         let root = self.root.display();
         let mut current = self.candidates.iter().filter(|it| !it.file.is_rotated);
         assert!(current.nth(1).is_none(), "{root} has two current files");
+        if !cfg!(debug_assertions) {
+            return;
+        }
         let mut inodes = HashMap::new();
         for Candidate { file, position, .. } in &self.candidates {
             let Some((position, _)) = position else { continue };
             let inode = *inodes.entry(position.id).or_insert(file.stamp.inode);
-            debug_assert_eq!(inode, file.stamp.inode, "a position of {root} has two files");
+            assert_eq!(inode, file.stamp.inode, "a position of {root} has two files");
         }
-        debug_assert!(
+        assert!(
             !self.unused.iter().any(|it| inodes.contains_key(&it.id)),
             "a position of {root} is both used and unused"
         );
     }
 
-    /// Whether only its place among similar files has given a rotated file's position to the candidate at `index`.
-    pub(super) fn is_ambiguous(&self, index: usize) -> bool {
-        let Some((position, Basis::Rotation)) = &self.candidates[index].position else { return false };
+    /// Whether only its place among similar files has given a rotated file's position to `candidate`.
+    pub(super) fn is_ambiguous(&self, candidate: &Candidate) -> bool {
+        let Some((position, Basis::Rotation)) = &candidate.position else { return false };
         let begins_alike =
             |it: &&Candidate| it.file.head().is_ok_and(|head| position.fingerprint.begins_like(head));
         !self.has_kept_inode

@@ -8,6 +8,7 @@ use klamm_metadata::Image;
 use klamm_protocol::messages::streams_group_heartbeat_response::{
     Endpoint, EndpointToPartitions, Status, StreamsGroupHeartbeatResponse, TaskIds, TopicPartition,
 };
+use klamm_types::abbreviated_to;
 
 use super::StreamsGroup;
 use super::member::Member;
@@ -38,9 +39,7 @@ pub(super) fn status(status_code: i8, detail: String) -> Status {
 
 /// The first few items, and the number of the others, for a status detail.
 pub fn summarize(items: impl ExactSizeIterator<Item = impl Display>) -> String {
-    let others = items.len().saturating_sub(NAMED_MAX);
-    let named = items.take(NAMED_MAX).map(|item| item.to_string()).collect::<Vec<_>>().join(", ");
-    if others == 0 { named } else { format!("{named} and {others} more") }
+    abbreviated_to(NAMED_MAX, items)
 }
 
 /// What a heartbeat has brought about.
