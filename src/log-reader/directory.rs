@@ -236,11 +236,16 @@ mod tests {
         let bytes_read = || disk.stats().of(FileKind::of(&path)).bytes_read.load(Ordering::Relaxed);
         assert_eq!(entry(), None);
 
-        fs::write(&path, "0\n1\nt 0 5\n").unwrap();
+        let others: String = (0..10_000).map(|partition| format!("u {partition} 1\n")).collect();
+        fs::write(&path, format!("0\n10001\nt 0 5\n{others}")).unwrap();
         assert_eq!(entry(), Some(Offset(5)));
         let before = bytes_read();
         assert_eq!(entry(), Some(Offset(5)));
-        assert!(before > 0 && bytes_read() == before);
+        assert!(before > others.len() as u64);
+        assert_eq!(bytes_read() - before, FileVersion::HEAD_BYTES);
+
+        fs::write(&path, "0\n1\nt 0 6\n").unwrap();
+        assert_eq!(entry(), Some(Offset(6)));
 
         // Replaced by a file of the same length and time.
         let new = dir.path().join("new");
