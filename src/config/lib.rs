@@ -71,7 +71,7 @@ pub use load::Layers;
 pub use log_tasks::LogTaskIntervals;
 pub use metadata_log::MetadataLogConfig;
 pub use metrics::METRICS_LISTENER;
-pub use nearest::{edit_distance, nearest, suggest};
+pub use nearest::{nearest, suggest};
 pub use offset_reset::ShareOffsetReset;
 pub use password::Password;
 pub use quorum::{ControllerAddress, QuorumConfig};

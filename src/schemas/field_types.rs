@@ -1,8 +1,10 @@
 //! The JSON types that a field of a record accepts, for input that has only text.
 
+use percent_encoding::percent_decode_str;
+
 use crate::avro::{self, Body, Schema, Shape};
 use crate::exact::Json;
-use crate::{json, percent};
+use crate::json;
 
 /// References are followed this many times.
 const DEPTH_MAX: usize = 16;
@@ -81,7 +83,7 @@ impl json::Document {
         let (name, pointer) = reference.split_once('#').unwrap_or((reference, ""));
         let other = || self.references.iter().find(|(known, _)| known == name).map(|(_, other)| other);
         let root = if name.is_empty() { root } else { other()? };
-        let pointer = percent::decode_lossy(pointer);
+        let pointer = percent_decode_str(pointer).decode_utf8_lossy();
         let mut keys = pointer.split('/').skip(1).map(|key| key.replace("~1", "/").replace("~0", "~"));
         Some((root, keys.try_fold(root, |schema, key| schema.get(&key))?))
     }

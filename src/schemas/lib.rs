@@ -12,7 +12,6 @@ pub mod exact;
 mod field_types;
 pub mod json;
 pub mod parsed;
-mod percent;
 pub mod prefix;
 pub mod protobuf;
 pub mod registry;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hyper::Request;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey, AwsCredential, Checksum};
 
 use super::aws_profile::{Profile, keys_in};
 use super::connector::Connector;
@@ -45,10 +45,7 @@ pub(super) fn connect(mut setup: Setup<'_>) -> Result<Client, BucketError> {
     } else if let Some(url) = container_url.filter(|_| !has_token && !has_task_role) {
         Some(of_container(url, variables, connector.for_credentials()))
     } else {
-        let (builder, connector) = (builder.clone(), connector.for_credentials());
-        Some(renewal::of_library(move || {
-            Ok(Arc::clone(build(builder.clone(), connector.clone())?.credentials()))
-        })?)
+        Some(renewal::of_library(&builder, &connector, build, AmazonS3::credentials)?)
     };
     let renewal = source.map(|source| setup.renewal(source));
     if let Some(renewal) = &renewal {

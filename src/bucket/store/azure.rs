@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use object_store::azure::{AzureConfigKey, AzureCredential, MicrosoftAzureBuilder};
+use object_store::azure::{AzureConfigKey, AzureCredential, MicrosoftAzure, MicrosoftAzureBuilder};
 
 use super::renewal::{self, Issued, Lifetime};
 use super::settings::{Client, Setup, Variables, built, no_retries};
@@ -44,12 +44,7 @@ pub(super) fn connect(mut setup: Setup<'_>) -> Result<Client, BucketError> {
     let source = match runs_az {
         true => renewal::blocking(token_of_az),
         false if is_fixed => return Ok(Client::new(build(builder, connector.clone())?, connector, None)),
-        false => {
-            let (builder, connector) = (builder.clone(), connector.for_credentials());
-            renewal::of_library(move || {
-                Ok(Arc::clone(build(builder.clone(), connector.clone())?.credentials()))
-            })?
-        }
+        false => renewal::of_library(&builder, &connector, build, MicrosoftAzure::credentials)?,
     };
     let renewal = setup.renewal(source);
     let objects = build(builder.with_credentials(renewal.clone()), connector.clone())?;

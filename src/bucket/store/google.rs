@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hyper::Request;
 use klamm_net::http::form_encoded;
-use object_store::gcp::{GcpCredential, GoogleCloudStorageBuilder, GoogleConfigKey};
+use object_store::gcp::{GcpCredential, GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey};
 use serde_json::{Value, json};
 
 use super::connector::Connector;
@@ -39,12 +39,7 @@ pub(super) fn connect(mut setup: Setup<'_>) -> Result<Client, BucketError> {
     }
     let source = match file.filter(|_| !has_account).map(|path| federation(&path)).transpose()?.flatten() {
         Some(account) => federated(account, connector.for_credentials(), &setup),
-        None => {
-            let (builder, connector) = (builder.clone(), connector.for_credentials());
-            renewal::of_library(move || {
-                Ok(Arc::clone(build(builder.clone(), connector.clone())?.credentials()))
-            })?
-        }
+        None => renewal::of_library(&builder, &connector, build, GoogleCloudStorage::credentials)?,
     };
     let renewal = setup.renewal(source);
     let objects = build(builder.with_credentials(renewal.clone()), connector.clone())?;
@@ -91,7 +86,7 @@ async fn exchange(
         ("subject_token_type", text(account, "subject_token_type")?),
         ("subject_token", &subject_token),
     ];
-    let form = fields.map(|(name, value)| format!("{name}={}", form_encoded(value, b""))).join("&");
+    let form = fields.map(|(name, value)| format!("{name}={}", form_encoded(value))).join("&");
     let request = Request::post(text(account, "token_url")?)
         .header("content-type", "application/x-www-form-urlencoded");
     let exchanged = connector.fetch_json(request, form).await?;

@@ -16,6 +16,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::Patience;
+use super::connector::Connector;
 use super::failure::Failure;
 use crate::error::BucketError;
 
@@ -63,10 +64,16 @@ pub(super) fn blocking<T: Send + Sync + 'static>(
     })
 }
 
-/// A source that `object_store` chooses in `build`. It reads its files and empties its cache only there.
-pub(super) fn of_library<T: 'static>(
-    build: impl Fn() -> Result<Arc<dyn CredentialProvider<Credential = T>>, BucketError> + Send + Sync + 'static,
+/// The source that `object_store` chooses for a store of `builder`. It reads its files and empties its cache only in `build`.
+pub(super) fn of_library<B: Clone + Send + Sync + 'static, S: 'static, T: 'static>(
+    builder: &B,
+    connector: &Connector,
+    build: fn(B, Connector) -> Result<S, BucketError>,
+    credentials: fn(&S) -> &Arc<dyn CredentialProvider<Credential = T>>,
 ) -> Result<Source<T>, BucketError> {
+    let (builder, connector) = (builder.clone(), connector.for_credentials());
+    let build =
+        move || build(builder.clone(), connector.clone()).map(|store| Arc::clone(credentials(&store)));
     let current = Mutex::new(build()?);
     Ok(Box::new(move |has_none| {
         // A file may be being rewritten.

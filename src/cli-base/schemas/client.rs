@@ -9,6 +9,7 @@ use klamm_client::admin::ConfigResource;
 use klamm_client::{ClientConfig, Cluster, HttpRequest, HttpResponse, TlsClient, Url};
 use klamm_config::REGISTRY_URL;
 use klamm_types::{Boxed, Clock};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use crate::args::{Connection, Target};
@@ -152,15 +153,8 @@ fn basic_authorization(text: &str) -> anyhow::Result<String> {
 
 /// Encodes `name` as one segment of a URL path.
 pub fn percent_encode(name: &str) -> String {
-    let mut percent_encode = String::with_capacity(name.len());
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
-            percent_encode.push(char::from(byte));
-        } else {
-            percent_encode += &format!("%{byte:02X}");
-        }
-    }
-    percent_encode
+    const ESCAPED: AsciiSet = NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    utf8_percent_encode(name, &ESCAPED).to_string()
 }
 
 impl Registry {

@@ -13,4 +13,5 @@ mod url;
 pub use answers::{Answer, Class, Responder};
 pub use client::{HttpError, HttpRequest, HttpResponse};
 pub use pool::HttpPool;
+pub(crate) use url::{FORM_ESCAPED, form_encoded_with};
 pub use url::{Url, form_encoded};

@@ -1,7 +1,7 @@
 //! Replaces the references of a schema with addresses that leave the validator library nothing to search for, so that a
 //! record is validated against the subschemas that the registry has compared.
 
-use std::fmt::Write as _;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 use super::references::{BASE, Resolver, SchemaLocation};
 use super::{Document, Place, children};
@@ -120,13 +120,7 @@ impl Linker<'_> {
 }
 
 fn fragment_of(pointer: &str) -> String {
-    let mut fragment = String::new();
-    for byte in pointer.bytes() {
-        if byte.is_ascii_alphanumeric() || b"/$~_-.:".contains(&byte) {
-            fragment.push(byte.into());
-        } else {
-            let _ = write!(fragment, "%{byte:02X}");
-        }
-    }
-    fragment
+    const UNRESERVED: AsciiSet = NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    const ESCAPED: AsciiSet = UNRESERVED.remove(b'/').remove(b'$').remove(b':');
+    utf8_percent_encode(pointer, &ESCAPED).to_string()
 }

@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, HashMap};
 
 use jsonschema::{Draft, Uri, uri};
+use percent_encoding::percent_decode_str;
 
 use super::{Document, Place, children, draft_of, is_modern};
 use crate::Invalid;
 use crate::budget::Budget;
 use crate::exact::Json;
-use crate::percent::decode_lossy;
 
 /// The base URI of a schema without `$id`.
 pub(super) const BASE: &str = "json-schema:///";
@@ -87,7 +87,7 @@ impl<'a> Resolver<'a> {
         let mut locations = Vec::new();
         for around in names.candidates(address, base) {
             let path = if fragment.is_empty() || fragment.starts_with('/') {
-                let pointer = decode_lossy(fragment);
+                let pointer = percent_decode_str(fragment).decode_utf8_lossy().into_owned();
                 // Registries find `#/$defs/NAME` in `definitions` too.
                 let other =
                     pointer.strip_prefix("/$defs/").map(|rest| format!("{}/definitions/{rest}", around.1));

@@ -1,9 +1,10 @@
 //! Parses and routes the requests of the HTTP API.
 
+use percent_encoding::percent_decode_str;
 use serde_json::{Map, Value, json};
 
 use super::{ApiError, Record, State, Subject};
-use crate::{Kind, percent};
+use crate::Kind;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Method {
@@ -65,7 +66,7 @@ impl From<Value> for Decision {
 }
 
 fn of_query(text: &str) -> String {
-    percent::decode_lossy(&text.replace('+', " "))
+    percent_decode_str(&text.replace('+', " ")).decode_utf8_lossy().into_owned()
 }
 
 impl Request<'_> {
@@ -104,7 +105,7 @@ impl Request<'_> {
         let Some((name, rest)) = path.strip_prefix("contexts/").and_then(|rest| rest.split_once('/')) else {
             return (None, path);
         };
-        let name = percent::decode_lossy(name);
+        let name = percent_decode_str(name).decode_utf8_lossy().into_owned();
         (Some(Subject::new(&format!(":.{}:", name.trim_matches(':').trim_start_matches('.')))), rest)
     }
 
@@ -124,7 +125,7 @@ impl Request<'_> {
     /// The decoded path segments after the context.
     fn steps(&self) -> Result<Vec<String>, ApiError> {
         let step = |step: &str| {
-            String::from_utf8(percent::decode(step))
+            String::from_utf8(percent_decode_str(step).collect())
                 .map_err(|_| ApiError::new(42208, format!("The name {step} is not coded as UTF-8")))
         };
         self.split_context().1.split('/').map(step).collect()

@@ -8,9 +8,13 @@ use base64::engine::general_purpose::STANDARD;
 use klamm_security::oauthbearer::{IssuedToken, rejection_reason};
 use klamm_security::{Secret, jwt};
 use klamm_types::SystemClock;
+use percent_encoding::AsciiSet;
 
 use super::TokenError;
-use crate::http::{Answer, Class, HttpError, HttpRequest, HttpResponse, Responder, Url, form_encoded};
+use crate::http::{
+    Answer, Class, FORM_ESCAPED, HttpError, HttpRequest, HttpResponse, Responder, Url, form_encoded,
+    form_encoded_with,
+};
 use crate::tls::TlsClient;
 
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -70,17 +74,18 @@ impl TokenEndpoint {
 
     async fn send(&self) -> Result<HttpResponse, HttpError> {
         let encoded =
-            |text: &str| if self.encodes_credentials { form_encoded(text, b"") } else { text.to_owned() };
+            |text: &str| if self.encodes_credentials { form_encoded(text) } else { text.to_owned() };
         let login = format!("{}:{}", encoded(&self.client_id), encoded(self.client_secret.reveal()));
         let authorization = format!("Basic {}", STANDARD.encode(login));
         let mut body = "grant_type=client_credentials".to_owned();
         if let Some(scope) = &self.scope {
             // Other clients send the scope as it is, so it may be encoded already.
-            let kept: &[u8] = if self.encodes_credentials { b"" } else { b"%+" };
-            let _ = write!(body, "&scope={}", form_encoded(scope, kept));
+            const NOT_ENCODED_YET: AsciiSet = FORM_ESCAPED.remove(b'%').remove(b'+');
+            let escaped = if self.encodes_credentials { &FORM_ESCAPED } else { &NOT_ENCODED_YET };
+            let _ = write!(body, "&scope={}", form_encoded_with(scope, escaped));
         }
         if let Some(audience) = &self.audience {
-            let _ = write!(body, "&audience={}", form_encoded(audience, b""));
+            let _ = write!(body, "&audience={}", form_encoded(audience));
         }
         let fields = [
             ("Accept", "application/json"),
