@@ -13,7 +13,7 @@ use super::adopted::{OFFSETS_KEPT, OFFSETS_RETENTION};
 use super::broker::BrokerConfig;
 use super::key::Scope;
 use super::layers::BrokerLayers;
-use super::topic::{View, broker_keys};
+use super::topic::{TopicConfig, View, broker_keys};
 use super::{properties, table};
 
 /// In the directory that holds the metadata log.
@@ -80,22 +80,33 @@ impl RecordedDefaults {
         recorded.map(|(name, value)| format!("{name}={value}")).collect()
     }
 
-    /// The retentions of records and of committed offsets that `config` does not set, and that are longer than Kafka's defaults.
-    pub fn longer_retention(&self, config: &BrokerConfig) -> BTreeMap<String, String> {
-        let mut longer = self.settings.clone();
-        let is_of_records = |name: &str| broker_keys("retention.ms").iter().any(|(key, _)| *key == name);
-        longer.retain(|name, _| is_of_records(name) || name == OFFSETS_RETENTION);
-        if longer.is_empty() {
-            return longer;
+    /// The settings that `config` omits, and that keep records or committed offsets longer than Kafka's defaults do. Without
+    /// `has_builtin_retention`, an omitted retention deletes nothing.
+    pub fn keeping_more(
+        &self,
+        config: &BrokerConfig,
+        has_builtin_retention: bool,
+    ) -> BTreeMap<String, String> {
+        if self.settings.is_empty() {
+            return BTreeMap::new();
         }
-        let recorded = BrokerConfig::default().with_static(longer.clone());
-        let records_ms = |config: &BrokerConfig| config.topic_defaults.retention_ms.unwrap_or(i64::MAX);
+        let recorded = BrokerConfig::default().with_static(self.settings.clone());
+        let (before, now) = (&recorded.topic_defaults, &config.topic_defaults);
+        let retention_ms = |topic: &TopicConfig| topic.retention_ms.unwrap_or(i64::MAX);
+        let topic_keys = [
+            ("retention.ms", has_builtin_retention && retention_ms(before) > retention_ms(now)),
+            ("cleanup.policy", !before.cleanup_policy.delete),
+            ("delete.retention.ms", before.delete_retention_ms > now.delete_retention_ms),
+            ("min.compaction.lag.ms", before.min_compaction_lag_ms > now.min_compaction_lag_ms),
+        ];
         let view = View { layers: config.layers(), overrides: &BTreeMap::new() };
-        let keeps_records = !view.is_set("retention.ms") && records_ms(&recorded) > records_ms(config);
-        let keeps_offsets = !config.layers().fixed.contains_key(OFFSETS_RETENTION)
+        let omitted = topic_keys.into_iter().filter(|(name, keeps_more)| *keeps_more && !view.is_set(name));
+        let keeps_offsets = has_builtin_retention
+            && !config.layers().fixed.contains_key(OFFSETS_RETENTION)
             && recorded.groups.offsets_retention_ms > config.groups.offsets_retention_ms;
-        longer.retain(|name, _| if is_of_records(name) { keeps_records } else { keeps_offsets });
-        longer
+        let keys = omitted.flat_map(|(name, _)| broker_keys(name)).map(|(key, _)| key);
+        let kept = keys.chain(keeps_offsets.then_some(OFFSETS_RETENTION));
+        kept.filter_map(|key| Some((key.to_owned(), self.settings.get(key)?.clone()))).collect()
     }
 }
 
@@ -186,7 +197,6 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use super::super::load::Layers;
-    use super::super::topic::TopicConfig;
     use super::*;
 
     fn pairs<T: FromIterator<(String, String)>>(text: &str) -> T {

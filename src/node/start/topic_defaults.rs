@@ -124,19 +124,21 @@ impl Defaults<'_> {
         if self.is_foreign { config.has_file() } else { known.has_builtin_retention }
     }
 
-    /// Adds the longer retention that a standalone node had, also once it has grown into a cluster. Returns whether there is one.
+    /// Adds the omitted settings by which a standalone node kept more, also once it has grown into a cluster. Returns whether
+    /// there are any.
     fn with_omitted_retention(&self, config: BrokerConfig, known: &RecordedDefaults) -> (BrokerConfig, bool) {
         let node_id = self.validated.node_id;
         let was_standalone = self.image().brokers().keys().all(|id| *id == node_id)
             || self.image().promises().is_keeper(node_id);
-        let omitted = known.longer_retention(&self.effective(&config));
-        if omitted.is_empty() || !was_standalone || !self.has_builtin_retention(&config, known) {
+        let omitted =
+            known.keeping_more(&self.effective(&config), self.has_builtin_retention(&config, known));
+        if omitted.is_empty() || !was_standalone {
             return (config, false);
         }
         for (key, value) in &omitted {
             warn!(
-                "{} was last served with {key}={value}, which this start does not set. That retention still applies, until \
-                you set one with --config or --set",
+                "{} was last served with {key}={value}, which this start does not set. That setting still applies, until \
+                you set another with --config or --set",
                 self.dir.display()
             );
         }

@@ -87,11 +87,40 @@ fn a_longer_retention_stays_until_another_is_set() {
     dir.output_of("produce old --timestamp -20d", "kept\n");
     for _ in 0..2 {
         let log = serve_a_round(&dir, "");
-        assert_eq!(log.matches("That retention still applies").count(), 2, "{log}");
+        assert_eq!(log.matches("That setting still applies").count(), 2, "{log}");
         assert_eq!(dir.output_of("consume old -e", ""), "kept\n");
     }
     serve_a_round(&dir, "--set log.retention.ms=1000");
     assert_eq!(dir.output_of("consume old -e", ""), "");
+}
+
+#[test]
+fn compaction_stays_in_place_of_deletion_until_another_policy_is_set() {
+    for retention in ["", "--set log.retention.hours=1", "--set log.retention.ms=-1"] {
+        let dir = Dir::new();
+        serve_a_round(&dir, &format!("--set log.cleanup.policy=compact {retention}"));
+        dir.output_of("topics create own --config retention.ms=1d", "");
+        let left = || ["old", "own"].map(|topic| dir.output_of(&format!("consume {topic} -e"), ""));
+        for topic in ["old", "own"] {
+            dir.output_of(&format!("produce {topic} -k key --timestamp -20d"), "kept\n");
+        }
+        for flags in [retention, "--set log.retention.hours=2"] {
+            let log = serve_a_round(&dir, flags);
+            assert!(log.contains("log.cleanup.policy=compact, which this start does not set. That"), "{log}");
+            assert_eq!(left(), ["kept\n", "kept\n"]);
+        }
+        serve_a_round(&dir, "--set log.cleanup.policy=delete");
+        assert_eq!(left(), ["", ""]);
+    }
+}
+
+#[test]
+fn a_compaction_lag_stays_until_another_is_set() {
+    let dir = Dir::new();
+    serve_a_round(&dir, "--set log.cleaner.min.compaction.lag.ms=86400000");
+    write_versions(&dir, " --config min.cleanable.dirty.ratio=0");
+    serve_a_round(&dir, "");
+    assert_eq!((write_elsewhere(&dir).as_str(), versions(&dir)), ("", 3));
 }
 
 #[test]
@@ -243,7 +272,8 @@ fn defaults_from_before_a_run_of_kafka_are_not_applied() {
 #[test]
 fn commands_do_not_apply_the_defaults_of_a_start_that_lacked_its_settings() {
     let dir = Dir::new();
-    let mut server = dir.serve("--set log.cleanup.policy=compact");
+    let mut server =
+        dir.serve("--set log.cleanup.policy=compact,delete --set log.initial.task.delay.ms=3600000");
     dir.output_of("topics create state --config retention.ms=1d", "");
     dir.output_of("produce state -k key --timestamp -3d", "kept\n");
     server.stop_with(Signal::SIGTERM);
