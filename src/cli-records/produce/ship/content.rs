@@ -167,6 +167,29 @@ impl Found {
             && self.tail_at(position.sent_bytes)?.is_some_and(|tail| position.follows(&tail)))
     }
 
+    /// Whether one of its lines ends with what precedes `position`, as after an edit of earlier lines.
+    pub(super) fn has_tail_of(&self, position: &Position) -> Result<bool, FileError> {
+        let search = || {
+            let mut content = self.open(0)?;
+            // An edit rarely doubles a file.
+            while content.tail.end < position.sent_bytes.saturating_mul(2) && !content.source.is_exhausted() {
+                content.fill(0)?;
+                while let bytes @ [_, ..] = content.source.bytes().0 {
+                    let line_end = memchr::memchr(b'\n', bytes);
+                    content.consume(line_end.map_or(bytes.len(), |at| at + 1));
+                    if line_end.is_some() && position.fingerprint.has_tail(&content.tail) {
+                        return Ok(true);
+                    }
+                }
+            }
+            Ok(false)
+        };
+        match search() {
+            Err(FileError::Undecodable(_)) => Ok(false),
+            found => found,
+        }
+    }
+
     /// Like [`Self::has`], with the content as it is now.
     pub(super) fn still_has(&self, position: &Position) -> Result<bool, FileError> {
         Self { start: OnceCell::new(), ..self.clone() }.has(position)

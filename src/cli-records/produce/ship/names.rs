@@ -48,30 +48,38 @@ pub(super) fn is_derived(name: &str, original: &str) -> bool {
     name != original && name.match_indices(stem).any(|(at, _)| !continues_number(at))
 }
 
-/// Like [`is_derived`], but false for a name that may be another program's, such as `app-error.log` or `app2.log.1`.
-pub(super) fn is_rotation_of(name: &str, original: &str) -> bool {
-    fn words(text: &str) -> impl Iterator<Item = &str> {
-        text.split(|character: char| !character.is_alphabetic()).filter(|word| !word.is_empty())
-    }
-    let plain = uncompressed(name);
-    let is_expected = |word: &str| {
+fn words(text: &str) -> impl Iterator<Item = &str> {
+    text.split(|character: char| !character.is_alphabetic()).filter(|word| !word.is_empty())
+}
+
+/// Whether each word of `name` is one of `original`, or one that rotation adds.
+fn has_only_words_of(name: &str, original: &str) -> bool {
+    words(name).all(|word| {
         let is_it = |known: &str| {
             word.eq_ignore_ascii_case(known) || word.eq_ignore_ascii_case(&known[..known.len().min(3)])
         };
         words(original).any(|own| own == word) || words(ROTATION_WORDS).any(is_it)
-    };
+    })
+}
+
+/// Like [`is_derived`], but false for a name that may be another program's, such as `app-error.log` or `app2.log.1`.
+pub(super) fn is_rotation_of(name: &str, original: &str) -> bool {
+    let plain = uncompressed(name);
     let has_stem = words(original).next().is_none_or(|stem| words(plain).any(|word| word == stem));
     let extension = original.rfind('.').map_or(original, |at| &original[at..]);
     let is_of_other = |other: &String| other != plain && other != original && other.ends_with(extension);
     is_derived(name, original)
         && has_stem
-        && words(plain).all(is_expected)
+        && has_only_words_of(plain, original)
         && !originals(name).iter().any(is_of_other)
 }
 
-/// Whether `name` is `original` with a suffix that does not continue its last word.
+/// Whether `name` is `original` with a suffix that does not continue its last word. `app.log.api.1` is not, because it may be the
+/// rotated file of `app.log.api`.
 pub(super) fn has_suffix_after(name: &str, original: &str) -> bool {
+    let is_of_other = |other: &String| other != uncompressed(name) && !has_only_words_of(other, original);
     name.strip_prefix(original).is_some_and(|suffix| !suffix.starts_with(char::is_alphabetic))
+        && !originals(name).iter().any(is_of_other)
 }
 
 fn is_stamp(text: &str) -> bool {

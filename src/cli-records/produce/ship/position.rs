@@ -192,7 +192,7 @@ impl Position {
 
     /// Whether `tail` is what precedes this position.
     pub(super) fn follows(&self, tail: &Tail) -> bool {
-        tail.end == self.sent_bytes && XxHash3_64::oneshot(&tail.window) == self.fingerprint.tail
+        tail.end == self.sent_bytes && self.fingerprint.has_tail(tail)
     }
 
     /// So little content may well occur twice.
@@ -227,6 +227,10 @@ impl Fingerprint {
 
     fn has_head(&self, head: &[u8]) -> bool {
         head.get(..self.head_bytes).is_some_and(|head| XxHash3_64::oneshot(head) == self.head)
+    }
+
+    pub(super) fn has_tail(&self, tail: &Tail) -> bool {
+        XxHash3_64::oneshot(&tail.window) == self.tail
     }
 
     /// Equal for two files that have the same first kibibyte, or the same shorter content.

@@ -9,6 +9,7 @@ use klamm_types::plural;
 
 use super::content::{FileError, Found};
 use super::matching::is_current;
+use super::names;
 use super::new_files::Surroundings;
 use super::position::Position;
 use super::store::Stored;
@@ -51,9 +52,9 @@ impl<'a> SentFiles<'a> {
         if start.known_bytes == 0 {
             return Ok(None);
         }
-        let cause = if let Some(earlier) = self.original_of(file, start, surroundings.unused)? {
+        let cause = if let Some(earlier) = self.original_of(file, start, surroundings)? {
             begins_with(earlier.sent_bytes, &format!("an earlier {}", earlier.name))
-        } else if let Some(earlier) = replaced_by(file, start, surroundings) {
+        } else if let Some(earlier) = edited_from(file, start, surroundings)? {
             format!(
                 "it may be an edited {}, of which {} were sent",
                 earlier.name,
@@ -68,12 +69,12 @@ impl<'a> SentFiles<'a> {
         Ok(Some(warning(file, &cause)))
     }
 
-    /// A position whose content `file` has. `unused` are those of its family that have no file.
+    /// A position whose content `file` has.
     fn original_of(
         &self,
         file: &Found,
         start: &Position,
-        unused: &[&'a Position],
+        surroundings: &Surroundings<'a>,
     ) -> Result<Option<&'a Position>, FileError> {
         let head = start.fingerprint.head_hash();
         let length = if file.is_compressed()? { u64::MAX } else { start.known_bytes };
@@ -82,8 +83,13 @@ impl<'a> SentFiles<'a> {
         // A few equal lines are common in the files of jobs.
         let alike = alike.take(COMPARED_MAX).filter(|it| !it.is_short() || file.stamp.has_time_of(it.stamp));
         let named = self.by_name.get(file.name()).into_iter().flatten().take(COMPARED_MAX);
-        for earlier in unused.iter().rev().take(COMPARED_MAX).chain(alike).chain(named) {
-            if earlier.has_sent() && file.has(earlier)? {
+        // A new current file often begins with the banner that was all of a rotated one.
+        let unused = surroundings.unused.iter().rev().take(COMPARED_MAX);
+        let unused =
+            unused.filter(|it| !it.is_short() || file.is_rotated || is_current(it, surroundings.root));
+        for earlier in unused.chain(alike).chain(named) {
+            if earlier.has_sent() && file.has(earlier)? && !goes_on_differently(earlier, file, surroundings)?
+            {
                 return Ok(Some(earlier));
             }
         }
@@ -91,22 +97,73 @@ impl<'a> SentFiles<'a> {
     }
 }
 
-/// The position of a file that has gone since the last look, and of which `file` may be an edited version.
-fn replaced_by<'a>(file: &Found, start: &Position, surroundings: &Surroundings<'a>) -> Option<&'a Position> {
-    let Surroundings { root, current, known, unused, .. } = surroundings;
+/// Whether the file that has the position `earlier` has later lines that `file` lacks. The two then only share a banner.
+fn goes_on_differently(
+    earlier: &Position,
+    file: &Found,
+    surroundings: &Surroundings<'_>,
+) -> Result<bool, FileError> {
+    match surroundings.known.iter().find(|(_, position)| position.id == earlier.id) {
+        Some((own, _)) if own.is_rotated && !file.is_rotated => Ok(!file.has(&own.end()?)?),
+        _ => Ok(false),
+    }
+}
+
+/// The position of a file of which `file` may be an edited version.
+fn edited_from<'a>(
+    file: &Found,
+    start: &Position,
+    surroundings: &Surroundings<'a>,
+) -> Result<Option<&'a Position>, FileError> {
+    let Surroundings { root, known, unused, .. } = surroundings;
     let deleted = known.iter().filter(|(file, _)| file.is_deleted()).map(|(_, position)| *position);
     let gone = unused.iter().copied().filter(|it| it.missing_since_ms.is_none()).chain(deleted);
-    let is_unrotated = match *current {
+    let gone: Vec<&Position> = gone.filter(|it| it.has_sent()).collect();
+    let moved = known.iter().find(|(file, it)| file.is_rotated && is_current(it, root) && it.has_sent());
+    let backed_up = moved.filter(|(moved, position)| may_be_backup(moved, position, start));
+    let by_name = || gone.iter().copied().find(|earlier| takes_place_of(earlier, file, start, surroundings));
+    if let Some(earlier) = backed_up.map(|(_, position)| *position).or_else(by_name) {
+        return Ok(Some(earlier));
+    }
+    // Each search reads the file, so only the last that has gone and the last current file are sought.
+    for earlier in gone.last().into_iter().chain(moved.map(|(_, position)| position)) {
+        if !earlier.is_short()
+            && earlier.stamp.modified_ns <= file.stamp.modified_ns
+            && !file.has(earlier)?
+            && file.has_tail_of(earlier)?
+        {
+            return Ok(Some(earlier));
+        }
+    }
+    Ok(None)
+}
+
+/// Whether an editor may have given the current file the name of `moved`, and written the file that has the position `start`.
+fn may_be_backup(moved: &Found, position: &Position, start: &Position) -> bool {
+    let is_numbered =
+        names::originals(moved.name()).contains(&position.name) && !moved.name().ends_with(".old");
+    names::is_backup(moved.name(), &position.name)
+        || (!is_numbered && position.fingerprint.has_first_line_of(&start.fingerprint))
+}
+
+/// Whether the name and the beginning of `file` suggest that it has replaced the file of `earlier`, which has gone.
+fn takes_place_of(
+    earlier: &Position,
+    file: &Found,
+    start: &Position,
+    surroundings: &Surroundings<'_>,
+) -> bool {
+    let is_unrotated = match surroundings.current {
         Some((current, Some(position))) => !position.is_empty() || position.stamp == current.stamp,
         _ => !surroundings.has_new_rotation,
     };
-    gone.filter(|it| it.has_sent()).find(|earlier| {
-        let has_its_name = earlier.name == start.name;
-        let begins_alike = earlier.fingerprint.has_first_line_of(&start.fingerprint);
-        (has_its_name && is_unrotated)
-            || (begins_alike && (has_its_name || is_current(earlier, root)))
-            || (file.is_rotated && earlier.fingerprint.head_hash() == start.fingerprint.head_hash())
-    })
+    let has_its_name = earlier.name == start.name;
+    let is_its_compression = !has_its_name && names::uncompressed(&start.name) == earlier.name;
+    let begins_alike = earlier.fingerprint.has_first_line_of(&start.fingerprint);
+    (has_its_name && is_unrotated)
+        || is_its_compression
+        || (begins_alike && (has_its_name || is_current(earlier, surroundings.root)))
+        || (file.is_rotated && earlier.fingerprint.head_hash() == start.fingerprint.head_hash())
 }
 
 pub(super) fn begins_with(sent_bytes: u64, original: &str) -> String {

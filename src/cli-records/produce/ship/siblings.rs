@@ -156,7 +156,8 @@ fn renaming_pattern(original: &str, renamed: &str) -> Option<String> {
     let after = &stamp[extension.unwrap_or(stamp.trim_end_matches(is_punctuation).len())..];
     let wildcard = match stamp.chars().next()? {
         '0'..='9' => NUMBER,
-        _ if has_digit(stamp) => "*",
+        // Without a fixed part, it would match the files of all programs.
+        _ if has_digit(stamp) && !(start.is_empty() && end.is_empty() && before.is_empty()) => "*",
         'A'..='Z' => WORD,
         _ => return None,
     };
@@ -209,6 +210,7 @@ mod tests {
             ("current", "@400000006a1b.s", Some("@[0-9]*.s")),
             ("app.log", "app.log.Mon", Some("app.log.[A-Z]*")),
             ("app.log", "elsewhere.txt", None),
+            ("g.log", "z.log.1", None),
         ] {
             assert_eq!(renaming_pattern(original, renamed).as_deref(), pattern, "{renamed}");
         }

@@ -209,13 +209,14 @@ fn a_dry_run_accounts_for_each_file_and_writes_nothing() {
 fn a_file_of_another_program_with_equal_content_is_named_and_not_sent() {
     for (other, script) in [
         ("z.log.1.gz", "seq 1040 | gzip > z.log.1.gz"),
+        ("g.log.api.1.gz", "seq 1040 | gzip > g.log.api.1.gz"),
         ("g-error.log", "seq 1040 > g-error.log"),
         ("twin", "seq 1040 > twin; touch twin; touch -r twin g.log"),
     ] {
         let site = Site::new();
         site.ship_after(&format!("seq 1000 > g.log; {script}"), "g.log", 0);
         let said = site.ship_after("echo new > next; mv next g.log", "g.log", 0);
-        assert!(said.contains(&format!("{other} is not sent")), "{said}");
+        assert!(said.contains(&format!("{other} is not sent")) && !said.contains("/*'"), "{said}");
         assert_eq!(site.shipped().lines().count(), 1_001, "{other}");
     }
 }
@@ -226,6 +227,16 @@ fn an_edited_file_is_sent_again_with_a_warning() {
     for (first, then) in [
         (":", "sed -i 500d a.log"),
         (":", "sed -i 1d a.log"),
+        (":", "sed -i.bak 500d a.log"),
+        (":", "sed -ie 999d a.log"),
+        (":", "sed -i.20261230 1d a.log"),
+        (":", "mv a.log a.log.old; grep -vx 999 a.log.old > a.log"),
+        (":", &format!("sed -i.bak 500d a.log; {rotate}")),
+        (":", "sed -i.bak '1d; s/$/./' a.log"),
+        (":", &format!("sed -i 1d a.log; {rotate}")),
+        (":", &format!("sed -i 1d a.log; {rotate}; gzip a.log.1")),
+        (rotate, "sed -i 1d a.log.1; gzip a.log.1"),
+        (rotate, "sed -i 1d a.log.1; mv a.log.1 a.log.2"),
         (":", &format!("sed -i 900d a.log; {rotate}")),
         (rotate, "sed -i 500d a.log.1"),
         (rotate, "sed -i 1d a.log.1"),
@@ -236,6 +247,20 @@ fn an_edited_file_is_sent_again_with_a_warning() {
         assert_eq!(site.ship_after(first, "a.log", 0), "");
         assert!(site.ship_after(then, "a.log", 0).contains("may arrive twice"), "{then}");
         assert_eq!(site.shipped().lines().count(), 1_999, "{then}");
+    }
+}
+
+#[test]
+fn a_banner_at_the_start_of_each_file_gets_no_warning() {
+    for (banner, line) in
+        [("seq -f 'banner %g of the program' 60", "echo $$ >> a.log"), ("echo started", ":")]
+    {
+        let site = Site::new();
+        site.ship_after(&format!("{banner} > a.log"), "a.log", 0);
+        for next in ["echo one", "echo two"] {
+            let script = format!("{line}; mv a.log a.log.1; {{ {banner}; {next}; }} > a.log");
+            assert_eq!(site.ship_after(&script, "a.log", 0), "", "{script}");
+        }
     }
 }
 
