@@ -124,12 +124,23 @@ pub(crate) fn tests_assignment(query: &Term<'_>) -> bool {
     false
 }
 
-/// Whether a pattern matches any word without looking for a character, as `(?i)$X` and `a|$X` do if X is not set.
+/// Whether a pattern matches any word without looking for a character, as `(?i)$X`, `a|$X` and `.*$X.*` do if X is not
+/// set. A single `.*` is taken as meant.
 pub fn is_empty_pattern(pattern: &str) -> bool {
+    fn is_optional(part: &Hir) -> bool {
+        match part.kind() {
+            HirKind::Capture(group) => is_optional(&group.sub),
+            other => matches!(other, HirKind::Repetition(it) if it.min == 0),
+        }
+    }
     fn is_empty(part: &Hir) -> bool {
         match part.kind() {
             HirKind::Literal(_) | HirKind::Class(_) => false,
             HirKind::Alternation(branches) => branches.iter().any(is_empty),
+            HirKind::Concat(parts) => {
+                let others: Vec<&Hir> = parts.iter().filter(|part| !is_empty(part)).collect();
+                others.len() != 1 && others.into_iter().all(is_optional)
+            }
             other => other.subs().iter().all(is_empty),
         }
     }

@@ -114,6 +114,8 @@ fn mistakes_erase_nothing() {
         ("t --grep=", 2, "is empty"),
         ("t --grep (?i)", 2, "is empty"),
         ("t --grep ^(secret|)", 2, "is empty"),
+        ("t --grep .*.*", 2, "is empty"),
+        ("t --grep (?i)^(.*)()\\s*$", 2, "is empty"),
         ("t -R --where test(\"\";\"i\")", 2, "is empty"),
         ("t -R --where contains(\"\"|ascii_downcase)", 2, "is empty"),
         ("t --where contains({user:[\"\"]})", 2, "is empty"),
