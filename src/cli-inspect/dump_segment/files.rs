@@ -160,6 +160,7 @@ impl<'o> Dump<'o> {
             self.is_damaged |= restore.report(self.output);
         }
         self.selection.conditions.report(self.output);
+        self.selection.conditions.report_mistakes(self.output);
         Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
     }
 

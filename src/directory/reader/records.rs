@@ -187,18 +187,38 @@ impl PartitionReader {
     }
 
     fn note_damage(&mut self, damage: &Damage) {
+        // A reader that starts within the damage does not know where that begins, or which file is missing.
+        let whole = match damage.position {
+            _ if damage.offsets.start.0 != self.assignment.start => None,
+            Some(_) => self.whole_damage(damage),
+            None => self.whole_gap(damage),
+        };
+        let damage = whole.as_ref().unwrap_or(damage);
         if self.directory.skips_damage() && damage.kind != DamageKind::Possible {
             self.skipped.add_lost(&damage.offsets);
         }
-        let whole = self.whole_gap(damage);
-        self.notices.push_back(self.directory.finding_of(whole.as_ref().unwrap_or(damage)));
+        self.notices.push_back(self.directory.finding_of(damage));
     }
 
-    /// A cursor that starts within a gap between segments does not know where the gap begins, or which file is missing.
-    fn whole_gap(&self, damage: &Damage) -> Option<Damage> {
-        if damage.position.is_some() || damage.offsets.start.0 != self.assignment.start {
-            return None;
+    /// Finds the same damage in a segment again, from ever earlier offsets.
+    fn whole_damage(&self, damage: &Damage) -> Option<Damage> {
+        let log_start = self.log.log_start_offset().ok()?;
+        let mut whole = damage.clone();
+        let mut from = damage.offsets.start;
+        while whole.offsets.start == from && from > log_start {
+            from = (from + -(whole.offsets.end - from).max(1)).max(log_start);
+            let mut cursor = self.log.cursor(from);
+            let mut note = |found: Damage| {
+                if (&found.file, found.position) == (&damage.file, damage.position) {
+                    whole = found;
+                }
+            };
+            while cursor.read_intact(self.read_bytes, damage.offsets.end, &mut note).ok()?.is_some() {}
         }
+        Some(whole)
+    }
+
+    fn whole_gap(&self, damage: &Damage) -> Option<Damage> {
         let is_whole =
             |it: &Damage| it.offsets.end == damage.offsets.end && it.offsets.start < damage.offsets.start;
         self.log.damage_from(Offset::ZERO).ok()?.into_iter().find(is_whole)

@@ -169,6 +169,12 @@ fn a_condition_that_cannot_hold_is_corrected() {
     for line in ["tail t --where .x", "consume t -g g --where .x"] {
         target.start(&words(line)).wait_for_log(".x was missing or null in every record");
     }
+    assert!(
+        target
+            .run(&words("dump-segment t --print-data-log --where .x"))
+            .failed(0)
+            .contains(".x was missing or null")
+    );
 }
 
 #[test]
@@ -182,6 +188,27 @@ fn a_reverse_read_reports_damage_only_when_it_gets_there() {
     assert_eq!(target.run(&words("consume t -r -c 1")).succeeded(), "new\n");
     let all = target.run(&words("consume t -r"));
     assert_eq!((all.code, &*all.out), (Some(1), "new\nold\n"), "{}", all.err);
+}
+
+#[test]
+fn a_reverse_read_reports_a_large_damaged_batch_once() {
+    let (dir, target) = filled(&[], "old\n");
+    target.produce(&["t", "-X", "linger.ms=9000"], NUMBERS.repeat(200));
+    target.produce(&["t"], "new\n");
+    let path = dir.path().join("t-0/00000000000000000000.log");
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[9_000] ^= 1;
+    std::fs::write(&path, bytes).unwrap();
+    for (line, messages) in [("consume t -r", 1), ("consume t -r --skip-damaged", 2)] {
+        let read = target.run(&words(line));
+        assert_eq!(read.out, "new\nold\n");
+        assert_eq!(
+            [read.err.lines().count(), read.err.matches(" 1 to 1800").count()],
+            [messages; 2],
+            "{}",
+            read.err
+        );
+    }
 }
 
 #[test]
