@@ -11,7 +11,7 @@ use klamm_cli_base::embedded::{Embedded, Unavailable};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
-use klamm_client::{ClientError, ClientOptions, Cluster};
+use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::{Disk as _, DiskSpace, RealDisk};
@@ -36,6 +36,12 @@ impl<'a> Session<'a> {
     pub(super) fn new(runtime: &'a Runtime, cluster: Cluster, interrupt: Arc<Interrupt>) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
         Self { runtime, cluster, clock, waker: Arc::clone(&interrupt.waker), interrupt }
+    }
+
+    /// The error to report while the disk of a log directory is full.
+    pub(super) fn lack_of_space(&self) -> Option<std::io::Error> {
+        let Bootstrap::Dial(dial) = self.cluster.bootstrap() else { return None };
+        dial.check_room().err()
     }
 
     /// Awaits a request to `what`, and says so if that takes long.

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use klamm_coordinator::{LogError, Token, TopicChanges};
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Accepted, Acks, Durability, Partition, PartitionError, Writer};
+use klamm_storage::AppendError;
 use klamm_types::{LeaderEpoch, Offset, duration_of_ms, task};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -411,7 +412,10 @@ impl<S: Shard> Slot<S> {
         failure: &AppendFailure,
         trigger: Trigger,
     ) -> ErrorCode {
-        error!(partition = %self.partition.id(), "the coordinator for {} cannot append to its log: {failure}", S::WHAT);
+        // The log directory reports a full disk once, for all of its logs.
+        if !matches!(failure, AppendFailure::Partition(PartitionError::Append(AppendError::DiskFull))) {
+            error!(partition = %self.partition.id(), "the coordinator for {} cannot append to its log: {failure}", S::WHAT);
+        }
         let code = failure.code();
         if let State::Active(active) = std::mem::replace(state, State::Loading) {
             active.reject_waiting(code);

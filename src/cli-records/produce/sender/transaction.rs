@@ -196,15 +196,14 @@ impl<'a> Transaction<'a> {
 
     /// In a log directory, a request to the coordinator fails at once on a full disk.
     fn wait_for_space(&self) {
-        let Session { runtime, cluster, clock, interrupt, .. } = self.session;
-        let Bootstrap::Dial(dial) = cluster.bootstrap() else { return };
-        let Some(Err(why)) = self.waits_for_space.then(|| dial.check_room()) else { return };
+        let Session { runtime, clock, interrupt, .. } = self.session;
+        let Some(why) = self.waits_for_space.then(|| self.session.lack_of_space()).flatten() else { return };
         let (began, limit) = (clock.elapsed(), self.options.delivery_timeout);
         warn_directly(format_args!("{why}; waiting for space for up to {}", print_duration(limit)));
         interrupt.set_blocked(true);
         while clock.elapsed() < began + limit && !interrupt.is_set() {
             runtime.block_on(clock.wait(DISK_CHECK_INTERVAL));
-            if dial.check_room().is_ok() {
+            if self.session.lack_of_space().is_none() {
                 report_continuing(clock.elapsed() - began);
                 break;
             }

@@ -101,9 +101,11 @@ impl Sender<'_> {
     fn report_wait(&mut self, cause: WaitCause) {
         self.waiting.is_in_outage = true;
         let (why, awaited) = match cause {
-            WaitCause::Broker(why) => {
-                (why.unwrap_or_else(|| "no acknowledgement has come".to_owned()), "the broker")
-            }
+            // A coordinator on a full disk can only say that it is unavailable.
+            WaitCause::Broker(why) => match self.session.lack_of_space() {
+                Some(why) => (why.to_string(), "space"),
+                None => (why.unwrap_or_else(|| "no acknowledgement has come".to_owned()), "the broker"),
+            },
             WaitCause::Leader(error) => (error.to_string(), "a leader"),
             WaitCause::Space(why) => (why, "space"),
         };
