@@ -208,6 +208,10 @@ impl SocketDirectory {
             Ok((String::from_utf8_lossy(&line[..count]).into_owned(), proof))
         };
         let (line, proof) = stream.async_io(Interest::READABLE, receive).await?;
+        // The command has ended before it asked for anything.
+        if line.is_empty() {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
         Ok(self.check(&line, proof))
     }
 
