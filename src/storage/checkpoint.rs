@@ -31,6 +31,13 @@ pub const LOCK_FILE: &str = ".lock";
 /// The socket on which the lock holder serves other klamm commands. Kafka has no such file.
 pub const SOCKET_FILE: &str = ".klamm.sock";
 
+/// Whether a directory that has only such entries counts as empty. They come from the file system, or from a process that is
+/// formatting the directory.
+pub fn is_entry_of_empty_directory(name: &str) -> bool {
+    [LOCK_FILE, SOCKET_FILE, "lost+found"].contains(&name)
+        || name.strip_suffix(".tmp") == Some(META_PROPERTIES_FILE)
+}
+
 /// Upper bound on the entry count that a checkpoint may declare.
 const ENTRIES_MAX: usize = 10_000_000;
 

@@ -163,12 +163,20 @@ impl Tier {
 
     /// Reads the manifests of many partitions at a time.
     pub fn manifests(&self, keys: Vec<PartitionKey>) -> Result<Vec<Option<Arc<TierManifest>>>, BucketError> {
+        self.read_each(keys, |store, key| async move {
+            Ok(read_manifest(&store, &key).await?.map(|(manifest, _)| manifest))
+        })
+    }
+
+    /// Calls `read` for many partitions at a time. The results are in the order of `keys`.
+    fn read_each<T: Send + 'static, F: Future<Output = Result<T, BucketError>> + Send + 'static>(
+        &self,
+        keys: Vec<PartitionKey>,
+        read: fn(Arc<Store>, PartitionKey) -> F,
+    ) -> Result<Vec<T>, BucketError> {
         self.store.run(|store| async move {
-            let read = |key| {
-                let store = Arc::clone(&store);
-                async move { Ok(read_manifest(&store, &key).await?.map(|(manifest, _)| manifest)) }
-            };
-            stream::iter(keys).map(read).buffered(CONCURRENT_READS).try_collect().await
+            let reads = stream::iter(keys).map(|key| read(Arc::clone(&store), key));
+            reads.buffered(CONCURRENT_READS).try_collect().await
         })
     }
 }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use klamm_storage::checkpoint::{
     LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, render_epochs, render_partition_metadata,
 };
@@ -18,7 +17,7 @@ use klamm_storage::{AbortedTransaction, StorageError, transaction_index};
 use klamm_types::Offset;
 
 use super::manifest::{PartitionKey, RemoteSegment, TIER_FOLDER, TierManifest};
-use super::{CLUSTER_KEY, CONCURRENT_READS, Tier, read_manifest};
+use super::{CLUSTER_KEY, Tier, read_manifest};
 use crate::cache::{Block, Found};
 use crate::error::BucketError;
 use crate::failures::Failures;
@@ -87,14 +86,8 @@ impl Tier {
 
     /// Reads the manifests of many partitions at a time. Damage to one of them is no failure.
     pub fn survey(&self, keys: Vec<PartitionKey>) -> Result<Vec<Surveyed>, BucketError> {
-        self.store.run(|store| async move {
-            let read = |key| {
-                let store = Arc::clone(&store);
-                async move { survey(&store, key).await }
-            };
-            let found: Vec<_> = stream::iter(keys).map(read).buffered(CONCURRENT_READS).try_collect().await?;
-            Ok(found.into_iter().flatten().collect())
-        })
+        let found = self.read_each(keys, |store, key| async move { survey(&store, key).await })?;
+        Ok(found.into_iter().flatten().collect())
     }
 
     fn files(&self, segment: &RemoteSegment) -> Result<Arc<Files>, BucketError> {

@@ -7,6 +7,7 @@ use klamm_cli_base::buckets::reject_misspelled;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_directory::require_log_directory;
+use klamm_storage::checkpoint::is_entry_of_empty_directory;
 use klamm_types::{Clock as _, SystemClock};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -19,7 +20,8 @@ pub(super) fn is_unformatted(dir: &Path) -> bool {
     match dir.read_dir() {
         Ok(entries) => entries.flatten().all(|entry| {
             let name = entry.file_name();
-            name.as_encoded_bytes().starts_with(b".") || name == "lost+found" || name == "meta.properties.tmp"
+            name.as_encoded_bytes().starts_with(b".")
+                || name.to_str().is_some_and(is_entry_of_empty_directory)
         }),
         Err(error) => error.kind() == std::io::ErrorKind::NotFound,
     }

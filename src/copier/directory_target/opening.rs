@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klamm_log_reader::backup::{Backup, Catalog, Run};
 use klamm_storage::backup::{CATALOG_FILE, MARKER_FILE, Marker, Stage};
-use klamm_storage::checkpoint::{LOCK_FILE, MetaProperties};
+use klamm_storage::checkpoint::{LOCK_FILE, MetaProperties, is_entry_of_empty_directory};
 use klamm_storage::disk::create_dir_durably;
 use klamm_storage::{Disk, LogDirectory};
 use klamm_types::{TopicName, random};
@@ -30,7 +30,7 @@ pub(super) fn check(shared: &Arc<dyn Disk>, path: &Path) -> Result<Option<Marker
     let Some(marker) = Marker::read(disk, path)? else {
         let unfinished = format!("{MARKER_FILE}.tmp");
         let is_empty =
-            entries.iter().all(|it| [LOCK_FILE, "lost+found", &unfinished].contains(&it.name.as_str()));
+            entries.iter().all(|it| it.name == unfinished || is_entry_of_empty_directory(&it.name));
         return if is_empty { Ok(None) } else { Err(CopyError::NotABackup(path.to_owned())) };
     };
     let is_continuable = match marker.stage {

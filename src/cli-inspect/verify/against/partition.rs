@@ -151,11 +151,11 @@ impl Run<'_> {
         for erasure in
             found.extract_if(.., |it| it.kind == Kind::Erasure).filter(|it| it.last_offset >= start)
         {
+            if self.erasures.last_mut().is_some_and(|last| last.join(&erasure)) {
+                continue;
+            }
             let is_full = self.erasures.len() >= ERASURES_MAX;
             match self.erasures.last_mut() {
-                Some(last) if last.last_offset + 1 == erasure.offset && last.held == erasure.held => {
-                    last.last_offset = erasure.last_offset;
-                }
                 Some(last) if is_full => {
                     last.last_offset = last.last_offset.max(erasure.last_offset);
                     "some of the records are on one side only".clone_into(&mut last.what);

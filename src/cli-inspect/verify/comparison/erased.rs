@@ -37,13 +37,9 @@ pub(super) fn between(copies: [(i32, &Checked); 2]) -> Option<Vec<Finding>> {
 /// Extends the last finding, if the record continues it.
 pub(super) fn add(found: &mut Vec<Finding>, offset: i64, has: Vec<i32>, lacks: Vec<i32>) {
     let held = vec![(has, "has them".to_owned()), (lacks, "has erased them".to_owned())];
-    let continues =
-        |it: &&mut Finding| it.kind == Kind::Erasure && it.last_offset + 1 == offset && it.held == held;
-    match found.last_mut().filter(continues) {
-        Some(last) => last.last_offset = offset,
-        None => {
-            let what = "records are on one side only".to_owned();
-            found.push(Finding { kind: Kind::Erasure, offset, last_offset: offset, what, held });
-        }
+    let what = "records are on one side only".to_owned();
+    let erasure = Finding { kind: Kind::Erasure, offset, last_offset: offset, what, held };
+    if !found.last_mut().is_some_and(|last| last.join(&erasure)) {
+        found.push(erasure);
     }
 }

@@ -101,6 +101,16 @@ pub(crate) struct Finding {
 }
 
 impl Finding {
+    /// Extends it by `next`, if that says the same of the offsets that follow. Returns whether it does.
+    pub(crate) fn join(&mut self, next: &Self) -> bool {
+        let continues =
+            self.kind == next.kind && self.last_offset + 1 == next.offset && self.held == next.held;
+        if continues {
+            self.last_offset = next.last_offset;
+        }
+        continues
+    }
+
     /// One line of text. `name` names the copies that have these ids.
     pub(crate) fn describe(&self, partition: &TopicPartition, name: impl Fn(&[i32]) -> String) -> String {
         let held: Vec<String> =
