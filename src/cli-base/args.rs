@@ -8,9 +8,9 @@ use std::time::Duration;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::parser::ValueSource;
 use clap::{Arg, Command};
-use klamm_client::{Bootstrap, ClientConfig, ClientError, ClientOptions, Cluster};
-use klamm_directory::require_log_directory;
-use klamm_types::{Backoff, parse_duration};
+use klamm_client::{Bootstrap, ClientConfig, ClientOptions, Cluster};
+use klamm_directory::{require_log_directory, writing};
+use klamm_types::parse_duration;
 
 use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::embedded::{Embedded, Purpose};
@@ -19,7 +19,6 @@ use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
 use crate::output::Output;
 use crate::providers;
-use crate::transactions::shippers::abort_abandoned;
 
 /// Used if neither a flag nor the environment selects a target.
 const DEFAULT_BOOTSTRAP: &str = "localhost:9092";
@@ -356,7 +355,7 @@ impl Connection {
     async fn connect_for(
         &self,
         purpose: Purpose,
-        mut options: ClientOptions,
+        options: ClientOptions,
     ) -> anyhow::Result<(Cluster, Option<Embedded>)> {
         let dir = match self.target()? {
             Target::Cluster(list) => {
@@ -366,18 +365,7 @@ impl Connection {
             Target::Dir(dir) => dir,
         };
         let embedded = Embedded::start(&dir, purpose, self.timeout.time, self.timeout.is_given).await?;
-        options.clock = embedded.clock.clone();
-        if options.backoff == Backoff::default() {
-            // Another process takes over a released directory within milliseconds.
-            options.backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(200) };
-        }
-        let connect = async {
-            let cluster = Cluster::connect(embedded.bootstrap.clone(), options).await?;
-            // If this fails, such a transaction still times out, and the command meets the cause by itself.
-            let _ = abort_abandoned(&cluster, &dir).await;
-            Ok::<_, ClientError>(cluster)
-        };
-        match connect.await {
+        match writing::connect(&dir, embedded.bootstrap.clone(), embedded.clock.clone(), options).await {
             Ok(cluster) => Ok((cluster, Some(embedded))),
             Err(error) => {
                 embedded.stop().await?;

@@ -4,11 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::ensure;
 pub use klamm_bucket::PATIENCE;
-use klamm_bucket::{BucketError, Failure, Location, Patience, ReadDisk, Traffic, is_bucket};
+use klamm_bucket::{BucketError, Failure, Location, Patience, ReadDisk, Traffic};
 use klamm_directory::paths::shown;
-pub use klamm_directory::paths::{UNFINISHED_RESTORE, reject_download, reject_misspelled};
+pub use klamm_directory::paths::{UNFINISHED_RESTORE, reject_download, reject_misspelled, require_local};
 use klamm_directory::{Finding, Severity};
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -26,12 +25,6 @@ static CAUSE: Mutex<Option<(Exit, Option<String>)>> = Mutex::new(None);
 /// Only the first call has an effect.
 pub fn set_patience(limit: Option<Duration>, after_signal: Duration) {
     klamm_bucket::set_patience(Patience { limit, warn: warn_directly, is_signalled, after_signal });
-}
-
-/// For commands that write.
-pub fn require_local(dir: &Path) -> anyhow::Result<()> {
-    ensure!(!is_bucket(dir), BucketError::ReadOnly(shown(dir)));
-    reject_misspelled(dir)
 }
 
 /// Checks the address of a tier and the settings of its store, without a request.

@@ -1,7 +1,8 @@
 //! Reads a log directory in place of a cluster: its topics, records, groups and transactions, and what a restore takes from
 //! it. It is the offline twin of `klamm_client::admin`.
 //!
-//! Only [`erase`] writes, and nothing here prints. Damage after which reading continues goes to the caller's [`Findings`].
+//! Only [`erase`] writes files, and [`writing`] has the rules for writing through a broker. Nothing here prints.
+//! Damage after which reading continues goes to the caller's [`Findings`].
 
 pub mod contents;
 pub mod erase;
@@ -14,6 +15,7 @@ pub mod suggestions;
 pub mod topic_defaults;
 pub mod topics;
 pub mod transactions;
+pub mod writing;
 
 pub use findings::{Finding, Findings, Severity, in_one_line, time_text};
 pub use reader::{

@@ -3,11 +3,17 @@
 use std::path::Path;
 
 use anyhow::{bail, ensure};
-use klamm_bucket::{MANIFEST_KEY, is_bucket};
+use klamm_bucket::{BucketError, MANIFEST_KEY, is_bucket};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 
 /// An empty directory among the files of `klamm restore -d`, until all are synced. Apache Kafka does not start beside it.
 pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
+
+/// For commands that write.
+pub fn require_local(dir: &Path) -> anyhow::Result<()> {
+    ensure!(!is_bucket(dir), BucketError::ReadOnly(shown(dir)));
+    reject_misspelled(dir)
+}
 
 /// Fails if `dir` looks like an address, and would be a new local directory such as `./S3:`.
 pub fn reject_misspelled(dir: &Path) -> anyhow::Result<()> {

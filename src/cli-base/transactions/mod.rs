@@ -1,4 +1,3 @@
 //! Transactions as commands see them: where one hides records from a reader, or has been abandoned.
 
 pub mod hidden;
-pub(crate) mod shippers;

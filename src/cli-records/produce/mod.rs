@@ -267,9 +267,7 @@ fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyh
         None => {}
     }
     if matches!(args.connection.target()?, Target::Dir(_)) {
-        // Another process can take over the directory at any time, and only idempotent batches can be retried safely.
-        producer.acks = Acks::All;
-        producer.idempotence = None;
+        klamm_directory::writing::make_idempotent(producer);
     }
     Ok(config)
 }

@@ -34,6 +34,7 @@ use klamm_cli_base::process::return_large_allocations;
 use klamm_cli_base::text_file;
 use klamm_client::files::{ClientCertificate, ClientFiles};
 use klamm_config::{BrokerConfig, ConfigError, Layers, ListenerTls, SecurityProtocol, properties};
+use klamm_directory::writing::check_path;
 use klamm_node::embedded::{LockHolder, unwritable_partition};
 use klamm_node::registry::{RegistryConfig, SupervisedRegistry};
 use klamm_node::{
@@ -44,8 +45,6 @@ use klamm_storage::disk::{create_dir_with_mode, replace_with_mode};
 use klamm_types::{TopicName, parse_duration};
 pub(crate) use review::review;
 use topics::TopicArgs;
-
-use crate::embedded::check_dir_argument;
 
 /// Run a broker until SIGTERM or SIGINT
 ///
@@ -201,7 +200,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
     metrics::warn_if_public(&config);
     for dir in &config.log_dirs {
-        check_dir_argument(dir)?.inspect(|warning| tracing::warn!("{warning}"));
+        check_path(dir)?.inspect(|warning| tracing::warn!("{warning}"));
         unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));
     }
     let (config, own) = prepare(config, tls, users)?;
