@@ -36,6 +36,7 @@ use klamm_cli_copy::{backup, mirror, restore, tier};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, count, erase, get, pipe, produce, tail, work};
+use klamm_client::ClientError;
 use klamm_observe::printable;
 use klamm_storage::disk::{raise_open_files_limit, restore_open_files_limit};
 
@@ -288,13 +289,9 @@ fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output
     if let Some(exit) = error.downcast_ref::<Exit>() {
         return directory::with_findings(*exit).into();
     }
-    let is_no_broker =
-        |cause: &(dyn std::error::Error + 'static)| cause.to_string().contains("no broker is available");
-    let remedy = if error.chain().any(is_no_broker) && takes_dir(matches) {
-        "; '-d DIR' uses a log directory instead"
-    } else {
-        ""
-    };
+    let is_no_broker = matches!(error.downcast_ref(), Some(ClientError::NoBroker { .. }));
+    let remedy =
+        if is_no_broker && takes_dir(matches) { "; '-d DIR' uses a log directory instead" } else { "" };
     output.error(format_args!("{}{remedy}", in_one_line(error)));
     if error.is::<BadFile>() { Exit::Usage.into() } else { Exit::Failed.into() }
 }
