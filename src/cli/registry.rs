@@ -13,7 +13,8 @@ use klamm_client::{ClientConfig, Cluster};
 use klamm_config::{ClientAuth, KeyStore, ListenerTls, Source, TlsSettings};
 use klamm_net::tls::TlsServer;
 use klamm_registry::supervised::{self, protocol::SUPERVISED_VARIABLE};
-use klamm_registry::{Authenticator, ClusterAuthenticator, GROUP, RegistryOptions, RunningRegistry, TOPIC};
+use klamm_registry::{Authenticator, ClusterAuthenticator, GROUP, RegistryOptions, RunningRegistry};
+use klamm_types::SCHEMAS_TOPIC;
 use tokio::net::TcpListener;
 
 /// Run a Confluent-compatible schema registry
@@ -52,7 +53,7 @@ pub struct Args {
     key: Option<PathBuf>,
 
     /// Topic that stores the schemas
-    #[arg(long, value_name = "TOPIC", default_value = TOPIC)]
+    #[arg(long, value_name = "TOPIC", default_value = SCHEMAS_TOPIC)]
     topic: String,
 
     #[command(flatten)]
@@ -88,7 +89,7 @@ fn run_supervised() -> anyhow::Result<Exit> {
 
 /// Registries that share a topic elect their leader in this group.
 fn group(topic: &str) -> String {
-    if topic == TOPIC { GROUP.to_owned() } else { format!("{GROUP}-{topic}") }
+    if topic == SCHEMAS_TOPIC { GROUP.to_owned() } else { format!("{GROUP}-{topic}") }
 }
 
 fn tls(certificate: &std::path::Path, key: Option<&PathBuf>) -> anyhow::Result<Arc<TlsServer>> {

@@ -14,10 +14,8 @@ use klamm_metadata::{Image, MetadataRecord};
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_record::{BatchBuilder, Compression};
 use klamm_storage::disk::replace_file;
-use klamm_storage::{
-    AppendOrigin, Disk, Log, LogDirContext, LogOptions, METADATA_TOPIC, OpenHints, ReadError,
-};
-use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+use klamm_storage::{AppendOrigin, Disk, Log, LogDirContext, LogOptions, OpenHints, ReadError};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
 use super::brokers::feature_records;
 use super::error::ControllerError;

@@ -8,11 +8,11 @@ use klamm_metadata::record::LEVELS;
 use klamm_metadata::snapshot::SnapshotId;
 use klamm_metadata::{Image, METADATA_VERSION, MetadataRecord};
 use klamm_protocol::messages::voters_record::VotersRecord;
+use klamm_storage::Disk;
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::tier_file::TIER_FILE;
-use klamm_storage::{Disk, METADATA_TOPIC};
-use klamm_types::{Offset, Uuid};
+use klamm_types::{METADATA_TOPIC, Offset, Uuid};
 
 use super::error::ControllerError;
 use super::incarnation::is_adopted;

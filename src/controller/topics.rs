@@ -13,7 +13,7 @@ use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
-use klamm_types::{TopicName, Uuid};
+use klamm_types::{METADATA_TOPIC, TopicName, Uuid};
 
 use super::configs::invalid_config;
 use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text, repeated};
@@ -21,8 +21,6 @@ use super::placement::{check_manual, default_directory, is_active, place};
 
 /// The most partitions that one request may create, because its records form one batch.
 pub(super) const PARTITIONS_PER_REQUEST_MAX: i64 = 10_000;
-
-const METADATA_TOPIC: &str = "__cluster_metadata";
 
 /// Each topic succeeds or fails independently.
 pub(super) fn create(

@@ -47,7 +47,7 @@ pub use event::{Divergence, Event, MissedTombstones, Observer, PartitionEvent, P
 pub use notice::{Notice, ReopenedTransactions};
 pub use options::Options;
 pub use report::{Gap, PartitionReport, Report};
-pub use selection::{SCHEMAS_TOPIC, Selection};
+pub use selection::Selection;
 pub use source::{Cursor, EpochEnd, Read, ReadLimits, Source};
 pub use target::{Checkpoint, Cut, CutCause, LastBatch, Position, Prepared, Run, Target};
 

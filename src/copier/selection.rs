@@ -1,11 +1,9 @@
 //! Which topics are copied.
 
 use klamm_log_reader::backup::Run;
-use klamm_types::TopicName;
 use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{SCHEMAS_TOPIC, TopicName};
 
-/// The schema registry's log. Records that name a schema cannot be read without it.
-pub const SCHEMAS_TOPIC: &str = "_schemas";
 /// The topics that are copied with any other.
 const COMPANIONS: [&str; 2] = [SCHEMAS_TOPIC, POSITIONS_TOPIC];
 /// Brokers and their tools use such names. They are copied only if a pattern has the prefix too.

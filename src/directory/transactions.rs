@@ -8,12 +8,11 @@ use klamm_client::up_convert;
 use klamm_coordinator::transactions::{Transaction, TransactionRecord};
 use klamm_record::{BatchRef, DecompressionLimits, EndMarker, NO_SEQUENCE, Scratch, batches};
 use klamm_storage::producer_snapshot::SnapshotEntry;
-use klamm_types::{Offset, ProducerId, TopicPartition};
+use klamm_types::{Offset, ProducerId, TRANSACTION_STATE_TOPIC, TopicPartition};
 
 use crate::findings::Finding;
 use crate::reader::Directory;
 
-const STATE_TOPIC: &str = "__transaction_state";
 const READ_BYTES: usize = 1 << 20;
 
 /// The content of `__transaction_state`.
@@ -26,8 +25,9 @@ pub struct StoredTransactions {
 
 impl StoredTransactions {
     pub fn read(directory: &Directory) -> anyhow::Result<Self> {
-        let here = directory.coordinator_partitions(STATE_TOPIC)?;
-        let is_complete = directory.partitions_of(STATE_TOPIC).is_none_or(|all| all.len() == here.len());
+        let here = directory.coordinator_partitions(TRANSACTION_STATE_TOPIC)?;
+        let is_complete =
+            directory.partitions_of(TRANSACTION_STATE_TOPIC).is_none_or(|all| all.len() == here.len());
         let mut stored = Self { by_id: BTreeMap::new(), is_complete };
         for partition in &here {
             let read = for_each_batch(directory, partition, Offset::ZERO, |batch| stored.apply(batch));

@@ -15,6 +15,7 @@ use klamm_security::authorization::acl::{
     ANY, CLUSTER_NAME, Operation, PatternType, Permission, ResourceType,
 };
 use klamm_security::authorization::{Acl, AclIndex, Authorizer, Requester};
+use klamm_types::SCHEMAS_TOPIC;
 use thiserror::Error;
 
 use super::audit::{self, Purpose};
@@ -25,7 +26,7 @@ use super::image::ConfigResourceType;
 static SCHEMA_REGISTRY_ACLS: LazyLock<Arc<AclIndex>> = LazyLock::new(|| {
     let principal = Principal::schema_registry().to_string();
     let on_topic = [Operation::Read, Operation::Write, Operation::Create, Operation::DescribeConfigs]
-        .map(|operation| (ResourceType::Topic, "_schemas", operation));
+        .map(|operation| (ResourceType::Topic, SCHEMAS_TOPIC, operation));
     let allowed = on_topic.into_iter().chain([(ResourceType::Group, "schema-registry", Operation::Read)]);
     Arc::new(AclIndex::new(allowed.map(|(resource_type, resource_name, operation)| Acl {
         resource_type,

@@ -31,8 +31,6 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 pub use topic::TopicReader;
 
-/// The same topic as in Confluent's registry.
-pub const TOPIC: &str = "_schemas";
 /// The group in which the leader is elected; the same as in Confluent's registry.
 pub const GROUP: &str = "schema-registry";
 

@@ -66,7 +66,7 @@ pub use log::{CopyMode, PROMOTION_EPOCH_STEP, RemotePart, StableSegment};
 pub use mirror_checkpoint::{MIRROR_FILE, MirrorCheckpoint};
 pub use offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 pub use options::LogOptions;
-pub use partition_dir::{DIR_NAME_MAX, DirKind, METADATA_TOPIC, PartitionDir};
+pub use partition_dir::{DIR_NAME_MAX, DirKind, PartitionDir};
 pub use producer_state::{ActiveProducer, AppendOrigin};
 pub use recovery::{OpenHints, Recovered};
 pub use segment::{ColdSeek, TimestampOffset, newest_before, record_in};

@@ -4,8 +4,6 @@ use std::path::{Path, PathBuf};
 
 use klamm_types::TopicPartition;
 
-/// The KRaft metadata log. The controller opens it; it is not listed among the partitions.
-pub const METADATA_TOPIC: &str = "__cluster_metadata";
 /// NAME_MAX, to which the names of deleted and stray directories are shortened.
 pub const DIR_NAME_MAX: usize = 255;
 

@@ -34,6 +34,9 @@ pub use plural::plural;
 pub use rate::{Rate, RateWindow};
 pub use task::Boxed;
 pub use throttle::Throttle;
-pub use topic::{InvalidTopicName, TopicName, TopicPartition};
+pub use topic::{
+    InvalidTopicName, METADATA_TOPIC, OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC,
+    TRANSACTION_STATE_TOPIC, TopicName, TopicPartition,
+};
 pub use units::{ByteSize, UnitError, duration_of_ms, parse_duration, print_duration};
 pub use uuid::{InvalidUuid, Uuid};

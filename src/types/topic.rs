@@ -5,6 +5,15 @@ use std::sync::Arc;
 
 use thiserror::Error;
 
+/// The groups and their committed offsets.
+pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
+pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
+pub const SHARE_STATE_TOPIC: &str = "__share_group_state";
+/// The KRaft metadata log. The controller opens it; it is not listed among the partitions.
+pub const METADATA_TOPIC: &str = "__cluster_metadata";
+/// The log of the schema registry.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
+
 /// A legal Kafka topic name: 1 to 249 characters of `[a-zA-Z0-9._-]`, not `.` and not `..`.
 ///
 /// Cheap to clone. Safe in a directory name, because it contains no separator and no NUL.
@@ -49,9 +58,20 @@ impl TopicName {
         &self.0
     }
 
+    /// `old.VERSION.TOPIC`, shortened to the length limit: the name under which a copy keeps an earlier topic of that name.
+    pub fn superseded(topic: &str, version: impl fmt::Display) -> String {
+        format!("old.{version}.{topic}").chars().take(Self::LENGTH_MAX).collect()
+    }
+
+    /// Whether a backup keeps an earlier `topic` under this name.
+    pub fn is_superseded(&self, topic: &Self) -> bool {
+        let number = self.as_str().split('.').nth(1).and_then(|number| number.parse::<u32>().ok());
+        number.is_some_and(|number| self.as_str() == Self::superseded(topic.as_str(), number))
+    }
+
     /// Whether this is one of Kafka's internal topics.
     pub fn is_internal(&self) -> bool {
-        matches!(self.as_str(), "__consumer_offsets" | "__transaction_state" | "__share_group_state")
+        matches!(self.as_str(), OFFSETS_TOPIC | TRANSACTION_STATE_TOPIC | SHARE_STATE_TOPIC)
     }
 }
 
@@ -105,6 +125,15 @@ impl fmt::Display for TopicPartition {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_superseded_topic_is_recognized_also_if_its_name_was_shortened() {
+        for topic in ["logs".to_owned(), "x".repeat(TopicName::LENGTH_MAX)] {
+            let kept = TopicName::new(&TopicName::superseded(&topic, 12)).unwrap();
+            assert!(kept.is_superseded(&TopicName::new(&topic).unwrap()));
+            assert!(!kept.is_superseded(&TopicName::new("log").unwrap()));
+        }
+    }
 
     #[test]
     fn names_follow_kafkas_rules() {

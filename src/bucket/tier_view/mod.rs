@@ -69,8 +69,7 @@ impl TierTopic {
     /// The name under which it is read if another topic has its own. It stays the same while the others come and go.
     pub fn other_name(&self) -> TopicName {
         let number = if self.created_at == 0 { String::new() } else { format!(".{}", self.created_at) };
-        let mut name = format!("old.{}{number}.{}", self.id, self.name);
-        name.truncate(TopicName::LENGTH_MAX);
+        let name = TopicName::superseded(self.name.as_str(), format_args!("{}{number}", self.id));
         TopicName::new(&name).unwrap_or_else(|_| self.name.clone())
     }
 

@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata};
 use klamm_coordinator::group_partition;
 use klamm_protocol::ErrorCode;
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, SHARE_STATE_TOPIC};
 
-const STATE_TOPIC: &str = "__share_group_state";
 /// How many group names are tried for each partition.
 const NAMES_PER_PARTITION: i32 = 100;
 
@@ -18,7 +17,7 @@ pub(super) async fn check_loaded(
     broker: BrokerId,
     metadata: &ClusterMetadata,
 ) -> Result<(), ClientError> {
-    let Some(topic) = metadata.topics.get(STATE_TOPIC) else { return Ok(()) };
+    let Some(topic) = metadata.topics.get(SHARE_STATE_TOPIC) else { return Ok(()) };
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);
     let led = topic.partitions.iter().filter(|partition| partition.leader == Some(broker));
     let mut remaining: BTreeSet<i32> = led.map(|partition| partition.partition).collect();

@@ -4,7 +4,7 @@ mod records;
 
 use klamm_directory::{Finding, Severity};
 use klamm_record::{ControlKey, RecordRef};
-use klamm_storage::METADATA_TOPIC;
+use klamm_types::{METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
 pub use records::{
     Control, CoordinatorRecordError, GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS, control,
     control_json, coordinator_record, metadata_record, remote_log_record,
@@ -26,9 +26,9 @@ pub enum InternalTopic {
 
 impl InternalTopic {
     pub const ALL: [(&str, Self); 5] = [
-        ("__consumer_offsets", Self::Coordinator(GROUP_RECORDS)),
-        ("__transaction_state", Self::Coordinator(TRANSACTION_RECORDS)),
-        ("__share_group_state", Self::Coordinator(SHARE_STATE_RECORDS)),
+        (OFFSETS_TOPIC, Self::Coordinator(GROUP_RECORDS)),
+        (TRANSACTION_STATE_TOPIC, Self::Coordinator(TRANSACTION_RECORDS)),
+        (SHARE_STATE_TOPIC, Self::Coordinator(SHARE_STATE_RECORDS)),
         (METADATA_TOPIC, Self::ClusterMetadata),
         ("__remote_log_metadata", Self::RemoteLogMetadata),
     ];

@@ -4,9 +4,9 @@
 use anyhow::bail;
 use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_client::{Cluster, Topics};
+use klamm_copier::Selection;
 use klamm_copier::mirror_target::describe;
-use klamm_copier::{SCHEMAS_TOPIC, Selection};
-use klamm_types::TopicName;
+use klamm_types::{SCHEMAS_TOPIC, TopicName};
 
 use super::is_mirror_of;
 

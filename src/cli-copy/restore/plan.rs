@@ -14,9 +14,9 @@ use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions};
 use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::positions;
 use klamm_copier::producing_target::{Inspection, ProducingTarget};
-use klamm_copier::{Acl, Group, SCHEMAS_TOPIC};
+use klamm_copier::{Acl, Group};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, Uuid, plural};
+use klamm_types::{Order as _, SCHEMAS_TOPIC, Uuid, plural};
 use serde::Serialize;
 
 use super::target_state::{Present, TargetSnapshot};

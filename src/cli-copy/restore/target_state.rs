@@ -10,7 +10,6 @@ use klamm_client::admin::{AuthorizedTopic, ConfigResource};
 use klamm_client::denial::not_authorized_message;
 use klamm_client::mirror::{MirrorState, MirrorTopic, Mirrors};
 use klamm_client::{BrokerError, ClientError, Cluster};
-use klamm_copier::SCHEMAS_TOPIC;
 use klamm_copier::cluster_target::replication::Replication;
 use klamm_copier::cluster_target::settings::{Described, Settings};
 use klamm_copier::cluster_target::{TargetOptions, Topics, cuts_to_reopen, is_copy_of};
@@ -18,7 +17,7 @@ use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::producing_target::{Inspection, ProducingTarget, TargetState};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
-use klamm_types::{TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid, plural};
 
 use super::Until;
 use super::plan::{Action, Step};

@@ -36,7 +36,9 @@ use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::ClientConfig;
 use klamm_storage::Disk;
-use klamm_types::{Clock, SystemClock};
+use klamm_types::{
+    Clock, METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, SystemClock, TRANSACTION_STATE_TOPIC,
+};
 
 use crate::dump_segment::decode::{DecoderClass, RecordDecoder};
 use crate::dump_segment::files::{Dump, OutputOptions};
@@ -317,10 +319,10 @@ pub fn dump_all(disk: Arc<dyn Disk>, path: &Path, json: bool, output: &mut Outpu
     let is_of = |topic: &str| path.to_string_lossy().contains(topic);
     let options = KafkaOptions {
         print_data_log: true,
-        offsets_decoder: is_of("__consumer_offsets"),
-        transaction_log_decoder: is_of("__transaction_state"),
-        share_group_state_decoder: is_of("__share_group_state"),
-        cluster_metadata_decoder: is_of("__cluster_metadata"),
+        offsets_decoder: is_of(OFFSETS_TOPIC),
+        transaction_log_decoder: is_of(TRANSACTION_STATE_TOPIC),
+        share_group_state_decoder: is_of(SHARE_STATE_TOPIC),
+        cluster_metadata_decoder: is_of(METADATA_TOPIC),
         ..KafkaOptions::default()
     };
     Dump::new(disk, &options, OutputOptions { json, raw: false }, Range::default(), output)

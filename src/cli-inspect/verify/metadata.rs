@@ -15,10 +15,10 @@ use klamm_protocol::messages::leader_change_message::LeaderChangeMessage;
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_protocol::{Decoder, Message};
 use klamm_record::{Batch, ControlKey, ControlType, DecompressionLimits};
+use klamm_storage::Disk;
 use klamm_storage::disk::read_small;
 use klamm_storage::tier_file::read_tier_url;
-use klamm_storage::{Disk, METADATA_TOPIC};
-use klamm_types::{Offset, Order as _, Uuid};
+use klamm_types::{METADATA_TOPIC, Offset, Order as _, Uuid};
 
 const READ_BYTES: usize = 1 << 20;
 

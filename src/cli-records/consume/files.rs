@@ -11,9 +11,8 @@ use klamm_cli_base::directory::findings;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_directory::{Directory, is_log_path};
-use klamm_storage::METADATA_TOPIC;
 use klamm_storage::log_files::parse_file_name;
-use klamm_types::TopicName;
+use klamm_types::{METADATA_TOPIC, TopicName};
 
 use super::Args;
 use crate::read::topics;

@@ -9,8 +9,8 @@ use klamm_directory::follow::Watch;
 use klamm_directory::{Directory, has_segments};
 use klamm_log_reader::DirectoryReader;
 use klamm_protocol::ErrorCode;
-use klamm_storage::{DirKind, METADATA_TOPIC};
-use klamm_types::{Clock, TopicName, TopicPartition, Uuid, task};
+use klamm_storage::DirKind;
+use klamm_types::{Clock, METADATA_TOPIC, TopicName, TopicPartition, Uuid, task};
 use regex::Regex;
 use tokio::sync::{Notify, watch};
 

@@ -202,7 +202,7 @@ fn readable(
 
 #[cfg(test)]
 mod tests {
-    use klamm_storage::METADATA_TOPIC;
+    use klamm_types::METADATA_TOPIC;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use klamm_config::Layers;
-use klamm_storage::METADATA_TOPIC;
+use klamm_types::METADATA_TOPIC;
 
 const KEY: &str = "metadata.log.dir";
 

@@ -9,13 +9,12 @@ use klamm_protocol::messages::describe_quorum_request::{DescribeQuorumRequest, P
 use klamm_protocol::messages::describe_quorum_response::ReplicaState;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
-use klamm_types::{Order as _, Uuid, print_duration, task};
+use klamm_types::{METADATA_TOPIC, Order as _, Uuid, print_duration, task};
 
 use super::{TIMEOUT_MS, known};
 use crate::cluster::Cluster;
 use crate::error::{BrokerError, ClientError};
 
-const METADATA_TOPIC: &str = "__cluster_metadata";
 /// An idle voter fetches every 500 ms.
 const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(100);
 

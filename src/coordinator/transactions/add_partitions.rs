@@ -14,6 +14,7 @@ use klamm_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnTopicResult,
 };
 use klamm_protocol::{ErrorCode, Str};
+use klamm_types::OFFSETS_TOPIC;
 
 use super::api::Partition;
 use super::state::{State, Step};
@@ -21,7 +22,6 @@ use super::transaction::{Status, TRANSACTION_V2, Transaction};
 
 /// From this version on the request comes from brokers and may batch several transactions.
 const BROKER_REQUESTS_FROM: i16 = 4;
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
 /// The transactions of a request, in any version.
 pub fn split_request(request: AddPartitionsToTxnRequest, version: i16) -> Vec<AddPartitionsToTxnTransaction> {

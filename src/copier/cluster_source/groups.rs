@@ -9,11 +9,10 @@ use klamm_client::{BrokerError, ClientError, Cluster, Committed, Retry, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::Operation;
-use klamm_types::{BrokerId, TopicPartition};
+use klamm_types::{BrokerId, OFFSETS_TOPIC, TopicPartition};
 
 use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind, Topic};
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 /// How long coordinators may take to move and to load their groups.
 const COORDINATOR_WAIT: Duration = Duration::from_secs(15);
 

@@ -13,7 +13,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use klamm_client::{Cluster, ClusterMetadata, Group, TopicMetadata, Topics};
-use klamm_types::{Boxed, BrokerId, TopicName, TopicPartition};
+use klamm_types::{Boxed, BrokerId, SCHEMAS_TOPIC, TopicName, TopicPartition};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
@@ -26,8 +26,7 @@ use klamm_types::shipping::POSITIONS_TOPIC;
 
 use crate::positions::{self, PositionsError};
 use crate::{
-    CopyError, Cursor, Description, PartitionError, Read, ReadLimits, SCHEMAS_TOPIC, Selection, SkippedItem,
-    Source,
+    CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, Source,
 };
 
 /// Those of Kafka Streams: for a changed key, and for the two directions of a foreign-key join.

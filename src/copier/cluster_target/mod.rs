@@ -25,7 +25,7 @@ use klamm_client::{Assignment, ClientError, Cluster, IsolationLevel};
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_protocol::ErrorCode;
 use klamm_storage::backup::gap_batches;
-use klamm_types::{Boxed, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Boxed, LeaderEpoch, Offset, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid};
 use mirrored_access::MirroredAccess;
 pub use own_records::cuts_to_reopen;
 pub(crate) use own_records::has_holes;
@@ -83,7 +83,7 @@ impl TargetOptions {
     pub fn settings_for(&self, topic: &Topic) -> Settings {
         let was_compacted = topic.is_compacted();
         let mut settings = self.settings.clone();
-        if was_compacted && topic.name.as_str() == crate::SCHEMAS_TOPIC {
+        if was_compacted && topic.name.as_str() == SCHEMAS_TOPIC {
             settings.remove(CLEANUP_POLICY);
         }
         if was_compacted

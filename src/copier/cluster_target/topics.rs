@@ -5,7 +5,7 @@ use std::sync::Arc;
 use klamm_client::admin::{ConfigResource, LATEST};
 use klamm_client::mirror::{MirrorSource, MirrorState, MirrorTopic, Mirrors, NewMirrorTopic};
 use klamm_client::{ClientError, Cluster, IsolationLevel};
-use klamm_types::{Offset, TopicPartition, Uuid};
+use klamm_types::{Offset, SCHEMAS_TOPIC, TopicPartition, Uuid};
 
 use super::own_records::cuts_to_reopen;
 use super::replication::Replication;
@@ -13,7 +13,7 @@ use super::settings::{self, Changes, Described, Settings};
 use super::{Mode, TargetOptions};
 use crate::batch_search::has_schemas;
 use crate::description::DELETE_RETENTION_MS;
-use crate::{PartitionError, SCHEMAS_TOPIC, SkippedItem, Topic, is_portable, kafka_default};
+use crate::{PartitionError, SkippedItem, Topic, is_portable, kafka_default};
 
 #[derive(Clone)]
 pub struct Topics {

@@ -19,14 +19,12 @@ use klamm_protocol::messages::share_group_state_partition_metadata_value::{
     ShareGroupStatePartitionMetadataValue, TopicPartitionsInfo,
 };
 use klamm_record::{BatchBuilder, Compression, DecompressionLimits, Scratch, batches};
-use klamm_types::{LeaderEpoch, TopicName, TopicPartition, Uuid, random};
+use klamm_types::{LeaderEpoch, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TopicName, TopicPartition, Uuid, random};
 
 use super::logs::Slot;
 use super::store::{Store, partitions_of};
 use crate::{Context as _, CopyError};
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
-const SHARE_TOPIC: &str = "__share_group_state";
 const OFFSETS_SETTINGS: [(&str, &str); 3] =
     [("cleanup.policy", "compact"), ("compression.type", "producer"), ("segment.bytes", "104857600")];
 const SHARE_SETTINGS: [(&str, &str); 5] = [
@@ -63,11 +61,11 @@ impl Store {
         groups.retain(|offset| self.catalog.topics.contains_key(&offset.topic));
         // A share group must not be loaded without its state.
         let mut has_changed = false;
-        for name in [SHARE_TOPIC, OFFSETS_TOPIC] {
+        for name in [SHARE_STATE_TOPIC, OFFSETS_TOPIC] {
             let Some(topic) = self.catalog.coordinator_topics.get(name) else { continue };
             let partitions = partitions_of(name, topic)?;
             let mut states = match name {
-                SHARE_TOPIC => share_states(&groups.0, &self.catalog, topic.partitions)?,
+                SHARE_STATE_TOPIC => share_states(&groups.0, &self.catalog, topic.partitions)?,
                 _ => BTreeMap::new(),
             };
             for partition in &partitions {
@@ -92,7 +90,7 @@ impl Store {
     fn add_coordinator_topics(&mut self) -> Result<(), CopyError> {
         let needed = [
             (OFFSETS_TOPIC, &OFFSETS_SETTINGS[..], !self.groups.0.is_empty()),
-            (SHARE_TOPIC, &SHARE_SETTINGS[..], self.groups.0.values().any(|group| group.is_share)),
+            (SHARE_STATE_TOPIC, &SHARE_SETTINGS[..], self.groups.0.values().any(|group| group.is_share)),
         ];
         for (name, settings, is_needed) in needed {
             if is_needed && !self.catalog.coordinator_topics.contains_key(name) {

@@ -18,9 +18,9 @@ use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::producer_ids_record::ProducerIdsRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_protocol::messages::voters_record::{Endpoint, KRaftVersionFeature, Voter, VotersRecord};
+use klamm_storage::Disk;
 use klamm_storage::log_files::parse_file_name;
-use klamm_storage::{Disk, METADATA_TOPIC};
-use klamm_types::{LeaderEpoch, Offset, Uuid};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Uuid};
 
 use crate::{Context as _, CopyError};
 

@@ -17,7 +17,6 @@ use super::metadata;
 use super::store::{Store, partitions_of};
 use crate::{Context as _, CopyError, Cut, CutCause, Notice};
 
-const TOPIC_NAME_BYTES_MAX: usize = 249;
 const READ_BYTES: usize = 1 << 20;
 /// The files that replace the catalog and the metadata together with a rename. The next start of a broker lists them as
 /// left over if a crash came first.
@@ -52,7 +51,7 @@ impl Store {
         let mut number = numbers.max().unwrap_or(0);
         loop {
             number += 1;
-            let name: String = format!("old.{number}.{topic}").chars().take(TOPIC_NAME_BYTES_MAX).collect();
+            let name = TopicName::superseded(topic, number);
             if !self.catalog.topics.contains_key(&name) {
                 let topic = topic.to_owned();
                 let last_run = self.runs.last_number();

@@ -9,12 +9,12 @@ use std::collections::BTreeMap;
 
 use anyhow::bail;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
-use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, SCHEMAS_TOPIC, Selection};
+use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, Selection};
 use klamm_log_reader::backup::{Backup, Run};
 use klamm_storage::StorageError;
 use klamm_storage::backup::Stage;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Offset, Order as _, TopicName, Uuid, plural};
+use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, TopicName, Uuid, plural};
 use serde::Serialize;
 
 pub use crate::findings::time_text;

@@ -7,16 +7,15 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
 use klamm_bucket::{Location, is_bucket};
-use klamm_copier::SCHEMAS_TOPIC;
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{Image, PartitionRegistration};
 use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{LOCK_FILE, MetaProperties};
 use klamm_storage::disk::{DiskLock, LockError};
 use klamm_storage::log_files::SWAP_SUFFIX;
-use klamm_storage::{DirKind, Disk, METADATA_TOPIC, PartitionDir, RealDisk};
+use klamm_storage::{DirKind, Disk, PartitionDir, RealDisk};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{METADATA_TOPIC, SCHEMAS_TOPIC, TopicName, TopicPartition};
 
 use super::log::LogErasure;
 use crate::findings::Findings;

@@ -103,12 +103,11 @@ impl Node {
             .config_resources()
             .filter_map(|it| image.configs(it).get(DEAD_LETTER_TOPIC).cloned())
             .collect();
-        let names: BTreeSet<&str> = image.topics().iter().map(|it| it.name.as_str()).collect();
-        for name in names.into_iter().filter(|name| *name != topic.as_str()) {
-            let superseded = name.strip_prefix("old.").and_then(|rest| rest.split_once('.'));
-            if superseded.is_some_and(|(number, of)| number.parse::<u32>().is_ok() && of == topic.as_str()) {
+        let names: BTreeSet<&TopicName> = image.topics().iter().map(|it| &it.name).collect();
+        for name in names.into_iter().filter(|name| *name != topic) {
+            if name.is_superseded(topic) {
                 places.others.push((format!("topic {name}"), "a backup has kept it; erase there too"));
-            } else if dead_letters.contains(name) {
+            } else if dead_letters.contains(name.as_str()) {
                 places
                     .others
                     .push((format!("topic {name}"), "it has a queue's dead letters; erase there too"));

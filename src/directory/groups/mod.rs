@@ -18,14 +18,13 @@ use klamm_coordinator::GroupRecord;
 use klamm_protocol::in_flight::InFlight;
 use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
 use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, batches};
-use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{OFFSETS_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
 use self::streams::StoredStreams;
 use self::view::{GroupListing, GroupView, MemberView};
 use crate::findings::Finding;
 use crate::reader::Directory;
 
-const OFFSETS_TOPIC: &str = "__consumer_offsets";
 const READ_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default)]

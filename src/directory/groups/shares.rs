@@ -6,20 +6,19 @@ use klamm_client::admin::LATEST;
 use klamm_coordinator::share::state::{Shard, replay};
 use klamm_coordinator::share::{Progress, ShareKey};
 use klamm_protocol::in_flight::{InFlight, Unfinished};
-use klamm_types::TopicPartition;
+use klamm_types::{SHARE_STATE_TOPIC, TopicPartition};
 
 use super::{READ_BYTES, StoredGroups};
 use crate::findings::Finding;
 use crate::reader::Directory;
-
-const STATE_TOPIC: &str = "__share_group_state";
 
 /// Adds the state in this directory to the share groups of `stored`.
 pub(super) fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
     let StoredGroups { directory, groups } = stored;
     let mut shard = Shard::default();
     let has_state = groups.values().any(|group| !group.shared.is_empty());
-    for partition in if has_state { directory.coordinator_partitions(STATE_TOPIC)? } else { Vec::new() } {
+    for partition in if has_state { directory.coordinator_partitions(SHARE_STATE_TOPIC)? } else { Vec::new() }
+    {
         read(directory, &partition, &mut shard).with_context(|| partition.to_string())?;
     }
     for (name, group) in groups {

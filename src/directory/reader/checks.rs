@@ -10,9 +10,9 @@ use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::{Damage, DamageKind, PartitionDir};
-use klamm_types::{Offset, Order as _, TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{Offset, Order as _, TRANSACTION_STATE_TOPIC, TopicName, TopicPartition, Uuid, plural};
 
-use super::{Directory, TRANSACTION_LOG};
+use super::Directory;
 use crate::findings::in_one_line;
 use crate::findings::{Finding, Severity};
 
@@ -229,7 +229,7 @@ impl Directory {
             self.report_damage_at(partition, EARLIEST);
             self.report_damage_at(partition, LATEST);
         }
-        let entries = if topic == TRANSACTION_LOG { "transactions" } else { "groups" };
+        let entries = if topic == TRANSACTION_STATE_TOPIC { "transactions" } else { "groups" };
         for absence_reason in
             [AbsenceReason::Lost, AbsenceReason::OtherDirectory, AbsenceReason::OtherBrokers]
         {

@@ -35,8 +35,11 @@ use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration};
 use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
-use klamm_storage::{Damage, DamageKind, DirKind, METADATA_TOPIC, PartitionDir, StorageError};
-use klamm_types::{BrokerId, LeaderEpoch, Offset, Order as _, TopicName, TopicPartition};
+use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir, StorageError};
+use klamm_types::{
+    BrokerId, LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TRANSACTION_STATE_TOPIC, TopicName,
+    TopicPartition,
+};
 pub use lag::unread;
 pub use metadata::read_image;
 pub(crate) use prefix::has_skipped;
@@ -48,8 +51,6 @@ pub use tier::first_difference;
 
 use crate::findings::{Finding, Findings, Severity};
 use crate::topics::{PartitionView, TopicView};
-
-const TRANSACTION_LOG: &str = "__transaction_state";
 
 #[derive(Debug)]
 pub struct Directory {
@@ -273,7 +274,7 @@ impl Directory {
     /// The first offset of the oldest transaction that is open at `end`, or else `end`.
     pub fn last_stable_offset(&self, partition: &TopicPartition, end: Offset) -> anyhow::Result<Offset> {
         let never_had_transactions = !self.is_metadata_damaged
-            && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_LOG).is_none())
+            && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_STATE_TOPIC).is_none())
             // A backup has the transactions of its source, without their coordinator.
             && !self.location.join(MARKER_FILE).exists()
             && self.prefix_tier.is_none();

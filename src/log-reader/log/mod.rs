@@ -27,8 +27,8 @@ use klamm_storage::checkpoint::{
 use klamm_storage::disk::Disk;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource, bases_in};
-use klamm_storage::{Damage, DamageKind, METADATA_TOPIC, StorageError};
-use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+use klamm_storage::{Damage, DamageKind, StorageError};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 pub use splice::{Splice, Stretch};
 pub use time_ranges::OtherTimes;
 pub use transactions::{LogTransactions, OpenTransactions, ReadAhead};

@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use klamm_storage::METADATA_TOPIC;
 use klamm_storage::disk::Disk;
 use klamm_storage::log_files::{Suffix, file_name};
-use klamm_types::{LeaderEpoch, Offset, TopicPartition};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition};
 
 use super::finding::Severity;
 use crate::{CompactionState, PartitionFiles, SegmentFile, State};

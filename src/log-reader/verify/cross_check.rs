@@ -11,8 +11,8 @@ use std::path::{Path, PathBuf};
 
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
-use klamm_storage::{DirKind, METADATA_TOPIC, PartitionDir};
-use klamm_types::{Order as _, TopicName, TopicPartition, Uuid};
+use klamm_storage::{DirKind, PartitionDir};
+use klamm_types::{METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid};
 
 use super::finding::{Finding, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded};

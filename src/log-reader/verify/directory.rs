@@ -15,8 +15,8 @@ use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::tier_file::TIER_FILE;
-use klamm_storage::{DirKind, METADATA_TOPIC, PartitionDir};
-use klamm_types::{LeaderEpoch, Offset, Order as _, TopicPartition};
+use klamm_storage::{DirKind, PartitionDir};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition};
 
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, Offsets};

@@ -11,8 +11,8 @@ use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
-use klamm_storage::{DamageKind, DirKind, METADATA_TOPIC, MIRROR_FILE, producer_snapshot};
-use klamm_types::{LeaderEpoch, Offset, Order as _, TopicPartition, Uuid};
+use klamm_storage::{DamageKind, DirKind, MIRROR_FILE, producer_snapshot};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::context::Context;

@@ -4,12 +4,11 @@ use std::io;
 use std::path::Path;
 
 use klamm_record::{BatchRef, ControlKey, ControlType, DecompressionLimits, Scratch, check_records};
-use klamm_storage::METADATA_TOPIC;
 use klamm_storage::disk::{Access, Disk};
 use klamm_storage::gaps::has_time_entries;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{SCAN_WINDOW, ScanError, Scanner};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 use serde_json::Value;
 
 use super::context::Context;

@@ -8,8 +8,8 @@ use klamm_storage::disk::Disk;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::source::bases_in;
 use klamm_storage::time_ranges::{self, INDEXED_BYTES_MIN, LogId, TimeRange, TimeRangeIndex};
-use klamm_storage::{DirKind, METADATA_TOPIC, StorageError};
-use klamm_types::{Offset, plural};
+use klamm_storage::{DirKind, StorageError};
+use klamm_types::{METADATA_TOPIC, Offset, plural};
 
 use super::context::Context;
 use super::finding::{Finding, Findings, Remedy, Severity};

@@ -23,8 +23,8 @@ use klamm_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderEp
 use klamm_protocol::messages::produce_request::ProduceRequest;
 use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::{ApiKey, Decoder, Request};
-use klamm_registry::{GROUP, TOPIC};
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_registry::GROUP;
+use klamm_types::{SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::UnixStream;
@@ -64,7 +64,7 @@ impl Incoming {
     fn reject(&self) -> io::Error {
         let api = ApiKey::from_key(self.header.api_key).map_or("unknown", ApiKey::name);
         warn!(
-            "rejected a request ({api}) of the schema registry: it may use only topic {TOPIC} and group {GROUP}"
+            "rejected a request ({api}) of the schema registry: it may use only topic {SCHEMAS_TOPIC} and group {GROUP}"
         );
         io::ErrorKind::PermissionDenied.into()
     }
@@ -129,7 +129,7 @@ impl Gateway {
 
     fn is_schemas_topic(&self, name: &str, id: Uuid) -> bool {
         // A request has names or ids, depending on its version.
-        name == TOPIC || self.topic_ids.lock().contains(&id)
+        name == SCHEMAS_TOPIC || self.topic_ids.lock().contains(&id)
     }
 
     fn allows_produce(&self, request: &ProduceRequest) -> bool {
@@ -157,7 +157,7 @@ impl Gateway {
     async fn metadata(&self, incoming: &mut Incoming) -> io::Result<Bytes> {
         let request = incoming.admit(|request: &MetadataRequest| {
             let is_allowed = |name: Option<&str>, id| {
-                name.map_or(self.is_schemas_topic("", id), |name| name == TOPIC && id == Uuid::ZERO)
+                name.map_or(self.is_schemas_topic("", id), |name| name == SCHEMAS_TOPIC && id == Uuid::ZERO)
             };
             request
                 .topics
@@ -166,7 +166,7 @@ impl Gateway {
         })?;
         let (cluster, _) = self.connected().await?;
         // The child refreshes its metadata when the leader has changed. The gateway must follow.
-        cluster.forget_topic(TOPIC);
+        cluster.forget_topic(SCHEMAS_TOPIC);
         let response = send(cluster, None, &request, incoming.header.api_version).await;
         let ids = response.iter().flat_map(|response| &response.topics).map(|topic| topic.topic_id);
         self.topic_ids.lock().extend(ids.filter(|id| *id != Uuid::ZERO));
@@ -192,12 +192,12 @@ impl Gateway {
         let request = incoming.admit(is_allowed)?;
         let (cluster, _) = self.connected().await?;
         let partition =
-            TopicPartition { topic: TopicName::new(TOPIC).map_err(io::Error::other)?, partition: 0 };
+            TopicPartition { topic: TopicName::new(SCHEMAS_TOPIC).map_err(io::Error::other)?, partition: 0 };
         // Without a leader, any broker responds with the right error code.
         let leader = cluster.leader_now(&partition).await.ok().map(|(leader, _)| leader);
         let response = send(cluster, leader, &request, incoming.header.api_version).await;
         if response.is_err() {
-            cluster.forget_topic(TOPIC);
+            cluster.forget_topic(SCHEMAS_TOPIC);
         }
         incoming.respond::<R>(response)
     }
@@ -238,14 +238,14 @@ async fn send<R: Request>(
 }
 
 fn creates_schemas_topic(request: &CreateTopicsRequest) -> bool {
-    request.topics.iter().all(|topic| &*topic.name == TOPIC)
+    request.topics.iter().all(|topic| &*topic.name == SCHEMAS_TOPIC)
 }
 
 /// A producer asks for a broker's request limit before it sends a large batch.
 fn describes_schemas_topic(request: &DescribeConfigsRequest) -> bool {
     request.resources.iter().all(|resource| {
         match (resource.resource_type, resource.configuration_keys.as_deref()) {
-            (TOPIC_RESOURCE, _) => &*resource.resource_name == TOPIC,
+            (TOPIC_RESOURCE, _) => &*resource.resource_name == SCHEMAS_TOPIC,
             (BROKER_RESOURCE, Some([key])) => &**key == "socket.request.max.bytes",
             _ => false,
         }
@@ -258,11 +258,11 @@ fn finds_election_group(request: &FindCoordinatorRequest) -> bool {
 }
 
 fn lists_schemas_offsets(request: &ListOffsetsRequest) -> bool {
-    request.replica_id < 0 && request.topics.iter().all(|topic| &*topic.name == TOPIC)
+    request.replica_id < 0 && request.topics.iter().all(|topic| &*topic.name == SCHEMAS_TOPIC)
 }
 
 fn queries_schemas_epoch(request: &OffsetForLeaderEpochRequest) -> bool {
-    request.topics.iter().all(|topic| &*topic.topic == TOPIC)
+    request.topics.iter().all(|topic| &*topic.topic == SCHEMAS_TOPIC)
 }
 
 #[cfg(test)]
@@ -291,7 +291,7 @@ mod tests {
 
     #[tokio::test]
     async fn only_the_schemas_topic_and_the_election_group_are_reachable() {
-        for (topic, group, expected) in [(TOPIC, GROUP, false), ("orders", "billing", true)] {
+        for (topic, group, expected) in [(SCHEMAS_TOPIC, GROUP, false), ("orders", "billing", true)] {
             let topic_data = vec![TopicProduceData { name: topic.into(), ..Default::default() }];
             assert_eq!(
                 is_rejected(12, &ProduceRequest { acks: -1, topic_data, ..Default::default() }).await,

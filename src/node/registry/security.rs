@@ -9,9 +9,10 @@ use klamm_net::Peer;
 use klamm_net::listener::Attacher;
 use klamm_net::outgoing::{Connection, ConnectionError, ConnectionOptions, Login};
 use klamm_registry::supervised::CLIENT_ID;
-use klamm_registry::{AuthResult, AuthorizationHeader, Credentials, Permissions, TOPIC};
+use klamm_registry::{AuthResult, AuthorizationHeader, Credentials, Permissions};
 use klamm_security::client::ClientCredentials;
 use klamm_security::{Mechanism, Principal, Secret, plain};
+use klamm_types::SCHEMAS_TOPIC;
 
 use super::upstream::attach;
 
@@ -163,7 +164,7 @@ impl ClientChecker {
         let options =
             ConnectionOptions { client_id: CLIENT_ID.into(), login, ..ConnectionOptions::default() };
         let queried = async {
-            Permissions::query(&Connection::over("the broker", stream, options).await?, TOPIC).await
+            Permissions::query(&Connection::over("the broker", stream, options).await?, SCHEMAS_TOPIC).await
         };
         match queried.await {
             Ok(permissions) => Ok(Some(permissions)),

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_client::{ConsumerEvent, ReadState};
-use klamm_registry::{RegistryError, TOPIC, TopicReader};
+use klamm_registry::{RegistryError, TopicReader};
 use klamm_schemas::registry::SubjectIndex;
+use klamm_types::SCHEMAS_TOPIC;
 use parking_lot::RwLock;
 use tokio::sync::{Notify, watch};
 use tracing::warn;
@@ -37,7 +38,7 @@ impl Subjects {
         self.topic_exists.notified().await;
         loop {
             if let Err(error) = self.read(&upstream).await {
-                warn!("cannot read {TOPIC} for schema validation, retrying: {error}");
+                warn!("cannot read {SCHEMAS_TOPIC} for schema validation, retrying: {error}");
             }
             upstream.options.clock.wait(RETRY_BACKOFF).await;
         }
@@ -45,7 +46,7 @@ impl Subjects {
 
     /// Reads from the beginning. Replaying the log over the index leads to the same index.
     async fn read(&self, upstream: &Upstream) -> Result<(), RegistryError> {
-        let mut consumer = TopicReader::start(&upstream.connect().await?, TOPIC)?;
+        let mut consumer = TopicReader::start(&upstream.connect().await?, SCHEMAS_TOPIC)?;
         let mut reading = ReadState::default();
         while let Some(pulled) = consumer.next().await {
             match pulled {
@@ -55,7 +56,9 @@ impl Subjects {
                         Ok::<_, (i64, _)>(ControlFlow::Continue(()))
                     });
                     if let Err((offset, error)) = applied {
-                        warn!("cannot read {TOPIC} at offset {offset} for schema validation: {error}");
+                        warn!(
+                            "cannot read {SCHEMAS_TOPIC} at offset {offset} for schema validation: {error}"
+                        );
                     }
                     self.position.send_replace(fetched.next_position().0);
                 }
@@ -65,7 +68,7 @@ impl Subjects {
                 }
                 ConsumerEvent::Failed(_, error) => {
                     return Err(RegistryError::Unreadable {
-                        topic: TOPIC.to_owned(),
+                        topic: SCHEMAS_TOPIC.to_owned(),
                         why: error.to_string(),
                     });
                 }

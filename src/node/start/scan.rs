@@ -9,8 +9,8 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, parse_file_name};
-use klamm_storage::{DirKind, DirectoryError, Disk, METADATA_TOPIC, PartitionDir, StorageError};
-use klamm_types::{Offset, Order as _, TopicPartition, Uuid};
+use klamm_storage::{DirKind, DirectoryError, Disk, PartitionDir, StorageError};
+use klamm_types::{METADATA_TOPIC, Offset, Order as _, TopicPartition, Uuid};
 
 /// The checkpoints that list every log of a directory.
 const CHECKPOINTS: [&str; 2] = [RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE];

@@ -11,13 +11,14 @@ use std::sync::Arc;
 
 use klamm_client::{Bootstrap, ClientOptions, Cluster};
 use klamm_net::tls::{TlsClient, TlsServer};
+use klamm_types::SCHEMAS_TOPIC;
 pub(crate) use parent::Parent;
 use protocol::{Call, Command, InlineTls, Settings, read_message, receive_descriptor};
 use tokio::io::BufReader;
 use tokio::net::unix::OwnedReadHalf;
 use tokio::net::{TcpListener, UnixStream};
 
-use crate::{Authenticator, GROUP, RegistryError, RegistryOptions, RunningRegistry, TOPIC};
+use crate::{Authenticator, GROUP, RegistryError, RegistryOptions, RunningRegistry};
 
 /// The `client.id` of the registry's requests.
 pub const CLIENT_ID: &str = "schema-registry";
@@ -87,7 +88,7 @@ async fn start(
         tls: tls.map(|tls| Arc::clone(&tls.server)),
         forwarding_tls: tls.and_then(|tls| tls.client.clone()),
         host: settings.host,
-        topic: TOPIC.to_owned(),
+        topic: SCHEMAS_TOPIC.to_owned(),
         group: GROUP.to_owned(),
     };
     RunningRegistry::start_under(Some(Arc::clone(parent)), settings.member_id, options, listener).await

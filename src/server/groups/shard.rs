@@ -7,7 +7,7 @@ use klamm_config::BrokerConfig;
 use klamm_coordinator::{LogError, Request, Response, StateReport, StateTask, StepContext, replay};
 use klamm_metadata::authorization::named;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
-use klamm_types::{Offset, random, task};
+use klamm_types::{OFFSETS_TOPIC, Offset, random, task};
 
 use super::share_state_changes;
 use crate::coordinators::{Coordinators, Effects, Shard, ShardContext, ShardRequest, Slot, Step, codec_of};
@@ -17,7 +17,7 @@ use crate::share::Persister;
 pub type GroupCoordinator = Coordinators<klamm_coordinator::Shard>;
 
 impl Shard for klamm_coordinator::Shard {
-    const TOPIC: &'static str = "__consumer_offsets";
+    const TOPIC: &'static str = OFFSETS_TOPIC;
     const WHAT: &'static str = "groups";
     type Named = named::Group;
     type Request = Request;

@@ -15,7 +15,7 @@ use klamm_protocol::messages::describe_quorum_response::{
 use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
 use klamm_protocol::messages::remove_raft_voter_response::RemoveRaftVoterResponse;
 use klamm_protocol::{DecodeError, ErrorCode, Request, Str};
-use klamm_types::Uuid;
+use klamm_types::{METADATA_TOPIC, Uuid};
 
 use crate::request::call::{Call, text};
 
@@ -28,7 +28,7 @@ pub fn describe(controller: &Controller, mut call: Call) -> Result<Reply, Decode
     call.forget_frame();
     let controller = controller.clone();
     Ok(Reply::Later(Box::pin(async move {
-        let is_metadata = matches!(&*request.topics, [topic] if &*topic.topic_name == wire::TOPIC
+        let is_metadata = matches!(&*request.topics, [topic] if &*topic.topic_name == METADATA_TOPIC
             && matches!(&*topic.partitions, [partition] if partition.partition_index == 0));
         if !is_metadata {
             return call.respond(&without_quorum(request));
@@ -94,7 +94,7 @@ fn described(known: &QuorumDescription) -> DescribeQuorumResponse {
         ..Default::default()
     };
     let topic =
-        TopicData { topic_name: wire::TOPIC.into(), partitions: vec![partition], ..Default::default() };
+        TopicData { topic_name: METADATA_TOPIC.into(), partitions: vec![partition], ..Default::default() };
     DescribeQuorumResponse {
         topics: vec![topic],
         nodes: known.nodes.iter().map(node).collect(),

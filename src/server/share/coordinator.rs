@@ -12,7 +12,7 @@ use klamm_metadata::authorization::named;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_replication::PartitionError;
 use klamm_storage::Log;
-use klamm_types::Offset;
+use klamm_types::{Offset, SHARE_STATE_TOPIC};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::coordinators::{
@@ -62,7 +62,7 @@ impl ShareCoordinator {
 }
 
 impl Shard for state::Shard {
-    const TOPIC: &'static str = "__share_group_state";
+    const TOPIC: &'static str = SHARE_STATE_TOPIC;
     const WHAT: &'static str = "share partitions";
     type Named = named::Group;
     type Request = Request;

@@ -12,7 +12,7 @@ use klamm_metadata::authorization::named;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_types::shipping::is_shipper;
-use klamm_types::{Offset, task};
+use klamm_types::{Offset, TRANSACTION_STATE_TOPIC, task};
 
 use super::marker_sender::MarkerSender;
 use super::producer_ids::ProducerIds;
@@ -46,7 +46,7 @@ pub enum SideEffect {
 }
 
 impl Shard for transactions::Shard {
-    const TOPIC: &'static str = "__transaction_state";
+    const TOPIC: &'static str = TRANSACTION_STATE_TOPIC;
     const WHAT: &'static str = "transactions";
     type Named = named::TransactionalId;
     type Request = Request;

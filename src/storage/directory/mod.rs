@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use klamm_types::{TopicPartition, Uuid};
+use klamm_types::{METADATA_TOPIC, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use thiserror::Error;
 
@@ -29,7 +29,7 @@ use super::log::{Log, LogDirContext, dir_name_for_delete, dir_name_for_future, d
 use super::log_files::{Suffix, parse_file_name};
 use super::offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 use super::options::LogOptions;
-use super::partition_dir::{DirKind, METADATA_TOPIC, PartitionDir};
+use super::partition_dir::{DirKind, PartitionDir};
 use super::recovery::{OpenHints, Recovered};
 
 /// Why a log directory cannot be used.

@@ -8,11 +8,10 @@ use std::borrow::Cow;
 use std::io::IoSlice;
 
 use klamm_record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_sequence, first_replicated};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 
 use super::Log;
 use crate::error::{AppendError, StorageError};
-use crate::partition_dir::METADATA_TOPIC;
 use crate::producer_state::{AppendOrigin, Marker};
 use crate::segment::{BatchIndexInfo, RollParams, Segment};
 

@@ -30,7 +30,7 @@ pub(crate) use files::remove_indexes;
 use files::{Files, list_files};
 use klamm_config::Tiering;
 use klamm_record::BatchRef;
-use klamm_types::{LeaderEpoch, Offset, Uuid};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Uuid};
 pub(crate) use losses::{KnownLosses, LostStart, is_loss};
 use transactions::StateReplay;
 
@@ -45,7 +45,7 @@ use super::log_files::{LogLocation, Suffix};
 use super::mirror_checkpoint::MirrorCheckpoint;
 use super::options::LogOptions;
 use super::outcomes::TransactionOutcomes;
-use super::partition_dir::{DirKind, METADATA_TOPIC, PartitionDir};
+use super::partition_dir::{DirKind, PartitionDir};
 use super::producer_state::{Marker, ProducerStateManager};
 use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
 use super::segment::{RecoveryRules, Segment};

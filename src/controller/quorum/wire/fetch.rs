@@ -4,11 +4,11 @@ use bytes::Bytes;
 use klamm_protocol::messages::fetch_request;
 use klamm_protocol::messages::fetch_response;
 use klamm_protocol::{ErrorCode, Records};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 
 use super::super::message::{Content, EpochEnd, Fetch, Fetched, Leadership, Response, SnapshotId};
 use super::super::voters::ReplicaKey;
-use super::{TOPIC, TOPIC_ID, code, id_of, leadership};
+use super::{TOPIC_ID, code, id_of, leadership};
 
 pub fn request(fetch: &Fetch, cluster_id: &str) -> fetch_request::FetchRequest {
     let bytes_max = i32::try_from(fetch.bytes_max).unwrap_or(i32::MAX);
@@ -23,7 +23,7 @@ pub fn request(fetch: &Fetch, cluster_id: &str) -> fetch_request::FetchRequest {
         ..fetch_request::FetchPartition::default()
     };
     let topic = fetch_request::FetchTopic {
-        topic: TOPIC.into(),
+        topic: METADATA_TOPIC.into(),
         topic_id: TOPIC_ID,
         partitions: vec![partition],
         ..fetch_request::FetchTopic::default()
@@ -46,7 +46,8 @@ pub fn request(fetch: &Fetch, cluster_id: &str) -> fetch_request::FetchRequest {
 /// Parses and validates a request of this version.
 pub fn from_request(request: &fetch_request::FetchRequest, version: i16) -> Result<Fetch, ErrorCode> {
     let [topic] = &*request.topics else { return Err(ErrorCode::InvalidRequest) };
-    let is_metadata = if version >= 13 { topic.topic_id == TOPIC_ID } else { &*topic.topic == TOPIC };
+    let is_metadata =
+        if version >= 13 { topic.topic_id == TOPIC_ID } else { &*topic.topic == METADATA_TOPIC };
     let [partition] = &*topic.partitions else { return Err(ErrorCode::InvalidRequest) };
     if !is_metadata || partition.partition != 0 {
         return Err(ErrorCode::UnknownTopicOrPartition);
@@ -105,7 +106,7 @@ pub fn response(fetched: Fetched) -> fetch_response::FetchResponse {
         }
     }
     let topic = fetch_response::FetchableTopicResponse {
-        topic: TOPIC.into(),
+        topic: METADATA_TOPIC.into(),
         topic_id: TOPIC_ID,
         partitions: vec![partition],
         ..Default::default()

@@ -2,13 +2,11 @@
 //! partition, or from another cluster, are rejected here.
 
 use klamm_protocol::{ErrorCode, Str};
-use klamm_types::{LeaderEpoch, Uuid};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Uuid};
 
 use super::message::Leadership;
 use super::voters::Endpoint;
 
-/// The metadata topic.
-pub const TOPIC: &str = "__cluster_metadata";
 /// Its id, the same in every cluster.
 pub const TOPIC_ID: Uuid = Uuid::ONE;
 
@@ -28,7 +26,7 @@ fn only<'a, T, P>(
     index: impl Fn(&P) -> i32,
 ) -> Result<&'a P, ErrorCode> {
     match topics {
-        [topic] if &**name(topic) == TOPIC => match partitions(topic) {
+        [topic] if &**name(topic) == METADATA_TOPIC => match partitions(topic) {
             [partition] if index(partition) == 0 => Ok(partition),
             _ => Err(ErrorCode::InvalidRequest),
         },
@@ -114,7 +112,7 @@ macro_rules! named {
 macro_rules! topics {
     ($module:ident { $($field:ident: $value:expr),* $(,)? }) => {
         vec![$module::TopicData {
-            topic_name: $crate::quorum::wire::TOPIC.into(),
+            topic_name: $crate::quorum::wire::METADATA_TOPIC.into(),
             partitions: vec![$module::PartitionData { $($field: $value,)* ..Default::default() }],
             ..Default::default()
         }]

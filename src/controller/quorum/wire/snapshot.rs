@@ -4,11 +4,11 @@ use bytes::Bytes;
 use klamm_protocol::messages::fetch_snapshot_request as snapshot_request;
 use klamm_protocol::messages::fetch_snapshot_response as snapshot_response;
 use klamm_protocol::{ErrorCode, Records};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 
 use super::super::message::{FetchSnapshot, Leadership, Response, SnapshotId};
 use super::super::voters::ReplicaKey;
-use super::{TOPIC, code, id_of, leadership, only};
+use super::{code, id_of, leadership, only};
 
 pub fn request(fetch: &FetchSnapshot, cluster_id: &str) -> snapshot_request::FetchSnapshotRequest {
     let partition = snapshot_request::PartitionSnapshot {
@@ -24,7 +24,7 @@ pub fn request(fetch: &FetchSnapshot, cluster_id: &str) -> snapshot_request::Fet
         ..Default::default()
     };
     let topic = snapshot_request::TopicSnapshot {
-        name: TOPIC.into(),
+        name: METADATA_TOPIC.into(),
         partitions: vec![partition],
         ..Default::default()
     };
@@ -90,7 +90,7 @@ pub fn response(
         ..Default::default()
     };
     let topic = snapshot_response::TopicSnapshot {
-        name: TOPIC.into(),
+        name: METADATA_TOPIC.into(),
         partitions: vec![partition],
         ..Default::default()
     };

@@ -8,8 +8,8 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::disk::{Disk, read_small, replace_file};
 use klamm_storage::kept::{KEPT_SUFFIX, suffixed};
-use klamm_storage::{DirKind, METADATA_TOPIC, StorageError};
-use klamm_types::{Offset, TopicPartition};
+use klamm_storage::{DirKind, StorageError};
+use klamm_types::{METADATA_TOPIC, Offset, TopicPartition};
 
 use super::RepairAction;
 use crate::verify::finding::{Finding, Remedy};
