@@ -39,8 +39,8 @@ pub(super) async fn warn_of_shorter(
     }
     for ((broker, key, new, kept), topics) in topics_by_difference {
         output.warn(format_args!(
-            "broker {broker} would delete records of {} that the leader keeps: its default is {key}={new}, not {kept}. Before \
-             the move, run 'klamm configs set broker log.{key}={kept}'",
+            "broker {broker} would delete records of {} that the leader keeps: its default is {key}={new}, not {kept}. Run \
+             'klamm configs set broker log.{key}={kept}' before the move, or at once if it has begun",
             abbreviated_list(topics.iter())
         ));
     }

@@ -34,11 +34,24 @@ pub(super) fn add(step: &mut Step, is_same_cluster: bool) -> Option<String> {
     } else {
         "the target is another cluster"
     };
+    let name = step.stored.name();
     (!left_out.is_empty()).then(|| {
         format!(
-            "topic {} does not get its earlier {}, because {why}; '--config KEY=VALUE' gives it a setting",
-            step.stored.name(),
+            "topic {name} does not get its earlier {}, because {why}; '--config KEY=VALUE' gives it a setting, and so does \
+             'klamm configs set topic:{name} KEY=VALUE' afterward",
             left_out.join(", ")
+        )
+    })
+}
+
+/// A warning for an empty topic that has fewer replicas than it had. A client's request may have created it since its deletion.
+pub(super) fn lost_replicas(step: &Step, is_same_cluster: bool) -> Option<String> {
+    let (earlier, name) = (step.stored.topic.replication_factor, step.stored.name());
+    (is_same_cluster && step.action == Action::Fill && step.replication_factor < earlier).then(|| {
+        format!(
+            "topic {name} had {earlier} replicas, but has been created again with {}, perhaps by a client. After the restore, \
+             run 'klamm reassign plan {name} --replication-factor {earlier} | klamm reassign run -'",
+            step.replication_factor
         )
     })
 }

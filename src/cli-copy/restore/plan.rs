@@ -288,6 +288,7 @@ impl Plan {
             step.settings.extend(step.stored.topic.portable_settings());
             step.settings.extend(chosen.clone());
             self.warnings.extend(local_settings::add(step, is_same_cluster));
+            self.warnings.extend(local_settings::lost_replicas(step, is_same_cluster));
             self.rejections.extend(retention::compacted_and_tiered(step));
             let may_lift = !chosen.contains_key(retention::RETENTION_MS);
             self.warnings.extend(retention::check(step, may_lift, now_ms)?);

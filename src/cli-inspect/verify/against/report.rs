@@ -257,7 +257,10 @@ impl Report {
         }
         if self.other_differences > 0 || self.rows.values().any(|row| row.differences > 0) {
             if self.is_one_sided && !self.quiet {
-                output.info("to compare only what both sides have, name the topics or add '--overlap'");
+                output.info(
+                    "one side has topics or records that the other lacks: copy them before you delete that side. To compare \
+                     only what both have, name the topics or add '--overlap'",
+                );
             }
             return Ok(Exit::Damage);
         }

@@ -1,6 +1,9 @@
 //! A copy keeps what its source keeps, whatever the target's brokers would do.
 
+use serde_json::json;
+
 use super::*;
+use crate::support::nodes::Nodes;
 
 const STRICT: &str =
     "--set log.retention.hours=1 --set log.cleanup.policy=compact,delete --set log.retention.bytes=1";
@@ -205,4 +208,21 @@ fn local_settings_return_in_their_cluster_if_they_fit_and_are_named_otherwise() 
     }
     assert!(backup.restore(&other, "").failed(0).contains(&format!("{UNCLEAN}=true")));
     assert_eq!(setting(&other, "topic:t", UNCLEAN), "false");
+}
+
+#[test]
+fn a_restore_says_how_a_topic_that_was_created_again_gets_its_replicas_back() {
+    let nodes = Nodes::start();
+    let backup = Backup::new();
+    let on_cluster = |line: &str, input: &str| nodes.klamm(&Vec::from_iter(line.split_whitespace()), input);
+    on_cluster("topics create t -r 3", "").succeeded();
+    on_cluster("produce t", "a\n").succeeded();
+    on_cluster(&format!("backup {} t", backup.path().display()), "").succeeded();
+    on_cluster("topics delete t --execute", "").succeeded();
+    on_cluster("topics create t -r 1", "").succeeded();
+
+    let said = on_cluster(&format!("restore {} t --execute", backup.path().display()), "").failed(0);
+    let remedy = said.split_once("run 'klamm ").unwrap().1.split_once(" | klamm reassign run -'").unwrap().0;
+    on_cluster("reassign run -", &on_cluster(remedy, "").succeeded()).succeeded();
+    assert_eq!(on_cluster("reassign plan t -r 3", "").json()[0]["partitions"], json!([]));
 }
