@@ -146,7 +146,8 @@ impl BatchBuilder {
     }
 
     /// Appends a record at `offset_delta`, which must exceed the previous one. This leaves gaps, as compaction does.
-    #[inline]
+    // A call for each record costs a bulk import 3 % of its instructions.
+    #[inline(always)]
     pub fn append_at<'h>(
         &mut self,
         offset_delta: i32,
