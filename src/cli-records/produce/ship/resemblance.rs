@@ -104,7 +104,10 @@ fn goes_on_differently(
     surroundings: &Surroundings<'_>,
 ) -> Result<bool, FileError> {
     match surroundings.known.iter().find(|(_, position)| position.id == earlier.id) {
-        Some((own, _)) if own.is_rotated && !file.is_rotated => Ok(!file.has(&own.end()?)?),
+        // An error of that file must not stop this one.
+        Some((own, _)) if own.is_rotated && !file.is_rotated => {
+            own.end().map_or(Ok(false), |end| Ok(!file.has(&end)?))
+        }
         _ => Ok(false),
     }
 }
@@ -125,7 +128,10 @@ fn edited_from<'a>(
     if let Some(earlier) = backed_up.map(|(_, position)| *position).or_else(by_name) {
         return Ok(Some(earlier));
     }
-    // Each search reads the file, so only the last that has gone and the last current file are sought.
+    // Each search reads the file, so only two positions are sought. No editor counts or compresses its backups.
+    let moved = moved.filter(|(moved, position)| {
+        !names::is_counted(moved.name(), &position.name) && !names::is_compressed(moved.name())
+    });
     for earlier in gone.last().into_iter().chain(moved.map(|(_, position)| position)) {
         if !earlier.is_short()
             && earlier.stamp.modified_ns <= file.stamp.modified_ns
