@@ -247,9 +247,11 @@ fn a_marker_that_is_missing_between_concatenated_segments_commits_nothing() {
         cwd.save("input", value);
         cwd.klamm(&["produce", "t", "input", "-p", "0", "--transactional-id", "x", "-d", "d"]).succeeded();
     }
-    // Each record and each marker has a segment. The second marker is left out.
-    let bytes = |base: i64| fs::read(cwd.path(&format!("d/t-0/{base:020}.log"))).unwrap();
-    cwd.save("joined", [0, 1, 2, 4, 5].map(bytes).concat());
+    // Each record starts a segment, and so does its marker unless it follows within a millisecond.
+    let bytes = |base: i64| fs::read(cwd.path(&format!("d/t-0/{base:020}.log"))).unwrap_or_default();
+    let [first, second, last] = [0, 2, 4].map(|base| [bytes(base), bytes(base + 1)].concat());
+    // The second marker, of 78 bytes, is left out.
+    cwd.save("joined", [&first, &second[..second.len() - 78], &last].concat());
 
     let output = run(cwd.command(&["consume", "-"]).stdin(File::open(cwd.path("joined")).unwrap()));
     assert_eq!((output.code, output.out.as_str()), (Some(3), "first\nlast\n"), "{output:?}");
