@@ -8,8 +8,8 @@ import subprocess
 from harness import PEERS_HOME, ROOT, Book, Mismatch, World, free_ports, klamm, shorten
 
 
-def histories() -> None:
-    environment = {"KLAMM_MODEL_CASES": "12", **os.environ, "KLAMM": klamm(), "PEERS_HOME": str(PEERS_HOME),
+def histories(count: int) -> None:
+    environment = {"KLAMM_MODEL_CASES": str(count), **os.environ, "KLAMM": klamm(), "PEERS_HOME": str(PEERS_HOME),
                    "KLAMM_MODEL_WITH": "Step { action: Kafka", "KLAMM_MODEL_KAFKA_PORT": str(free_ports(2))}
     done = subprocess.run(["cargo", "test", "--test", "it", "model::times_are_found_with_and_without_indexes_in_a_sample"], cwd=ROOT,
                           env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
@@ -18,5 +18,5 @@ def histories() -> None:
 
 
 def cases(world: World, book: Book) -> None:
-    if world.target == "klamm" and world.sample is None:
-        book.case("the time range indexes hide nothing that Apache Kafka has written", histories)
+    if world.target == "klamm":
+        book.case("the time range indexes hide nothing that Apache Kafka has written", histories, 3 if world.sample else 12)
