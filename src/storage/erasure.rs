@@ -101,7 +101,7 @@ impl StoredSegment {
         // A running cleaner may have merged the next segments into this one.
         let overlaps = self.next.is_some_and(|next| next <= scanned.last_offset) && !is_being_written;
         if scanned.base_offset < floor || overlaps {
-            let why = format_args!("the batch's base offset {} is out of order", scanned.base_offset);
+            let why = format!("the batch's base offset {} is out of order", scanned.base_offset);
             return Err(ScanError::invalid(scanned.position, why));
         }
         Ok(Some(scanned))

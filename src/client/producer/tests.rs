@@ -259,8 +259,8 @@ async fn batches_of_a_partition_are_reported_in_the_order_of_their_offsets() {
     let (mut producer, mut deliveries) = Producer::start(connect(&model).await, options()).unwrap();
     let topic = producer.open_topic("t").await.unwrap();
     for tag in 0..3_000_u64 {
-        let record =
-            NewRecord { partition: Some(0), timestamp_ms: 1_000, key: None, value: Some(&tag.to_le_bytes()) };
+        let value = tag.to_le_bytes();
+        let record = NewRecord { partition: Some(0), timestamp_ms: 1_000, key: None, value: Some(&value) };
         producer.append(topic, record, &[], tag).unwrap();
         producer.send_open();
         producer.wait_for_capacity().await;

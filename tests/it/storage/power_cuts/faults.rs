@@ -123,7 +123,7 @@ async fn work(disk: &Arc<FaultyDisk>, acknowledged: &mut Acknowledged) -> Result
 
 fn is_marked(disk: &FaultyDisk, directory: &str) -> bool {
     let mark = format!("{directory}/.kafka_cleanshutdown");
-    disk.files(directory.as_ref()).iter().any(|file| *file == *mark)
+    disk.files(directory.as_ref()).contains(&mark.into())
 }
 
 /// One batch. A partition whose directory was lost takes none again.
