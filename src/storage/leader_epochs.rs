@@ -4,6 +4,8 @@
 //! Epochs and offsets both increase. `leader-epoch-checkpoint` is always replaced whole, and synced before the rename
 //! (KAFKA-16541).
 
+use std::ops::Range;
+
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::checkpoint::{LEADER_EPOCH_FILE, parse_epochs, render_epochs};
@@ -33,6 +35,23 @@ impl EpochEnd {
 pub fn epoch_at(epochs: &[(LeaderEpoch, Offset)], offset: Offset) -> Option<LeaderEpoch> {
     let after = epochs.partition_point(|(_, start)| *start <= offset);
     after.checked_sub(1).map(|index| epochs[index].0)
+}
+
+/// The entries that a log whose latest epoch is `latest` gains when it takes `offsets` from a log with `epochs`.
+pub fn epochs_to_append(
+    epochs: &[(LeaderEpoch, Offset)],
+    offsets: Range<Offset>,
+    mut latest: Option<LeaderEpoch>,
+) -> Vec<(LeaderEpoch, Offset)> {
+    let first = epochs.partition_point(|(_, start)| *start <= offsets.start).saturating_sub(1);
+    let mut added = Vec::new();
+    for &(epoch, start) in &epochs[first..] {
+        if start < offsets.end && latest < Some(epoch) {
+            added.push((epoch, start.max(offsets.start)));
+            latest = Some(epoch);
+        }
+    }
+    added
 }
 
 impl LeaderEpochs {

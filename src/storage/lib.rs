@@ -57,7 +57,7 @@ pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, disk_ful
 pub use guard::{DirectoryHealth, GuardedDisk};
 pub use index_builder::IndexBuilder;
 pub use klamm_config::Tiering;
-pub use leader_epochs::{EpochEnd, LeaderEpochs, epoch_at};
+pub use leader_epochs::{EpochEnd, LeaderEpochs, epoch_at, epochs_to_append};
 pub use log::{
     Appended, CopyChunk, Deleted, Dirtiness, FlushTicket, Log, LogDirContext, ReadSlice, ReadStart,
     dir_name_for_delete, dir_name_for_future, dir_name_for_stray,

@@ -14,6 +14,7 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
+use klamm_storage::epochs_to_append;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 use serde::{Deserialize, Serialize};
@@ -198,12 +199,9 @@ impl TierManifest {
             "{segment:?} does not follow {}",
             self.end_offset
         );
-        let holder = epochs.partition_point(|(_, offset)| offset.0 <= self.end_offset).saturating_sub(1);
-        for (epoch, offset) in epochs[holder..].iter().filter(|(_, offset)| offset.0 < segment.end_offset) {
-            if self.epochs.last().is_none_or(|(last, _)| *last < epoch.0) {
-                self.epochs.push((epoch.0, offset.0.max(self.end_offset)));
-            }
-        }
+        let latest = self.epochs.last().map(|(epoch, _)| LeaderEpoch(*epoch));
+        let added = epochs_to_append(epochs, Offset(self.end_offset)..Offset(segment.end_offset), latest);
+        self.epochs.extend(added.iter().map(|(epoch, start)| (epoch.0, start.0)));
         self.end_offset = segment.end_offset;
         self.segments.push(Arc::new(segment));
     }

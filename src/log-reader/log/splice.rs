@@ -13,7 +13,7 @@ use klamm_storage::fillers::{fill_with_markers, new_marker};
 use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch};
 use klamm_storage::source::{InMemory, SegmentFile, SegmentSource, Window};
-use klamm_storage::{Damage, DamageKind, StorageError};
+use klamm_storage::{Damage, DamageKind, StorageError, epochs_to_append};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::LogReader;
@@ -102,13 +102,8 @@ impl Splice {
                 Part::Slice { source, base: segment.base, bytes: from..to.max(from), suffixes },
             );
         }
-        let epochs = log.leader_epochs()?;
-        let holder = epochs.partition_point(|(_, start)| *start <= offsets.start).saturating_sub(1);
-        for &(epoch, start) in epochs[holder..].iter().filter(|(_, start)| *start < offsets.end) {
-            if self.epochs.last().is_none_or(|(last, _)| *last < epoch) {
-                self.epochs.push((epoch, start.max(offsets.start)));
-            }
-        }
+        let latest = self.epochs.last().map(|(epoch, _)| *epoch);
+        self.epochs.extend(epochs_to_append(&log.leader_epochs()?, offsets.clone(), latest));
         Ok(())
     }
 
