@@ -13,7 +13,7 @@ use klamm_types::Offset;
 use super::manifest::{PartitionKey, RemoteSegment, TierManifest, parts_of};
 use super::{CONCURRENT_READS, Tier};
 use crate::error::BucketError;
-use crate::manifest::{Files, Object};
+use crate::manifest::{Files, INLINE_BYTES_MAX, Object};
 use crate::store::Store;
 
 /// The listing of a partition's folder, sorted by what its manifest says.
@@ -98,7 +98,8 @@ fn read(store: &Arc<Store>, key: &str) -> Result<Bytes, BucketError> {
 }
 
 impl Tier {
-    /// The offsets of the first segment whose records or list of files the store lacks. It takes one listing.
+    /// The offsets of the first segment that fails [`Self::check_objects`]. To save requests, it checks only the segments whose
+    /// total size is wrong in a listing.
     pub fn first_incomplete_segment(
         &self,
         key: &PartitionKey,
@@ -106,23 +107,29 @@ impl Tier {
     ) -> Result<Option<Range<Offset>>, BucketError> {
         let folder = key.folder();
         let (objects, _) = self.store.run(|store| async move { store.list(&folder).await })?;
-        let keys: HashSet<&str> = objects.iter().map(|object| object.key.as_str()).collect();
-        let mut record_bytes: HashMap<&str, u64> = HashMap::new();
-        for object in objects.iter().filter(|object| has_records(&object.key)) {
-            *record_bytes.entry(parts_of(&object.key).unwrap_or_default().1).or_default() += object.bytes;
+        let mut listed_bytes: HashMap<&str, u64> = HashMap::new();
+        for object in &objects {
+            *listed_bytes.entry(parts_of(&object.key).unwrap_or_default().1).or_default() += object.bytes;
         }
-        let is_whole = |segment: &RemoteSegment| {
-            keys.contains(segment.list.key.as_str())
-                && record_bytes.get(segment.id.as_str()).copied().unwrap_or(0) == segment.bytes()
-        };
-        let Some(first) = manifest.segments.iter().find(|segment| !is_whole(segment)) else {
-            return Ok(None);
-        };
-        // Retention may have removed it since the manifest was read.
-        let is_named = self.manifest(key)?.is_some_and(|now| {
-            now.deleted_ms.is_none() && now.segments.iter().any(|segment| segment.id == first.id)
-        });
-        Ok(is_named.then_some(Offset(first.base_offset)..Offset(first.end_offset)))
+        for segment in &manifest.segments {
+            if listed_bytes.get(segment.id.as_str()) == Some(&object_bytes(segment)) {
+                continue;
+            }
+            let offsets = Offset(segment.base_offset)..Offset(segment.end_offset);
+            match self.check_objects(manifest, offsets.clone()) {
+                Err(error) if error.is_damage() => {
+                    // Retention may have removed it since the manifest was read.
+                    let is_named = self.manifest(key)?.is_some_and(|now| {
+                        now.deleted_ms.is_none() && now.segments.iter().any(|it| it.id == segment.id)
+                    });
+                    if is_named {
+                        return Ok(Some(offsets));
+                    }
+                }
+                checked => checked?,
+            }
+        }
+        Ok(None)
     }
 
     /// Checks that the store has every object of the segments with these `offsets`, in its full size. It uses no cache.
@@ -137,6 +144,13 @@ impl Tier {
             stream::iter(lists.concat()).map(check).buffered(CONCURRENT_READS).try_collect().await
         })
     }
+}
+
+/// The total size of a segment's objects. Its list of files contains the small indexes.
+fn object_bytes(segment: &RemoteSegment) -> u64 {
+    let indexes = [Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex, Suffix::Snapshot];
+    let sizes = indexes.into_iter().filter_map(|suffix| segment.size_of(suffix));
+    segment.list.len() + segment.bytes() + sizes.filter(|size| *size > INLINE_BYTES_MAX as u64).sum::<u64>()
 }
 
 async fn objects_of(store: Arc<Store>, segment: Arc<RemoteSegment>) -> Result<Vec<Arc<Object>>, BucketError> {
