@@ -1,5 +1,6 @@
 //! What the readers of one prefix have met. They get each error too, but may take it for a file that they can do without.
 
+use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -18,12 +19,15 @@ pub struct Failure<'a> {
     pub is_skipped: bool,
 }
 
-pub type OnFailure = fn(Failure<'_>);
+/// Is told of every failure in a prefix.
+pub trait FailureListener: fmt::Debug + Send + Sync {
+    fn on_failure(&self, failure: Failure<'_>);
+}
 
 #[derive(Debug)]
 pub(crate) struct Failures {
     path: PathBuf,
-    listener: OnFailure,
+    listener: Arc<dyn FailureListener>,
     skips_damage: AtomicBool,
     /// The first error after which nothing can be read.
     final_error: OnceLock<BucketError>,
@@ -32,10 +36,10 @@ pub(crate) struct Failures {
 }
 
 impl Failures {
-    pub(crate) fn new(path: &Path, listener: OnFailure) -> Arc<Self> {
+    pub(crate) fn new(path: &Path, listener: &Arc<dyn FailureListener>) -> Arc<Self> {
         Arc::new(Self {
             path: path.to_owned(),
-            listener,
+            listener: Arc::clone(listener),
             skips_damage: AtomicBool::new(false),
             final_error: OnceLock::new(),
             damage: OnceLock::new(),
@@ -85,6 +89,6 @@ impl Failures {
             BucketError::Damaged { key, .. } if key != MANIFEST_KEY => drop(self.damage.set(error.clone())),
             _ => drop(self.final_error.set(error.clone())),
         }
-        (self.listener)(Failure { path: &self.path, error, is_skipped });
+        self.listener.on_failure(Failure { path: &self.path, error, is_skipped });
     }
 }

@@ -24,7 +24,7 @@ mod tier_view;
 pub use address::is_bucket;
 pub use directory::BucketDirectory;
 pub use error::{BucketError, Part};
-pub use failures::{Failure, OnFailure};
+pub use failures::{Failure, FailureListener};
 pub use manifest::{BACKUP_FOLDER, MANIFEST_KEY};
 pub use reading::{Location, ReadDisk, absolute};
 pub use store::{OBJECT_BYTES, PATIENCE, Patience, Traffic, set_patience, traffic};

@@ -8,7 +8,7 @@ use klamm_storage::Disk;
 use crate::address::{Address, TIER_FOLDER};
 use crate::directory::BucketDirectory;
 use crate::error::BucketError;
-use crate::failures::{Failures, OnFailure};
+use crate::failures::{FailureListener, Failures};
 use crate::manifest;
 use crate::store::Store;
 use crate::tier_view::{TierFiles, TierView};
@@ -32,10 +32,10 @@ pub(crate) struct Prefix {
 
 impl Prefix {
     /// The prefix that `path` is, or that has `path` as a partition or a file.
-    pub(crate) fn around(path: &Path, on_failure: OnFailure) -> Result<Self, BucketError> {
-        let mut prefix = Self::open(path, on_failure);
+    pub(crate) fn around(path: &Path, listener: &Arc<dyn FailureListener>) -> Result<Self, BucketError> {
+        let mut prefix = Self::open(path, listener);
         if prefix.as_ref().is_ok_and(Self::is_empty) {
-            let mut above = path.ancestors().skip(1).take(2).map(|root| Self::open(root, on_failure));
+            let mut above = path.ancestors().skip(1).take(2).map(|root| Self::open(root, listener));
             // The user may not be allowed to read above the prefix.
             let has_path = |above: &Result<Self, BucketError>| match above {
                 Ok(above) => !matches!(above.disk_of(path).stat(path), Ok(None)),
@@ -43,11 +43,11 @@ impl Prefix {
             };
             prefix = above.find(has_path).unwrap_or(prefix);
         }
-        Failures::new(path, on_failure).noted(prefix)
+        Failures::new(path, listener).noted(prefix)
     }
 
-    fn open(path: &Path, on_failure: OnFailure) -> Result<Self, BucketError> {
-        let failures = Failures::new(path, on_failure);
+    fn open(path: &Path, listener: &Arc<dyn FailureListener>) -> Result<Self, BucketError> {
+        let failures = Failures::new(path, listener);
         if let Some((prefix, address)) = Address::around(path, TIER_FOLDER)?
             && let Some(tier) = TierView::open(prefix, Store::open(address, None)?, &failures)?
         {

@@ -12,7 +12,7 @@ use klamm_storage::disk::{
 
 use crate::address::is_bucket;
 use crate::error::BucketError;
-use crate::failures::OnFailure;
+use crate::failures::FailureListener;
 use crate::prefix::Prefix;
 use crate::tier_view::TierView;
 
@@ -29,11 +29,14 @@ impl ReadDisk {
     }
 
     /// Opens those of `paths` that are in buckets. If one fails, so does every call on it.
-    pub fn open<'p>(paths: impl IntoIterator<Item = &'p Path>, on_failure: OnFailure) -> Arc<Self> {
+    pub fn open<'p>(
+        paths: impl IntoIterator<Item = &'p Path>,
+        listener: &Arc<dyn FailureListener>,
+    ) -> Arc<Self> {
         let mut disk = Self { local: RealDisk::new(), prefixes: Vec::new() };
         for path in paths.into_iter().filter(|path| is_bucket(path)) {
             if !disk.prefixes.iter().any(|(root, _)| path.starts_with(root)) {
-                let prefix = Prefix::around(path, on_failure);
+                let prefix = Prefix::around(path, listener);
                 disk.prefixes.push((prefix.as_ref().map_or(path, |it| &it.path).to_owned(), prefix));
             }
         }

@@ -141,7 +141,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let configs = klamm_cli_base::configs::configs_in(&open_directory(&dir)?, &args.entity)?;
+            let configs = klamm_cli_base::configs::configs_in(&open_directory(&dir, output)?, &args.entity)?;
             print(args, configs, output)
         }
         Target::Cluster(_) => block_on(0, async {

@@ -182,7 +182,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let points = points.map_err(|error| usage(format!("'--at': {error}")))?;
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let directory = open_directory(&dir)?;
+            let directory = open_directory(&dir, output)?;
             let (partitions, complete) =
                 expand(&args.partitions, |topic| directory.partitions_of(topic), output);
             directory.warn_of_remote(&partitions)?;
@@ -359,7 +359,7 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let plan = match args.connection.target()? {
         // A dry run needs neither a broker nor the directory lock.
-        Target::Dir(dir) => plan_in(args, until_ms, &open_directory(&dir)?, output)?,
+        Target::Dir(dir) => plan_in(args, until_ms, &open_directory(&dir, output)?, output)?,
         Target::Cluster(_) => {
             let mut planned = Plan::default();
             let exit = block_on(0, async {

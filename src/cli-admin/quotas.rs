@@ -173,7 +173,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::List(args) => match args.connection.target()? {
             Target::Dir(dir) => {
-                let all = open_directory(&dir)?.quotas()?;
+                let all = open_directory(&dir, output)?.quotas()?;
                 let is_selected =
                     |(entity, _): &(QuotaEntity, _)| args.entity.as_ref().is_none_or(|part| entity.has(part));
                 print(&args, &all.into_iter().filter(is_selected).collect::<Vec<_>>(), output)

@@ -9,7 +9,6 @@ pub mod denial;
 pub mod directory;
 pub mod embedded;
 pub mod exit;
-mod findings;
 pub mod format;
 pub mod groups;
 pub mod internal_topics;

@@ -215,7 +215,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     klamm_net::credential_program::kill_running();
     klamm_observe::report_suppressed_lines();
     match outcome {
-        Ok(exit @ (Exit::Usage | Exit::Interrupted)) => directory::with_findings(exit).into(),
+        Ok(exit @ (Exit::Usage | Exit::Interrupted)) => directory::with_findings(exit, &output).into(),
         Err(error) if StdoutClosed::is_in(&error) => Exit::Done.into(),
         // Whatever the command has concluded from files that it could not read, the bucket's failure is the cause.
         outcome => match (outcome, buckets::report_failure(&mut output)) {
@@ -225,7 +225,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
                 exit.into()
             }
             (_, Some(exit)) => exit.into(),
-            (Ok(exit), None) => directory::with_findings(exit).into(),
+            (Ok(exit), None) => directory::with_findings(exit, &output).into(),
             (Err(error), None) => report_error(&error, &matches, &mut output),
         },
     }
@@ -287,7 +287,7 @@ fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output
         return print_clap(as_clap_error(matches, message));
     }
     if let Some(exit) = error.downcast_ref::<Exit>() {
-        return directory::with_findings(*exit).into();
+        return directory::with_findings(*exit, output).into();
     }
     let is_no_broker = matches!(error.downcast_ref(), Some(ClientError::NoBroker { .. }));
     let remedy =

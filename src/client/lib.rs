@@ -57,7 +57,7 @@ pub use config::{
 };
 pub use connection_check::{ConnectionCheck, FailedStep, PassedStep, ReachedBroker, Step};
 pub use consumer::{
-    Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, Prefilter, ReadState, Required,
+    Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, Loss, Prefilter, ReadState, Required,
     TransactionWait, up_convert,
 };
 pub use controller::ControllerResponse;

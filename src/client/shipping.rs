@@ -90,8 +90,8 @@ impl History {
             match event {
                 ConsumerEvent::Data(fetched) => self.add(&fetched, is_wanted)?,
                 ConsumerEvent::Failed(_, error) => return Err(error),
-                ConsumerEvent::Damage(_, text) | ConsumerEvent::Failure(_, text) => {
-                    return Err(ConsumeError::Unreadable(text));
+                ConsumerEvent::Damage(_, loss) | ConsumerEvent::Failure(_, loss) => {
+                    return Err(ConsumeError::Unreadable(loss.message));
                 }
                 _ => {}
             }

@@ -140,8 +140,8 @@ fn data_of(event: ConsumerEvent) -> Result<Option<Fetched>, (TopicPartition, Str
         ConsumerEvent::Ended(_) | ConsumerEvent::Blocked(..) | ConsumerEvent::Warning(..) => Ok(None),
         ConsumerEvent::Failed(partition, error) => Err((partition, error.to_string())),
         ConsumerEvent::Delayed(partition, error) => Err((partition, error.to_string())),
-        ConsumerEvent::Damage(partition, why) | ConsumerEvent::Failure(partition, why) => {
-            Err((partition, why))
+        ConsumerEvent::Damage(partition, loss) | ConsumerEvent::Failure(partition, loss) => {
+            Err((partition, loss.message))
         }
         ConsumerEvent::PositionReset { partition, .. } | ConsumerEvent::TopicRecreated { partition, .. } => {
             Err((partition, "it has changed meanwhile".to_owned()))

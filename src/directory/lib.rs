@@ -17,7 +17,7 @@ pub mod topics;
 pub mod transactions;
 pub mod writing;
 
-pub use findings::{Finding, Findings, Severity, in_one_line, time_text};
+pub use findings::{BucketFailure, Finding, Findings, Severity, in_one_line, time_text};
 pub use reader::{
     BadPaths, Directory, PartitionReader, TieredLog, TieredTopic, check_log_directory, copy_of_stream,
     first_difference, has_segments, is_log_path, read_image, reject_partition_directory,

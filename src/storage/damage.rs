@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use klamm_types::Offset;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum DamageKind {
     /// No file has the records.
     Missing,
@@ -18,7 +18,7 @@ pub enum DamageKind {
     Possible,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Damage {
     pub kind: DamageKind,
     /// A file of a partition, or the partition's directory.

@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use crate::address::Address;
 use crate::cache::Cache;
 use crate::error::BucketError;
-use crate::failures::{Failures, OnFailure};
+use crate::failures::{FailureListener, Failures};
 use crate::manifest::{self, Manifest, Object};
 use crate::store::Store;
 use crate::tier::{TIER_FOLDER, Tier};
@@ -109,8 +109,11 @@ pub struct BucketDirectory {
 
 impl BucketDirectory {
     /// Opens the backup at `path`, or an empty prefix. Nothing reaches the bucket before [`Self::claim`].
-    pub fn open_for_writing(path: &Path, on_failure: OnFailure) -> Result<Arc<Self>, BucketError> {
-        let failures = Failures::new(path, on_failure);
+    pub fn open_for_writing(
+        path: &Path,
+        listener: &Arc<dyn FailureListener>,
+    ) -> Result<Arc<Self>, BucketError> {
+        let failures = Failures::new(path, listener);
         let open = || {
             reject_tier_folder(path)?;
             let store = Store::open(Address::parse(path)?, None)?;

@@ -23,7 +23,7 @@ pub(super) async fn of_target(
     output: &mut Output,
 ) -> anyhow::Result<Entries> {
     if let Target::Dir(dir) = connection.target()? {
-        let directory = open_directory(&dir)?;
+        let directory = open_directory(&dir, output)?;
         let image = directory.image().with_context(|| {
             format!(
                 "{} has no metadata log: ACLs are stored in a broker's first log directory",

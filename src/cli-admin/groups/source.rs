@@ -60,7 +60,9 @@ impl Source {
     pub(super) async fn open(connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
         match connection.target()? {
             Target::Cluster(_) => Ok(Self::Cluster(connection.cluster(output).await?)),
-            Target::Dir(dir) => Ok(Self::Directory(Box::new(StoredGroups::read(open_directory(&dir)?)?))),
+            Target::Dir(dir) => {
+                Ok(Self::Directory(Box::new(StoredGroups::read(open_directory(&dir, output)?)?)))
+            }
         }
     }
 

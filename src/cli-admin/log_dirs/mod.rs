@@ -61,7 +61,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let directory = open_directory(&dir)?;
+            let directory = open_directory(&dir, output)?;
             let mut dir = directory.log_dir()?;
             if !args.topics.is_empty() {
                 dir.replicas.retain(|replica| {

@@ -279,7 +279,7 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         // A dry run needs neither a broker nor the directory lock.
         Target::Dir(dir) => {
-            let directory = open_directory(&dir)?;
+            let directory = open_directory(&dir, output)?;
             let (topics, selected) = keep(&args.selection, directory.topics()?);
             let (mut topics, missing) =
                 check_selection(topics, selected, &args.selection, args.if_exists, output)?;

@@ -83,7 +83,7 @@ pub struct DescribeArgs {
 pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let directory = Arc::new(open_directory(&dir)?);
+            let directory = Arc::new(open_directory(&dir, output)?);
             let (mut topics, selected) = keep(&args.selection, directory.topics()?);
             let mut errors = Vec::new();
             let mut overviews = Vec::new();
@@ -160,7 +160,7 @@ fn report<E: std::fmt::Display>(selected: &Selected, errors: &[E], output: &mut 
 pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let directory = open_directory(&dir)?;
+            let directory = open_directory(&dir, output)?;
             let (mut topics, selected) = keep(&args.selection, directory.topics()?);
             let errors = directory.complete(&mut topics);
             let partitions = partitions_of(&topics);

@@ -55,7 +55,7 @@ where
     block_on(0, async {
         let source = match target {
             Target::Cluster(_) => Source::Cluster(connection.cluster(output).await?),
-            Target::Dir(dir) => Source::of_directory(Arc::new(open_directory(&dir)?)),
+            Target::Dir(dir) => Source::of_directory(Arc::new(open_directory(&dir, output)?)),
         };
         work(source, output).await
     })

@@ -72,7 +72,7 @@ fn name(hash: Hash) -> &'static str {
 
 async fn of_target(connection: &Connection, output: &mut Output) -> anyhow::Result<Users> {
     if let Target::Dir(dir) = connection.target()? {
-        let directory = open_directory(&dir)?;
+        let directory = open_directory(&dir, output)?;
         let credentials = directory.metadata()?.scram_credentials();
         return Ok(collect(credentials.map(|it| (it.name.as_str(), it.mechanism, it.iterations))));
     }

@@ -2,19 +2,24 @@
 
 mod records;
 
-use klamm_directory::{Finding, Severity};
+use std::collections::BTreeSet;
+
 use klamm_record::{ControlKey, RecordRef};
 use klamm_types::{METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC};
+use parking_lot::Mutex;
 pub use records::{
     Control, CoordinatorRecordError, GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS, control,
     control_json, coordinator_record, metadata_record, remote_log_record,
 };
 use serde_json::{Value, json};
 
-use crate::findings::findings;
+use crate::output::warn_directly;
 
 /// The sizes of the key and the value of a transaction marker. No coordinator record has both.
 const MARKER_SIZES: (usize, usize) = (4, 6);
+
+/// The topics that have had their warning about records that cannot be decoded.
+static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InternalTopic {
@@ -41,9 +46,11 @@ impl InternalTopic {
     /// one of a later Kafka version, becomes `{"error":…}` with its bytes, and is reported.
     pub fn decode(self, topic: &str, record: &RecordRef<'_>) -> (Option<Value>, Option<Value>) {
         self.try_decode(record).unwrap_or_else(|why| {
-            let text =
-                format!("{topic} has records that cannot be decoded; their values have an \"error\" field");
-            findings().add(Finding::new(Severity::Warning, text));
+            if WARNED.lock().insert(topic.to_owned()) {
+                warn_directly(format_args!(
+                    "{topic} has records that cannot be decoded; their values have an \"error\" field"
+                ));
+            }
             let value = json!({"error": why, "base64": record.value.map(base64)});
             (record.key.map(|key| json!({"base64": base64(key)})), Some(value))
         })

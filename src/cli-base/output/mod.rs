@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use anstyle::{AnsiColor, Style};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use klamm_directory::{Findings, Severity};
 use klamm_observe::{acts, printable};
 use klamm_types::{Clock as _, SystemClock};
 use nix::fcntl::{FcntlArg, fcntl};
@@ -63,6 +64,7 @@ pub struct Output {
     accepted_bytes: u64,
     has_printed_error: bool,
     is_optional_after_signal: bool,
+    findings: Findings,
 }
 
 /// How much of stdout its reader has consumed.
@@ -87,27 +89,32 @@ impl Output {
             _ => None,
         };
         let (is_pipe, is_socket) = kind.map_or((false, false), |kind| (kind.is_fifo(), kind.is_socket()));
-        Self {
-            sink,
-            is_terminal,
-            is_pipe,
-            is_socket,
-            accepted_bytes: 0,
-            has_printed_error: false,
-            is_optional_after_signal: false,
-        }
+        Self { is_terminal, is_pipe, is_socket, ..Self::to(sink) }
     }
 
     pub fn discard() -> Self {
+        Self::to(Sink::Discard)
+    }
+
+    fn to(sink: Sink) -> Self {
         Self {
-            sink: Sink::Discard,
+            sink,
             is_terminal: false,
             is_pipe: false,
             is_socket: false,
             accepted_bytes: 0,
             has_printed_error: false,
             is_optional_after_signal: false,
+            findings: Findings::new(|finding| match finding.severity {
+                Severity::Warning => Self::new().warn(finding),
+                Severity::Damage | Severity::Failure => Self::new().error(finding),
+            }),
         }
+    }
+
+    /// What the command's readers have found in log directories. Each finding goes to stderr at once, from any thread.
+    pub fn findings(&self) -> &Findings {
+        &self.findings
     }
 
     /// Data bytes written so far. They reach stdout with [`Output::flush_all`].
@@ -289,15 +296,7 @@ impl Output {
 
     /// Collects data in memory.
     pub fn in_memory() -> Self {
-        Self {
-            sink: Sink::Memory(Vec::new()),
-            is_terminal: false,
-            is_pipe: false,
-            is_socket: false,
-            accepted_bytes: 0,
-            has_printed_error: false,
-            is_optional_after_signal: false,
-        }
+        Self::to(Sink::Memory(Vec::new()))
     }
 
     /// The data that [`Output::in_memory`] has collected.

@@ -191,7 +191,7 @@ async fn into_bucket(args: &Args, settings: &Settings, output: &mut Output) -> a
     klamm_cli_base::process::return_allocations_from(1);
     let mut attempts = 0;
     loop {
-        let bucket = BucketDirectory::open_for_writing(&args.backup, buckets::on_failure)?;
+        let bucket = BucketDirectory::open_for_writing(&args.backup, &output.findings().bucket_listener())?;
         let target = DirectoryTarget::in_bucket(Arc::clone(&bucket), settings.clone(), warn_directly)?;
         let outcome = back_up(args, target, Some(Tier::open(&args.backup, None)?), output).await;
         attempts += 1;

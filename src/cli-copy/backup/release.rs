@@ -21,7 +21,7 @@ pub(super) fn run(dir: &Path, output: &mut Output) -> anyhow::Result<Exit> {
     };
     // A node that has joined a served backup has no marker.
     let has_joined = || {
-        let directory = open_directory(dir);
+        let directory = open_directory(dir, output);
         directory.is_ok_and(|it| it.image().is_some_and(|image| image.promises().hold() != Hold::None))
     };
     if Marker::read(&*disk, dir)?.is_none() && has_joined() {

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use klamm_bucket::Location;
-use klamm_cli_base::buckets::locate;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_copier::losses;
@@ -64,7 +63,7 @@ pub(super) fn run(
     json: bool,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let location = locate(dir);
+    let location = output.findings().locate(dir);
     let backup = Backup::open(location.disk(), dir)?;
     let backup =
         backup.with_context(|| format!("{} is not a backup: it has no {MARKER_FILE}", dir.display()))?;

@@ -8,7 +8,6 @@ use anyhow::{Context as _, bail};
 use indicatif::ProgressBar;
 use klamm_bucket::{BucketError, Location};
 use klamm_cli_base::buckets::{UNFINISHED_RESTORE, WithTraffic};
-use klamm_cli_base::directory::findings;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_directory::{Directory, Finding, Severity, check_log_directory, require_log_directory};
@@ -53,7 +52,7 @@ pub(super) fn run(args: &Args, source: &Location, dir: &Path, output: &mut Outpu
     } else {
         require_whole(args, source, output)?;
     }
-    let entries = entries_of(&*source.disk(), &args.directory, Path::new(""))?;
+    let entries = entries_of(&*source.disk(), &args.directory, Path::new(""), output)?;
     let files = entries.iter().filter(|entry| entry.bytes.is_some()).count();
     let bytes: u64 = entries.iter().filter_map(|entry| entry.bytes).sum();
     if args.execute {
@@ -82,7 +81,7 @@ pub(super) fn run(args: &Args, source: &Location, dir: &Path, output: &mut Outpu
 fn require_whole(args: &Args, source: &Location, output: &mut Output) -> anyhow::Result<()> {
     let selection = args.selection.selection();
     let choice = Choice::whole(&selection);
-    let contents = contents::read(Directory::open(source, findings())?.without_tier()?, choice)?;
+    let contents = contents::read(Directory::open(source, output.findings())?.without_tier()?, choice)?;
     contents.warnings.iter().for_each(|warning| output.warn(warning));
     match contents.defects.first() {
         Some(defect) => bail!("{defect}; add '--partial' to restore what there is"),
@@ -125,16 +124,16 @@ fn leftovers_in(disk: &dyn Disk, dir: &Path, entries: &[Entry]) -> anyhow::Resul
 }
 
 /// A directory comes before its files.
-fn entries_of(disk: &dyn Disk, root: &Path, dir: &Path) -> anyhow::Result<Vec<Entry>> {
+fn entries_of(disk: &dyn Disk, root: &Path, dir: &Path, output: &Output) -> anyhow::Result<Vec<Entry>> {
     let cannot_read = |path: &Path| format!("cannot read {}", root.join(path).display());
     let mut entries = Vec::new();
     for found in disk.list(&root.join(dir)).with_context(|| cannot_read(dir))? {
         let path = dir.join(&found.name);
         if found.is_dir {
-            let inside = match entries_of(disk, root, &path) {
+            let inside = match entries_of(disk, root, &path, output) {
                 // Only '--partial' gets this far.
                 Err(error) if is_damaged_object(&error) => {
-                    findings().add(Finding::new(Severity::Damage, in_one_line(&error)));
+                    output.findings().add(Finding::new(Severity::Damage, in_one_line(&error)));
                     continue;
                 }
                 inside => inside?,

@@ -13,7 +13,7 @@ mod target_state;
 use std::path::{Path, PathBuf};
 
 use klamm_cli_base::args::{Connection, Target, parse_property};
-use klamm_cli_base::buckets::{locate, reject_download, require_local};
+use klamm_cli_base::buckets::{reject_download, require_local};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
@@ -153,8 +153,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Target::Dir(dir) = args.connection.target()? {
         check_target(&args.directory, &dir)?;
     }
-    let download =
-        args.connection.dir.as_ref().filter(|_| is_bucket).map(|dir| (locate(&args.directory), dir));
+    let download = args
+        .connection
+        .dir
+        .as_ref()
+        .filter(|_| is_bucket)
+        .map(|dir| (output.findings().locate(&args.directory), dir));
     let outcome = match download.filter(|(source, dir)| download::applies(args, source, dir)) {
         Some((source, dir)) => download::run(args, &source, dir, output),
         None => block_on(WORKER_THREADS, restore(args, until, output)),
@@ -199,7 +203,7 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
         is_partial: args.partial,
         takes_earlier_offsets: args.earlier_offsets,
     };
-    let contents = contents::read(open_directory(&args.directory)?, choice)?;
+    let contents = contents::read(open_directory(&args.directory, output)?, choice)?;
     let stand_in = stand_in(args)?;
     let mut connection = args.connection.clone();
     connection.dir = stand_in.as_ref().map(|dir| dir.path().to_owned()).or(connection.dir);

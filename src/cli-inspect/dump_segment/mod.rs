@@ -273,7 +273,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let range = Range { from: bound(&args.from)?, to: bound(&args.to)? };
     let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
-    let (disk, paths) = paths::resolve(args.dir.as_slice(), &names);
+    let (disk, paths) = paths::resolve(args.dir.as_slice(), &names, output);
     if paths.is_empty() {
         return Err(usage("nothing to dump: give files or directories, or a log directory with '-d DIR'"));
     }

@@ -158,7 +158,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         output.info(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
         return compare(args, &bootstrap, output);
     }
-    let (disk, paths) = paths::resolve(&args.dir, &args.paths);
+    let (disk, paths) = paths::resolve(&args.dir, &args.paths, output);
     if paths.is_empty() {
         return Err(usage(
             "nothing to check: give paths, a log directory with '-d DIR', or a cluster with '-b HOST:PORT'",

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_bucket::{Location, ReadDisk};
-use klamm_cli_base::buckets;
+use klamm_cli_base::output::Output;
 use klamm_log_reader::verify::is_log_directory;
 use klamm_storage::{DirKind, PartitionDir};
 use klamm_types::Order as _;
@@ -16,7 +16,11 @@ fn directory_of_environment() -> Option<PathBuf> {
 /// Without `names`, returns the directories of `-d` or `KLAMM_DIR`. Otherwise each name is looked up in them as a
 /// partition directory, a file, or a topic, which expands to all its partitions. A path that exists as given takes
 /// precedence over `KLAMM_DIR`, but not over `-d`. Also returns the disk that has them.
-pub(crate) fn resolve(flagged: &[PathBuf], names: &[PathBuf]) -> (Arc<ReadDisk>, Vec<PathBuf>) {
+pub(crate) fn resolve(
+    flagged: &[PathBuf],
+    names: &[PathBuf],
+    output: &Output,
+) -> (Arc<ReadDisk>, Vec<PathBuf>) {
     let directories = match flagged {
         [] => Vec::from_iter(directory_of_environment()),
         _ => flagged.to_vec(),
@@ -27,7 +31,8 @@ pub(crate) fn resolve(flagged: &[PathBuf], names: &[PathBuf]) -> (Arc<ReadDisk>,
             || !flagged.is_empty()
             || names.iter().any(|it| !it.exists() && !klamm_bucket::is_bucket(it))
     };
-    let disk = buckets::open(directories.iter().filter(is_used).chain(names).map(PathBuf::as_path));
+    let used = directories.iter().filter(is_used).chain(names).map(PathBuf::as_path);
+    let disk = ReadDisk::open(used, &output.findings().bucket_listener());
     let mut paths = Vec::new();
     for name in names {
         let is_own = name.is_absolute()

@@ -75,12 +75,12 @@ fn check_logs(
             Err(_) if directory.location().has_damaged_object() => continue,
             found => found?,
         };
-        findings.extend(found.lost_manifest.map(|it| Finding::damage(folder, it.text, PUT_BACK)));
+        findings.extend(found.lost_manifest.map(|it| Finding::damage(folder, it.to_string(), PUT_BACK)));
         findings.extend(found.lacks.into_iter().map(|it| match it.severity {
             klamm_directory::Severity::Warning => {
-                Finding::damage(folder, it.text, Remedy::Nothing).with_severity(Severity::Note)
+                Finding::damage(folder, it.to_string(), Remedy::Nothing).with_severity(Severity::Note)
             }
-            _ => Finding::damage(folder, it.text, PUT_BACK),
+            _ => Finding::damage(folder, it.to_string(), PUT_BACK),
         }));
     }
     Ok(())

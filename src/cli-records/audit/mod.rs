@@ -159,8 +159,8 @@ async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -
                 to.saturating_sub(1)
             )),
             ConsumerEvent::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
-            ConsumerEvent::Damage(partition, text) | ConsumerEvent::Failure(partition, text) => {
-                anyhow::bail!("{partition}: {text}")
+            ConsumerEvent::Damage(partition, loss) | ConsumerEvent::Failure(partition, loss) => {
+                anyhow::bail!("{partition}: {loss}")
             }
             ConsumerEvent::Failed(partition, error) => anyhow::bail!("{partition}: {error}"),
         }

@@ -6,8 +6,6 @@ use std::sync::Arc;
 
 use klamm_bucket::{Location, ReadDisk};
 use klamm_cli_base::args::Target;
-use klamm_cli_base::buckets;
-use klamm_cli_base::directory::findings;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_directory::{Directory, is_log_path};
@@ -26,8 +24,8 @@ pub(super) struct Input {
 
 impl Input {
     /// `None` for a cluster.
-    pub(super) fn directory(self) -> anyhow::Result<Option<Directory>> {
-        let whole = || self.dir.map(|dir| Directory::open(&dir, findings()));
+    pub(super) fn directory(self, output: &Output) -> anyhow::Result<Option<Directory>> {
+        let whole = || self.dir.map(|dir| Directory::open(&dir, output.findings()));
         self.files.map(Ok).or_else(whole).transpose()
     }
 }
@@ -39,7 +37,8 @@ pub(super) fn open(args: &mut Args, output: &mut Output) -> anyhow::Result<Input
         Ok(Target::Dir(dir)) => Some(dir),
         _ => None,
     };
-    let disk = buckets::open(dir.as_deref().into_iter().chain(args.topics.iter().map(Path::new)));
+    let named = dir.as_deref().into_iter().chain(args.topics.iter().map(Path::new));
+    let disk = ReadDisk::open(named, &output.findings().bucket_listener());
     let dir = dir.map(|dir| disk.at(&dir));
     Ok(Input { files: open_files(args, &disk, dir.as_ref(), output)?, dir })
 }
@@ -54,7 +53,7 @@ fn open_files(
         Some(dir) if dir.path().is_file() || is_log_path(dir) => {
             (vec![dir.path().to_owned()], only_topic(&args.topics)?)
         }
-        _ => (paths(args, disk, dir)?, None),
+        _ => (paths(args, disk, dir, output)?, None),
     };
     if args.skip_damaged {
         paths.iter().map(|path| disk.at(path)).chain(dir.cloned()).for_each(|it| it.skip_damage());
@@ -67,7 +66,7 @@ fn open_files(
                 ));
             }
         }
-        return open_topics(args, dir);
+        return open_topics(args, dir, output);
     };
     if args.group.is_some() || args.connection.bootstrap.is_some() {
         let first = first.display();
@@ -76,7 +75,7 @@ fn open_files(
         )));
     }
     let (directory, topics) =
-        Directory::of_paths(disk, &paths, topic.as_ref(), args.skip_damaged, findings())?;
+        Directory::of_paths(disk, &paths, topic.as_ref(), args.skip_damaged, output.findings())?;
     if let Some((requested, found)) =
         topic.zip(topics.first()).filter(|(requested, found)| requested != *found)
     {
@@ -88,7 +87,7 @@ fn open_files(
     Ok(Some(directory))
 }
 
-fn open_topics(args: &Args, dir: Option<&Location>) -> anyhow::Result<Option<Directory>> {
+fn open_topics(args: &Args, dir: Option<&Location>, output: &Output) -> anyhow::Result<Option<Directory>> {
     match dir {
         Some(dir) if args.topics.is_empty() => {
             Err(usage(format!("name a topic; 'klamm topics list -d {}' lists them", dir.path().display())))
@@ -99,7 +98,7 @@ fn open_topics(args: &Args, dir: Option<&Location>) -> anyhow::Result<Option<Dir
                 return Err(usage(format!("{pattern}: '--skip-damaged' needs the names of the topics")));
             }
             let names: Vec<TopicName> = requested.named.keys().cloned().collect();
-            Directory::for_salvage(dir, &names, |partition| requested.includes(partition), findings())
+            Directory::for_salvage(dir, &names, |partition| requested.includes(partition), output.findings())
                 .map(Some)
         }
         None if super::topic_names(args).iter().any(|topic| topic == METADATA_TOPIC) => {
@@ -120,8 +119,14 @@ fn only_topic(names: &[String]) -> anyhow::Result<Option<TopicName>> {
 }
 
 /// The arguments as paths; none if they are topics.
-fn paths(args: &Args, disk: &Arc<ReadDisk>, dir: Option<&Location>) -> anyhow::Result<Vec<PathBuf>> {
-    let found: Vec<Option<PathBuf>> = args.topics.iter().map(|name| path(name, args, disk, dir)).collect();
+fn paths(
+    args: &Args,
+    disk: &Arc<ReadDisk>,
+    dir: Option<&Location>,
+    output: &Output,
+) -> anyhow::Result<Vec<PathBuf>> {
+    let found: Vec<Option<PathBuf>> =
+        args.topics.iter().map(|name| path(name, args, disk, dir, output)).collect();
     let Some(first) = found.iter().flatten().next() else { return Ok(Vec::new()) };
     let first = first.display().to_string();
     let path = |(found, name): (Option<PathBuf>, &String)| {
@@ -138,7 +143,13 @@ fn may_name_paths(args: &Args) -> bool {
 
 /// A valid topic name stays a topic if the target may have it: in a cluster, unless it is `-` or the name that Kafka
 /// gives a segment, and in the directory `dir` if that has the topic.
-fn path(name: &str, args: &Args, disk: &Arc<ReadDisk>, dir: Option<&Location>) -> Option<PathBuf> {
+fn path(
+    name: &str,
+    args: &Args,
+    disk: &Arc<ReadDisk>,
+    dir: Option<&Location>,
+    output: &Output,
+) -> Option<PathBuf> {
     if disk.at(Path::new(name)).is_bucket() {
         return Some(name.into());
     }
@@ -152,7 +163,8 @@ fn path(name: &str, args: &Args, disk: &Arc<ReadDisk>, dir: Option<&Location>) -
         return None;
     }
     let path = candidates().find(|path| path.as_os_str() == "-" || is_log_path(&disk.at(path)))?;
-    let is_topic = dir
-        .is_some_and(|dir| Directory::open(dir, findings()).is_ok_and(|it| it.partitions_of(name).is_some()));
+    let is_topic = dir.is_some_and(|dir| {
+        Directory::open(dir, output.findings()).is_ok_and(|it| it.partitions_of(name).is_some())
+    });
     (!is_topic).then_some(path)
 }

@@ -243,7 +243,7 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
                 }
                 group::run(args, group, config, sink, output)
             }
-            None => assigned::run(args, input.directory()?, config, sink, output),
+            None => assigned::run(args, input.directory(output)?, config, sink, output),
         };
         // Write the audit counts even if consuming failed.
         let counted = auditor.map_or(Ok(()), Auditor::close);

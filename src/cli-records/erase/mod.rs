@@ -11,7 +11,6 @@ use std::time::Duration;
 use anyhow::bail;
 use indicatif::ProgressBar;
 use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, Target};
-use klamm_cli_base::directory::findings;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::PatternFlags;
@@ -198,7 +197,7 @@ fn erase(
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let node = Node::open(dirs, args.execute, findings())?;
+    let node = Node::open(dirs, args.execute, output.findings())?;
     let mut logs = logs(&node, selection)?;
     let places = node.places_of(&selection.topic)?;
 

@@ -152,7 +152,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         })
     })?;
     // If records could not be read, the key may be among them.
-    match (with_findings(exit), absence) {
+    match (with_findings(exit, output), absence) {
         (Exit::Done, Some(absence)) => {
             output.info(absence);
             Ok(Exit::Condition)

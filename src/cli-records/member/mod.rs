@@ -9,6 +9,7 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::denial;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::embedded::Embedded;
+use klamm_cli_base::output::Output;
 use klamm_client::{
     ClientConfig, Cluster, Consumer, ConsumerEvent, Group, GroupOptions, MembershipError, Subscription,
 };
@@ -38,12 +39,13 @@ impl GroupSession {
         group: &str,
         subscription: &Subscription,
         ends: bool,
+        output: &Output,
     ) -> anyhow::Result<Self> {
         if let Target::Dir(dir) = connection.target()? {
             klamm_cli_base::buckets::require_local(&dir)?;
             require_log_directory(&dir)?;
             // If its files cannot be read, the broker says why.
-            if let Ok(directory) = open_directory(&dir) {
+            if let Ok(directory) = open_directory(&dir, output) {
                 report_unread_damage(directory, group, subscription)?;
             }
             let options = &mut config.group;

@@ -157,7 +157,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let interrupt = Interrupt::listen(&runtime, true);
     let outcome = runtime.block_on(async {
         let session =
-            GroupSession::open(&args.connection, &mut config, &args.group, &subscription, args.exit).await?;
+            GroupSession::open(&args.connection, &mut config, &args.group, &subscription, args.exit, output)
+                .await?;
         let outcome = async {
             session.check_topics(&subscription).await?;
             let cluster = session.cluster.clone();

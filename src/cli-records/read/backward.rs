@@ -11,7 +11,7 @@ use klamm_client::{Assignment, ConsumerEvent, Fetched};
 use super::held::{Added, Held, Order, PartitionId, id_of};
 use super::merge;
 use super::reader::{Next, Reader};
-use super::source::{Source, Span};
+use super::source::Span;
 
 /// Each round multiplies the number of offsets read by this.
 pub(super) const GROWTH: i64 = 4;
@@ -49,7 +49,7 @@ impl Backward {
         Self { windows: spans.iter().filter_map(window).collect(), reach, wants_last_only: false }
     }
 
-    /// Like [`Self::new`], for the last selected record of each partition. Requires [`Source::skip_corrupt`].
+    /// Like [`Self::new`], for the last selected record of each partition. Requires `Source::skip_corrupt`.
     pub(crate) fn for_last(spans: &[Span], reach: i64) -> Self {
         Self { wants_last_only: true, ..Self::new(spans, reach) }
     }
@@ -142,14 +142,14 @@ impl Window {
 }
 
 fn report_harmless(damage: ConsumerEvent, reader: &mut Reader<'_>) {
-    if let ConsumerEvent::Damage(partition, text) | ConsumerEvent::Failure(partition, text) = damage {
-        reader.report(&ConsumerEvent::Warning(partition, format!("older records are damaged: {text}")));
+    if let ConsumerEvent::Damage(partition, loss) | ConsumerEvent::Failure(partition, loss) = damage {
+        reader.report(&ConsumerEvent::Warning(partition, format!("older records are damaged: {loss}")));
     }
 }
 
-/// The only damage that a broker reveals is a corrupt batch, which is a failure in a directory too.
+/// A corrupt batch is a failure, whether a broker or a directory has it.
 fn report_harmful(damage: &ConsumerEvent, reader: &mut Reader<'_>) {
-    if matches!(reader.source, Source::Cluster { .. }) {
+    if matches!(damage, ConsumerEvent::Damage(_, loss) if loss.is_corrupt) {
         reader.notices.fail();
     }
     reader.report(damage);

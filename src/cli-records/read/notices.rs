@@ -68,13 +68,13 @@ impl Notices {
             ConsumerEvent::Warning(partition, text) => {
                 self.warn(partition, format!("{partition}: {text}"), output);
             }
-            ConsumerEvent::Damage(partition, text) => {
+            ConsumerEvent::Damage(partition, loss) => {
                 self.has_damage = true;
-                output.error(format_args!("{partition}: {text}"));
+                output.error(format_args!("{partition}: {loss}"));
             }
-            ConsumerEvent::Failure(partition, text) => {
+            ConsumerEvent::Failure(partition, loss) => {
                 self.has_failed = true;
-                output.error(format_args!("{partition}: {text}"));
+                output.error(format_args!("{partition}: {loss}"));
             }
             ConsumerEvent::Failed(partition, error) => self.failed(partition, error, output),
         }

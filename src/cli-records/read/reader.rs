@@ -9,7 +9,7 @@ use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
-use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
+use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched, Loss};
 use klamm_directory::Directory;
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition};
 
@@ -70,7 +70,7 @@ impl Reader<'_> {
         let source = match connection.target()? {
             Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
             Target::Dir(dir) => {
-                let directory = files.map_or_else(|| open_directory(&dir), Ok)?;
+                let directory = files.map_or_else(|| open_directory(&dir, output), Ok)?;
                 Source::directory(directory, config.consumer.isolation, Arc::clone(&clock))
             }
         };
@@ -272,8 +272,12 @@ impl Reader<'_> {
             gap.start,
             gap.end - 1
         );
-        let kind = if self.sink.cursor.is_some() { ConsumerEvent::Damage } else { ConsumerEvent::Warning };
-        self.notices.report(&kind(partition, text), self.output);
+        let event = if self.sink.cursor.is_some() {
+            ConsumerEvent::Damage(partition, Loss { is_corrupt: false, offsets: gap.clone(), message: text })
+        } else {
+            ConsumerEvent::Warning(partition, text)
+        };
+        self.notices.report(&event, self.output);
     }
 
     pub(super) fn reset_idle(&mut self) {

@@ -158,6 +158,13 @@ fn read_round(
                 window.first = window.first.max(*to);
                 incoming.add_problem(event, memory);
             }
+            // The window starts inside a corrupt batch, so the next round need not search that again.
+            ConsumerEvent::Damage(_, loss) | ConsumerEvent::Failure(_, loss)
+                if loss.is_corrupt && loss.offsets.contains(&window.assignment.start) =>
+            {
+                window.assignment.start = loss.offsets.start.max(window.first);
+                incoming.add_problem(event, memory);
+            }
             _ => incoming.add_problem(event, memory),
         }
     }

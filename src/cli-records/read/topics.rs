@@ -191,7 +191,7 @@ fn readable(
         if directory.log(&partition)?.is_some() {
             here.push(partition);
         } else if ends {
-            reader.output.error(directory.absence(&partition).text);
+            reader.output.error(directory.absence(&partition));
             reader.notices.fail();
         } else {
             directory.report(directory.absence(&partition));

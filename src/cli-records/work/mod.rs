@@ -155,7 +155,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     job::check_program(&args.command)?;
     if let Target::Dir(dir) = args.connection.target()? {
         klamm_cli_base::buckets::require_local(&dir)?;
-        report_unread_damage_of(open_directory(&dir)?, &args.group, &[TopicName::new(&args.topic)?])?;
+        report_unread_damage_of(open_directory(&dir, output)?, &args.group, &[TopicName::new(&args.topic)?])?;
     }
     let runtime = Runtime::new(2)?;
     runtime.block_on(async {

@@ -202,7 +202,7 @@ fn look_up(kind: Kind, flags: Vec<String>, timeout: Duration) -> anyhow::Result<
         Connection::augment_args(Command::new("klamm").no_binary_name(true).args_override_self(true));
     let connection = Connection::from_arg_matches(&parser.try_get_matches_from(flags)?)?;
     if let Target::Dir(dir) = connection.target()? {
-        let directory = open_directory(&dir)?;
+        let directory = open_directory(&dir, &Output::discard())?;
         return Ok(match kind {
             Kind::Group => StoredGroups::read(directory)?.list().into_iter().map(|it| it.group).collect(),
             _ => directory.topics()?.into_iter().map(|it| it.topic).collect(),

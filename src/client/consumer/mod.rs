@@ -23,6 +23,7 @@ mod tests;
 mod transaction_wait;
 mod validation;
 
+use std::ops::Range;
 use std::time::Duration;
 
 pub use fetched::{Fetched, ReadState};
@@ -82,12 +83,23 @@ pub enum ConsumerEvent {
     Blocked(TopicPartition, i64),
     /// An anomaly in a log directory; reading continues.
     Warning(TopicPartition, String),
-    /// Records in a log directory are corrupt or missing; reading continues after them.
-    Damage(TopicPartition, String),
+    /// Records are corrupt or missing; reading continues after them.
+    Damage(TopicPartition, Loss),
     /// Part of a log directory could not be read; reading continues, and the result is incomplete.
-    Failure(TopicPartition, String),
+    Failure(TopicPartition, Loss),
     /// A partition has failed permanently.
     Failed(TopicPartition, ConsumeError),
+}
+
+/// Records that a reader has had to skip.
+#[derive(Debug, Error)]
+#[error("{message}")]
+pub struct Loss {
+    /// Whether their bytes have changed. Otherwise they are missing.
+    pub is_corrupt: bool,
+    /// Empty if unknown.
+    pub offsets: Range<i64>,
+    pub message: String,
 }
 
 /// Why a partition failed permanently.

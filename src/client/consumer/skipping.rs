@@ -5,7 +5,7 @@
 
 use tokio::sync::mpsc;
 
-use super::{Assignment, ConsumeError, Consumer, ConsumerEvent};
+use super::{Assignment, ConsumeError, Consumer, ConsumerEvent, Loss};
 use crate::cluster::Cluster;
 use crate::config::ConsumerOptions;
 
@@ -31,8 +31,9 @@ pub(super) async fn run(
                     last if last == *offset => format!("offset {offset} is"),
                     last => format!("offsets {offset} to {last} are"),
                 };
-                let text = format!("the broker has a corrupt batch: {why}; {lost} unreadable");
-                event = ConsumerEvent::Damage(partition.clone(), text);
+                let message = format!("the broker has a corrupt batch: {why}; {lost} unreadable");
+                let loss = Loss { is_corrupt: true, offsets: *offset..rest.start, message };
+                event = ConsumerEvent::Damage(partition.clone(), loss);
                 rounds.push(vec![rest]);
             }
             if events.send(event).await.is_err() {

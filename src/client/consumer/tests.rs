@@ -138,9 +138,8 @@ async fn read_assigned(
                 events.push(error.to_string());
             }
             ConsumerEvent::Failed(_, error) => events.push(error.to_string()),
-            ConsumerEvent::Warning(_, text)
-            | ConsumerEvent::Damage(_, text)
-            | ConsumerEvent::Failure(_, text) => events.push(text),
+            ConsumerEvent::Warning(_, text) => events.push(text),
+            ConsumerEvent::Damage(_, loss) | ConsumerEvent::Failure(_, loss) => events.push(loss.message),
         }
     }
     (values, events)

@@ -25,7 +25,7 @@ fn first_unread(
     if let Some(remote) = directory.log(partition)?.map(|log| log.remote_offsets()).transpose()?
         && let Some(finding) = directory.unreachable(&remote).filter(|_| remote.contains(&Offset(start)))
     {
-        return Ok(Unread::Unknown(finding.text));
+        return Ok(Unread::Unknown(finding.to_string()));
     }
     let assignment = Assignment {
         partition: partition.clone(),

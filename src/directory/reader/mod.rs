@@ -244,8 +244,9 @@ impl Directory {
             |it: &&TopicPartition| self.image.as_ref().is_none_or(|image| image.is_tiered(it.topic.as_str()));
         for partition in partitions.into_iter().filter(may_be_tiered) {
             let Some(log) = self.log(partition)? else { continue };
-            if let Some(finding) = self.unreachable(&log.remote_offsets()?) {
-                self.report(Finding::new(Severity::Warning, finding.text).about(&partition.to_string()));
+            if let Some(mut finding) = self.unreachable(&log.remote_offsets()?) {
+                finding.severity = Severity::Warning;
+                self.report(finding.about(&partition.to_string()));
             }
         }
         Ok(())
@@ -431,7 +432,7 @@ impl Directory {
     /// the partition is not in this directory.
     pub fn offset_at(&self, partition: &TopicPartition, timestamp: i64) -> anyhow::Result<FoundOffset> {
         let log = self.log(partition)?;
-        let log = log.with_context(|| self.absence(partition).text)?;
+        let log = log.with_context(|| self.absence(partition))?;
         // The checkpoint is optional, and a running broker writes a new epoch to it only at its first flush.
         let epochs = log.leader_epochs().unwrap_or_default();
         let end = self.end_offset(partition, &log)?;

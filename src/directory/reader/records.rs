@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, TransactionWait, up_convert};
+use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, Loss, TransactionWait, up_convert};
 use klamm_log_reader::{LogCursor, LogReader, LogTransactions, OtherTimes, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::{Damage, DamageKind, StorageError};
@@ -58,7 +58,7 @@ impl PartitionReader {
         read_bytes: usize,
     ) -> anyhow::Result<Self> {
         let partition = &assignment.partition;
-        let log = directory.log(partition)?.with_context(|| directory.absence(partition).text)?;
+        let log = directory.log(partition)?.with_context(|| directory.absence(partition))?;
         let reader = Self::on(directory, log, assignment, read_bytes);
         if let Some(found) = reader.topic_id {
             directory.check_topic_id(&reader.assignment.partition, found)?;
@@ -142,12 +142,17 @@ impl PartitionReader {
 
     fn take_notice(&mut self) -> Option<ConsumerEvent> {
         // `--tail` reads the same records more than once.
-        let Finding { severity, text } = std::iter::from_fn(|| self.notices.pop_front())
-            .find(|notice| self.directory.findings.claim(notice))?;
-        Some(match severity {
-            Severity::Warning => ConsumerEvent::Warning(self.partition(), text),
-            Severity::Damage => ConsumerEvent::Damage(self.partition(), text),
-            Severity::Failure => ConsumerEvent::Failure(self.partition(), text),
+        let notice = std::iter::from_fn(|| self.notices.pop_front())
+            .find(|notice| self.directory.findings.claim(&self.assignment.partition, notice))?;
+        let loss = Loss {
+            is_corrupt: notice.damage().is_some_and(|damage| damage.kind == DamageKind::Corrupt),
+            offsets: notice.damage().map_or(0..0, |damage| damage.offsets.start.0..damage.offsets.end.0),
+            message: notice.to_string(),
+        };
+        Some(match notice.severity {
+            Severity::Warning => ConsumerEvent::Warning(self.partition(), loss.message),
+            Severity::Damage => ConsumerEvent::Damage(self.partition(), loss),
+            Severity::Failure => ConsumerEvent::Failure(self.partition(), loss),
         })
     }
 
@@ -286,7 +291,7 @@ impl PartitionReader {
             return Err(ConsumeError::CorruptSegment(format!(
                 "{}. 'klamm consume --skip-damaged' prints every intact batch, and 'klamm consume -p {partition} \
                  -o {offset}' continues after this one",
-                self.directory.finding_of(damage).text
+                self.directory.finding_of(damage)
             )));
         }
         self.note_damage(damage);
@@ -412,7 +417,7 @@ impl PartitionReader {
         let now = self.directory.reopen().map_err(unreadable)?;
         let topic = now.image().and_then(|image| image.topic(&self.topic));
         if topic.is_some_and(|topic| Some(topic.id) == self.topic_id) {
-            return Err(unreadable(now.absence(&self.assignment.partition).text));
+            return Err(unreadable(now.absence(&self.assignment.partition)));
         }
         if self.assignment.end.is_some() {
             return Err(unreadable("the topic was deleted while it was being read"));

@@ -131,7 +131,8 @@ impl Directory {
             let partitions = numbers.into_iter().map(|number| TopicPartition::new(topic.clone(), number));
             for partition in partitions.filter(&is_requested) {
                 if here.binary_search_by(|partition_dir| partition_dir.partition.cmp(&partition)).is_err() {
-                    let text = whole.as_ref().map(|whole| whole.absence(&partition).text).unwrap_or_default();
+                    let text =
+                        whole.as_ref().map(|whole| whole.absence(&partition).to_string()).unwrap_or_default();
                     findings.add(Finding::new(Severity::Damage, text));
                 }
             }
@@ -250,7 +251,7 @@ impl Directory {
             DamageKind::Corrupt if !salvage.skips_damage => Severity::Failure,
             _ => Severity::Damage,
         };
-        Finding::new(severity, damage.description())
+        Finding::without_remedy(severity, damage)
     }
 }
 

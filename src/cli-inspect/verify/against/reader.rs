@@ -48,7 +48,8 @@ impl Reader {
                 let log = directory
                     .log(&partition.partition)
                     .map_err(|error| Unread::Failed(in_one_line(&error)))?;
-                let log = log.ok_or_else(|| Unread::Failed(directory.absence(&partition.partition).text))?;
+                let log =
+                    log.ok_or_else(|| Unread::Failed(directory.absence(&partition.partition).to_string()))?;
                 Source::Files(Box::new(log.cursor(Offset(position))))
             }
         };

@@ -57,7 +57,7 @@ impl Side {
                 Self { name, store: Store::Cluster(connection.cluster(output).await?) }
             }
             Target::Dir(dir) => {
-                let store = Store::Directory(Arc::new(open_directory(&dir)?));
+                let store = Store::Directory(Arc::new(open_directory(&dir, output)?));
                 Self { name: dir.display().to_string().into(), store }
             }
         })

@@ -64,6 +64,7 @@ pub(super) fn run(
         group,
         &subscription,
         args.exit,
+        output,
     ))?;
     let outcome = run_member(args, &runtime, &session, subscription, config, sink, output);
     let closed = runtime.block_on(session.close());

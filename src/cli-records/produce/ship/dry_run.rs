@@ -55,7 +55,7 @@ pub(in crate::produce) fn run(
     let mut notices = Notices::default();
     let producer = config.producer.clone();
     let (Preview { stored, notices: found, .. }, rules) =
-        Runtime::new(2)?.block_on(load(args, shipping, config))?;
+        Runtime::new(2)?.block_on(load(args, shipping, config, output))?;
     found.into_iter().for_each(|notice| notices.report(notice, output));
     shipping.check_patterns(&stored, output)?;
     let now_ms = SystemClock::new().now_ms();
@@ -90,13 +90,18 @@ async fn load(
     args: &Args,
     shipping: &Shipping,
     mut config: ClientConfig,
+    output: &Output,
 ) -> anyhow::Result<(Preview, Option<TopicRules>)> {
     let id = config.producer.transactional_id.take().unwrap_or_default();
     config.consumer.retries_forever = false;
     let source = match args.connection.target()? {
         Target::Cluster(list) => Source::cluster(&list, config).await?,
         Target::Dir(dir) if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) => {
-            Source::directory(open_directory(&dir)?, IsolationLevel::ReadCommitted, SystemClock::new())
+            Source::directory(
+                open_directory(&dir, output)?,
+                IsolationLevel::ReadCommitted,
+                SystemClock::new(),
+            )
         }
         Target::Dir(_) => return Ok(Default::default()),
     };

@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use anyhow::Context as _;
-use klamm_cli_base::buckets::locate;
 use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::IsolationLevel;
@@ -113,7 +112,7 @@ pub(in crate::produce) fn is_needless(dir: &Path, shipping: &Shipping, syntax: &
     let findings = Findings::ignored();
     let is_up_to_date = || {
         let source = Source::directory(
-            Directory::open(&locate(dir), &findings)?,
+            Directory::open(&findings.locate(dir), &findings)?,
             IsolationLevel::ReadCommitted,
             clock,
         );

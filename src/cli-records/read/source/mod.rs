@@ -105,7 +105,7 @@ pub(crate) async fn read_to_end(
             cluster.topic(topic.as_str(), false).await?;
             Source::Cluster { cluster, options: ConsumerOptions { isolation, ..Default::default() } }
         }
-        Target::Dir(dir) => Source::directory(open_directory(&dir)?, isolation, SystemClock::new()),
+        Target::Dir(dir) => Source::directory(open_directory(&dir, output)?, isolation, SystemClock::new()),
     };
     let partitions = source.partitions(std::slice::from_ref(topic), &[]).await?;
     let spans = source.spans(partitions, &Range::default()).await?;

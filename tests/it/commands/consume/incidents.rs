@@ -212,6 +212,27 @@ fn a_reverse_read_reports_a_large_damaged_batch_once() {
 }
 
 #[test]
+fn equal_losses_are_reported_for_each_partition() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.run(&words("topics create t -p 2")).succeeded();
+    for (partition, value) in [("0", "lost"), ("1", "lost"), ("0", "kept"), ("1", "kept")] {
+        target.produce(&["t", "-p", partition], value);
+    }
+    for partition in ["t-0", "t-1"] {
+        let path = dir.path().join(partition).join("00000000000000000000.log");
+        let mut bytes = std::fs::read(&path).unwrap();
+        bytes[68] ^= 1;
+        std::fs::write(&path, bytes).unwrap();
+    }
+    let read = target.run(&words("consume t --skip-damaged"));
+    assert_eq!((read.code, &*read.out), (Some(3), "kept\nkept\n"));
+    for summary in ["t-0: lost 1 offset: 0", "t-1: lost 1 offset: 0"] {
+        assert_eq!(read.err.matches(summary).count(), 1, "{}", read.err);
+    }
+}
+
+#[test]
 fn a_terminal_gets_an_excerpt_of_a_damaged_batch() {
     let (dir, target) = filled(&["-X", "linger.ms=9000"], &NUMBERS.repeat(200));
     let path = dir.path().join("t-0/00000000000000000000.log");
