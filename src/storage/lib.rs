@@ -54,7 +54,7 @@ pub use directories::LogDirectories;
 pub use directory::{DirectoryError, LogDirectory, PlannedLog};
 pub use disk::{Disk, DiskFile, FileKind, RealDisk, Region};
 pub use error::{AppendError, DirectoryOffline, ReadError, StorageError, disk_full_hint};
-pub use guard::{DirectoryHealth, GuardedDisk};
+pub use guard::{DirectoryHealth, GuardedDisk, is_refusal};
 pub use index_builder::IndexBuilder;
 pub use klamm_config::Tiering;
 pub use leader_epochs::{EpochEnd, LeaderEpochs, epoch_at, epochs_to_append};

@@ -158,7 +158,7 @@ impl Marker {
             let from = dir.join(from);
             let to = dir.join(to);
             if disk.stat(&from).map_err(StorageError::io("stat", &from))?.is_some() {
-                disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
+                crate::guard::rename(disk, &from, &to).map_err(StorageError::io("rename", &from))?;
             }
             parents.extend(to.parent().map(Path::to_owned));
         }

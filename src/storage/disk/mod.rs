@@ -132,6 +132,8 @@ pub trait Disk: Send + Sync + fmt::Debug {
     }
     /// Tells the commands that use the directories locked through this disk that what they wrote may be lost.
     fn announce_failure(&self, _why: &str) {}
+    /// Makes every later call fail, if this is the disk of one log directory.
+    fn take_offline(&self, _why: &str) {}
     /// Whether the path is a directory, pipe, socket or device. Opening one may block forever.
     fn is_special(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)

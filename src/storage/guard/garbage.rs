@@ -13,8 +13,8 @@ use crate::disk::Disk;
 use crate::log_files::DELETED_SUFFIX;
 use crate::partition_dir::{DirKind, PartitionDir};
 
-/// Whether `error` is one of those refusals.
-pub(crate) fn is_refusal(error: &io::Error) -> bool {
+/// Whether a file system has refused a rename or a removal without having failed.
+pub fn is_refusal(error: &io::Error) -> bool {
     use ErrorKind::{CrossesDevices, DirectoryNotEmpty, PermissionDenied, ResourceBusy};
     matches!(error.kind(), CrossesDevices | DirectoryNotEmpty | PermissionDenied | ResourceBusy)
 }
@@ -28,11 +28,23 @@ fn kind_of(path: &Path) -> Option<DirKind> {
     PartitionDir::parse(path).map(|found| found.kind)
 }
 
-/// Renames `from`. A partition that cannot be renamed to a deleted or stray one is removed or moved file by file.
-pub(super) fn rename(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+/// Whether a crash in the middle of this rename does no harm. Only a backup gives a partition another topic's name, and it repeats
+/// an interrupted rename. A target with a topic ID is another log, unless that ID has been moved there.
+fn may_be_gradual(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<bool> {
+    let has_id = |dir: &Path| disk.stat(&dir.join(PARTITION_METADATA_FILE)).map(|stat| stat.is_some());
+    Ok(match (kind_of(from), kind_of(to)) {
+        (_, Some(DirKind::Deleted | DirKind::Stray)) => true,
+        (Some(DirKind::Current), Some(DirKind::Current)) => {
+            from.parent() == to.parent() && !(has_id(from)? && has_id(to)?)
+        }
+        _ => false,
+    })
+}
+
+/// Renames `from`. A partition that cannot be renamed is removed or moved file by file, where that is safe.
+pub(crate) fn rename(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     match disk.rename(from, to) {
-        Err(error)
-            if is_refusal(&error) && matches!(kind_of(to), Some(DirKind::Deleted | DirKind::Stray)) => {}
+        Err(error) if is_refusal(&error) && may_be_gradual(disk, from, to)? => {}
         renamed => return renamed,
     }
     let mut entries = disk.list(from)?;

@@ -16,7 +16,9 @@ use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-pub(crate) use garbage::is_refusal;
+pub use garbage::is_refusal;
+pub(crate) use garbage::rename;
+pub(crate) use segments::ONE_WRITER;
 use segments::{WatchedSegment, WatchedSegments};
 
 use super::disk::{
@@ -182,7 +184,7 @@ impl Disk for GuardedDisk {
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
         self.health.segments.forget(from);
         self.health.segments.forget(to);
-        self.health.allocating_op("rename", from, || garbage::rename(&*self.inner, from, to))
+        self.health.allocating_op("rename", from, || rename(&*self.inner, from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -201,6 +203,10 @@ impl Disk for GuardedDisk {
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
         self.inner.lock(path)
+    }
+
+    fn take_offline(&self, why: &str) {
+        self.health.fail(why);
     }
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {

@@ -121,9 +121,11 @@ pub(super) fn removed() -> io::Error {
     io::Error::other(format!("another program has removed or renamed the segment: {REMEDY}"))
 }
 
+pub(crate) const ONE_WRITER: &str = "if two mounts or machines share this directory, they do not see each other's lock, so \
+    write through only one of them";
+
 fn extended(bytes: u64) -> io::Error {
     io::Error::other(format!(
-        "another program has added {bytes} bytes to the segment, which a write would destroy: if two mounts or machines \
-         share this directory, they do not see each other's lock, so write through only one of them"
+        "another program has added {bytes} bytes to the segment, which a write would destroy: {ONE_WRITER}"
     ))
 }

@@ -12,6 +12,8 @@ use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 
 use super::Log;
 use crate::error::{AppendError, StorageError};
+use crate::guard::ONE_WRITER;
+use crate::log_files::Suffix;
 use crate::producer_state::{AppendOrigin, Marker};
 use crate::segment::{BatchIndexInfo, RollParams, Segment};
 
@@ -290,6 +292,19 @@ impl Log {
         })
     }
 
+    /// Takes the directory offline if another writer has continued this log in a new segment.
+    pub(super) fn check_no_later_segment(&self) -> Result<(), StorageError> {
+        let disk = &self.location.disk;
+        let path = self.location.file(self.log_end_offset, Suffix::Log);
+        let is_own = self.segments.last().is_some_and(|active| active.base == self.log_end_offset);
+        if is_own || disk.stat(&path).map_err(StorageError::io("stat", &path))?.is_none_or(|it| it.len == 0) {
+            return Ok(());
+        }
+        let why = format!("another program has added the segment {}: {ONE_WRITER}", path.display());
+        disk.take_offline(&why);
+        Err(StorageError::io("write to", &self.location.dir)(std::io::Error::other(why)))
+    }
+
     /// Rolls a new segment if these batches need one.
     fn maybe_roll(&mut self, incoming: &[PendingBatch<'_>], now_ms: i64) -> Result<bool, StorageError> {
         let Some((first, params)) = incoming.first().zip(self.roll_params(incoming, now_ms)) else {
@@ -318,6 +333,7 @@ impl Log {
 
     pub(super) fn roll_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
         let base = offset.max(self.log_end_offset);
+        self.check_no_later_segment()?;
         let slot = self.segments.len() - 1;
         // A segment's directory entry must be durable before the next one's, so that a power failure leaves a prefix of
         // the log.

@@ -245,6 +245,7 @@ impl Log {
         self.abort_cleaning();
         self.remove_obsolete_orphans()?;
         if self.is_modified {
+            self.check_no_later_segment()?;
             self.write_time_ranges(false);
             let slot = self.segments.len() - 1;
             self.segments[slot].finish(&self.location)?;

@@ -522,10 +522,16 @@ impl Segment {
 
     /// Adds the final time index entry and trims all files. Called on roll and on clean shutdown.
     pub(super) fn finish(&mut self, location: &LogLocation) -> Result<(), StorageError> {
+        let path = location.file(self.base, Suffix::Log);
+        // The truncation comes first: if another writer has extended the segment, it fails before any index is changed.
+        let file = self.log_file(location)?;
+        let len = file.len().map_err(StorageError::io("stat", &path))?;
+        if len > self.size {
+            file.set_len(self.size).map_err(StorageError::io("truncate", &path))?;
+        }
         let largest = self.largest(location)?;
         self.offset_index(location)?;
         self.time_index(location)?;
-        let path = location.file(self.base, Suffix::Log);
         let (Some(offsets), Some(times)) = (self.offset_index.get_mut(), self.time_index.get_mut()) else {
             unreachable!("both were loaded above");
         };
@@ -533,13 +539,7 @@ impl Segment {
             .push_if_newer(largest, location.segment_index_bytes)
             .and_then(|()| times.trim_to_valid_size())
             .and_then(|()| offsets.trim_to_valid_size())
-            .map_err(StorageError::io("finish index of", &path))?;
-        let file = self.log_file(location)?;
-        let len = file.len().map_err(StorageError::io("stat", &path))?;
-        if len > self.size {
-            file.set_len(self.size).map_err(StorageError::io("truncate", &path))?;
-        }
-        Ok(())
+            .map_err(StorageError::io("finish index of", &path))
     }
 
     /// Finishes the segment and makes it read-only.

@@ -323,6 +323,35 @@ fn garbage_that_is_in_use_is_removed_later() {
 }
 
 #[test]
+fn a_segment_that_another_program_has_rolled_is_not_replaced() {
+    for rolls in [true, false] {
+        let node = Node::new();
+        let directories = node.start(1);
+        let mut log = create(&directories, "a-0");
+        append(&mut log, &batch(&["a"]));
+        let path = log.dir().join("00000000000000000001.log");
+        std::fs::write(&path, "records").unwrap();
+        let error = if rolls { log.roll(NOW).unwrap_err() } else { log.close_clean().unwrap_err() };
+        assert!(error.to_string().contains("another program has added the segment"), "{error}");
+        assert!(directories.all()[0].health().failure().is_some());
+        assert_eq!(std::fs::read(&path).unwrap(), b"records");
+    }
+}
+
+#[test]
+fn a_partition_moves_to_another_name_file_by_file_but_not_into_another_log() {
+    let (disk, directories, log) = log_on_faulty_disk();
+    drop((log, create(&directories, "b-0")));
+    let guarded = &directories.all()[0].context().disk;
+    let count = disk.list("/d/a-0".as_ref()).unwrap().len();
+    disk.refuse("rename", "/d/a-0".as_ref(), libc::EXDEV);
+    guarded.rename("/d/a-0".as_ref(), "/d/old.1.a-0".as_ref()).unwrap();
+    disk.refuse("rename", "/d/old.1.a-0".as_ref(), libc::ENOTEMPTY);
+    assert!(guarded.rename("/d/old.1.a-0".as_ref(), "/d/b-0".as_ref()).is_err());
+    assert_eq!(disk.list("/d/old.1.a-0".as_ref()).unwrap().len(), count);
+}
+
+#[test]
 fn a_segment_that_another_program_has_extended_is_not_overwritten() {
     let node = Node::new();
     let directories = node.start(1);
