@@ -199,7 +199,7 @@ fn erase(
 ) -> anyhow::Result<Exit> {
     let node = Node::open(dirs, args.execute, output.findings())?;
     let mut logs = logs(&node, selection)?;
-    let places = node.places_of(&selection.topic)?;
+    let mut places = node.places_of(&selection.topic)?;
 
     let bytes = logs.iter().map(|(_, log)| log.bytes_to_plan()).sum::<Result<u64, _>>()?;
     let bar = output.progress_bytes(bytes, "reading");
@@ -222,6 +222,9 @@ fn erase(
         run.bar = progress_of_rewriting(&logs, run.output);
         node.remove_deleted(&places)?;
         run.for_each(&mut logs, |log, run| log.execute(run))?;
+        // NFS and FUSE keep a replaced segment under another name while it is open.
+        drop(logs);
+        places.others = node.places_of(&selection.topic)?.others;
     }
     listing.conclude(selection, &discarded, &places, output)?;
     if !args.execute && node.is_in_use() {

@@ -111,7 +111,11 @@ impl Store {
         self.logs.write_checkpoints(Vec::new())?;
         for (_, dir) in renames.iter().filter(|_| new_name.is_none()) {
             let dir = self.path().join(dir);
-            self.disk().remove_dir(&dir).cannot("remove", &dir)?;
+            match self.disk().remove_dir(&dir) {
+                // A reader has one of its files open. The next start removes it.
+                Err(error) if klamm_storage::is_refusal(&error) => {}
+                removed => removed.cannot("remove", &dir)?,
+            }
         }
         Ok(())
     }

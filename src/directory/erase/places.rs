@@ -82,14 +82,8 @@ impl Node {
             DirKind::Stray => add(path, "a broker has set it aside"),
             DirKind::Current | DirKind::Future => {
                 for file in self.entries(path)? {
-                    let name = name_of(&file);
-                    if name.contains(".log") && parse_file_name(name).is_none() && !is_discarded_segment(name)
-                    {
-                        let is_kept = name.ends_with(klamm_storage::kept::KEPT_SUFFIX);
-                        add(
-                            &file,
-                            if is_kept { "recovery or a repair has saved it" } else { "it is no segment" },
-                        );
+                    if let Some(what) = describe_other_file(name_of(&file)) {
+                        add(&file, what);
                     }
                 }
             }
@@ -114,6 +108,19 @@ impl Node {
             }
         }
         Ok(())
+    }
+}
+
+/// What a file of a partition is, if it may have records and is not a segment.
+fn describe_other_file(name: &str) -> Option<&'static str> {
+    if name.starts_with(".nfs") || name.starts_with(".fuse_hidden") {
+        Some("the file system keeps it until its readers have ended")
+    } else if !name.contains(".log") || parse_file_name(name).is_some() || is_discarded_segment(name) {
+        None
+    } else if name.ends_with(klamm_storage::kept::KEPT_SUFFIX) {
+        Some("recovery or a repair has saved it")
+    } else {
+        Some("it is no segment")
     }
 }
 

@@ -49,6 +49,36 @@ CASES = {
           klamm tail t -n 1 -e -d real/d | equals b1; klamm verify real/d
         done
     """,
+    "a writer neither replaces the segment nor shortens the index of one whose lock it cannot see": """
+        bindfs real m
+        for time in -9d -1s; do
+          rm -rf m/d; klamm topics create t -d m/d; serve -d m/d; echo a1 | klamm produce t --timestamp $time $at
+          echo b1 | klamm produce t -d real/d
+          if [ $time = -1s ]; then kill $broker; else
+            echo a2 | fails_with . klamm produce t $at --timeout 2s -X delivery.timeout.ms=3000 -X request.timeout.ms=2000
+          fi
+          fails_with 'another program has added' eval 'wait $broker || { cat log >&2; false; }'
+          klamm consume t -e -d real/d | equals a1 b1; klamm verify real/d
+        done
+    """,
+    "a backup in an image's lower layer keeps a topic that was created again": """
+        mkdir upper work; seq 3 | klamm produce t -d d; klamm backup real/safe -d d
+        mount -t overlay -o lowerdir=real,upperdir=upper,workdir=work,redirect_dir=off overlay m
+        klamm topics delete t --execute -d d; echo new | klamm produce t -d d; klamm backup m/safe -d d
+        klamm consume t -e -d m/safe | equals new; klamm consume old.1.t -e -d m/safe | equals 1 2 3; klamm verify m/safe
+    """,
+    "a topic of a backup expires on FUSE while a reader has its segment open": """
+        bindfs real m; for topic in t u; do seq 3 | klamm produce $topic -d d; done; klamm backup m/safe -d d
+        exec 3< m/safe/t-0/00000000000000000000.log; klamm topics delete t --execute -d d
+        while [ -e m/safe/t-0 ]; do klamm backup m/safe --keep 1s -d d; done
+        exec 3<&-; klamm backup m/safe -d d; find m/safe -name '*-delete' | equals
+    """,
+    "erase names the hidden file in which FUSE keeps a segment for its reader": """
+        bindfs real m; seq 3 | klamm produce t -d m/d
+        klamm erase t --grep 1 --execute -d m/d &> said; sed -n /fuse_hidden/p said | equals
+        exec 3< m/d/t-0/00000000000000000000.log
+        klamm erase t --grep 2 --execute -d m/d &> said; grep 'fuse_hidden.*until its readers have ended' said
+    """,
     "a user who does not own the files compacts, erases, keeps a cursor and serves TLS": """
         bindfs --force-user=0 --perms=a+rwX real m
         klamm() { setpriv --reuid 65534 --regid 65534 --clear-groups klamm "$@"; }
