@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
 use klamm_storage::{DirKind, PartitionDir};
-use klamm_types::{METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid};
+use klamm_types::{METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid, abbreviated_to};
 
 use super::finding::{Finding, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded};
@@ -416,14 +416,10 @@ impl<'a> CrossCheck<'a> {
             }
         }
         for (directory, partitions) in absent {
-            let others = match partitions.len() - 1 {
-                0 => String::new(),
-                more => format!(" and {more} more"),
-            };
             let what = format!(
-                "the node's log directory with directory.id {directory} is not among the given ones: partition {}{others} \
+                "the node's log directory with directory.id {directory} is not among the given ones: partition {} \
                 cannot be checked",
-                partitions[0]
+                abbreviated_to(1, partitions.iter())
             );
             let finding = Finding::damage(first.path(), what, Remedy::Manual(ADVICE));
             self.push(first, finding.with_severity(Severity::Note));
