@@ -238,11 +238,20 @@ class TieredConvergence(Convergence):
     cluster: TieredCluster
     topic_flags = tuple(flags("--config", ["remote.storage.enable=true", "segment.ms=3000"]))
 
+    def __init__(self, cluster: Cluster) -> None:
+        super().__init__(cluster)
+        self.tiered: set[str] = set()
+
+    def tiered_lines(self) -> set[str]:
+        """Reads only the new segments. There is one more each second, so reading all would make every phase longer than the last."""
+        read = ("consume", TOPIC, "-e", "--cursor", self.folder / "tier.cursor", "-d", self.cluster.store.url("chaos"))
+        self.tiered.update(self.cluster.machine.run(*read)[1].decode().split())
+        return self.tiered
+
     def await_all(self) -> None:
         lines = {str(number) for number in range(self.written)}
         super().await_all()
-        read = ("consume", TOPIC, "-e", "-d", self.cluster.store.url("chaos"))
-        self.until("the tier has every line", lambda: lines <= set(self.cluster.machine.run(*read)[1].decode().split()))
+        self.until("the tier has every line", lambda: lines <= self.tiered_lines())
 
 
 def faults_lose_nothing(world: World, store: Store) -> None:
