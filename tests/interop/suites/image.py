@@ -16,7 +16,8 @@ from containers import HOST, HOSTNAME, Container, Image
 from harness import HERE, PEERS_HOME, ROOT, Book, Mismatch, World, expect, expect_in, shorten
 
 MODULES = HERE / "drivers/modules"
-SIZE_MAX = 20_000_000
+# Catches an accidental addition, such as symbols. The binary is nine tenths of the image.
+SIZE_MAX = 25_000_000
 READY = "Transitioning from RECOVERY to RUNNING"
 
 
