@@ -1,4 +1,4 @@
-//! A bash session in a temporary directory, with the built `klamm` on its `PATH`.
+//! A bash session in a temporary directory, with the built `klamm` on its `PATH`, or the one that `KLAMM_IN_EXAMPLES` names.
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -31,7 +31,8 @@ impl Shell {
     /// Commands without `-b` connect to `bootstrap` instead of the default port.
     pub fn start(bootstrap: &str) -> Self {
         let directory = tempfile::tempdir().unwrap();
-        let binaries = Path::new(KLAMM).parent().unwrap();
+        let binary = env::var("KLAMM_IN_EXAMPLES").unwrap_or_else(|_| KLAMM.to_owned());
+        let binaries = Path::new(&binary).parent().unwrap();
         let mut bash = Command::new("bash")
             .args(["-o", "pipefail"])
             .current_dir(directory.path())
