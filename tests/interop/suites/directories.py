@@ -29,13 +29,25 @@ def kafka_refused_while_klamm_runs(world):
     (folder).mkdir()
     klamm = KlammBroker(folder / "1")
     world.running.append(klamm)
+    klamm_out("produce", "t", "-b", klamm.bootstrap, given=b"kept\n")
     done = subprocess.run([KAFKA, "start", folder, "--port", str(free_ports(2)), "--standalone", "--adopt"], capture_output=True, text=True)
     if done.returncode == 0:
         subprocess.run([KAFKA, "kill", folder], check=False)
         raise Mismatch("Apache Kafka started on a directory that klamm holds")
     expect_in("Kafka says why", "lock", (folder / "1.out").read_text().lower())
+    # Kafka appends to the metadata log before it tries the lock, so klamm must not write there again until it is restarted.
+    segment = folder / "1/__cluster_metadata-0/00000000000000000000.log"
+    extended = segment.read_bytes()
+    run_klamm("topics", "create", "early", "--timeout", "3s", "-b", klamm.bootstrap)
+    klamm.process.kill()
+    klamm.process.wait()
+    expect("Kafka's batches are not overwritten", segment.read_bytes().startswith(extended), True)
+    klamm = KlammBroker(folder / "1")
+    world.running.append(klamm)
+    expect("the earlier record", klamm_out("consume", "t", "-e", "-b", klamm.bootstrap), b"kept\n")
     world.client("confluent", klamm.bootstrap).admin(topic="still-alive")
     klamm.stop()
+    klamm_out("verify", folder / "1")
 
 
 def read_all(world, bootstrap, topics):
