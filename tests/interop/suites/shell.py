@@ -7,6 +7,7 @@ import math
 import os
 import random
 import re
+import shlex
 import subprocess
 from pathlib import Path
 
@@ -56,6 +57,25 @@ def ships_through_logrotate(folder: Path, to: tuple[str, ...], rotation: str, fo
             expect("the follower's exit code", follower.wait(60), 0)
     klamm_out(*ship, "--resume")
     expect("the lines after another run", read(folder.name, to), lines)
+
+
+def ships_before_the_compression(folder: Path, rotation: str) -> None:
+    """logrotate runs its script between the rotation and the compression, where a run from cron can also fall."""
+    folder.mkdir()
+    log, to = folder / "app.log", ("-d", str(folder / "data"))
+    log.touch()
+    ship = ["produce", "t", str(log), "--resume", *to]
+    script = f"echo late >> {log}.1; {shlex.join([klamm(), *ship])}"
+    (folder / "rotate.conf").write_text(f"{log} {{\nrotate 20\n{rotation}\ncompress\npostrotate\n{script}\nendscript\n}}\n")
+    klamm_out(*ship)
+    lines: list[str] = []
+    for step in range(4):
+        new = [f"{step} {number}" for number in range(1 + step % 2 * 400)]
+        log.write_text("".join(line + "\n" for line in new))
+        lines += [*new, "late"]
+        subprocess.run([peer("logrotate"), "--force", "--state", folder / "state", folder / "rotate.conf"], check=True)
+    klamm_out(*ship)
+    expect("the lines", read("t", to), lines)
 
 
 def refuses_without_positions(folder: Path, to: tuple[str, ...]) -> None:
@@ -127,6 +147,9 @@ def cases(world: World, book: Book) -> None:
     for seed in world.some(range(10), 1):
         book.case(f"count answers as DuckDB does, seed {seed}", answers_as_duckdb_does, world.folder / f"table-{seed}", seed)
     book.case("the manual's pipes into DuckDB, Parquet and pandas work", runs_the_examples_of_the_manual, world.folder / "analysis")
+    for rotation in ("create", "copytruncate"):
+        book.case(f"a run between logrotate's {rotation} and its compression doubles no line", ships_before_the_compression,
+                  world.folder / f"before-compression-{rotation}", rotation)
     kafka = world.broker("kafka")
     for kind, to in (("directory", ("-d", str(directory))), ("kafka", ("-b", kafka.bootstrap))):
         for rotation in world.some(ROTATIONS, 2):

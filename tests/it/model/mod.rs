@@ -224,11 +224,6 @@ fn each_line_of_a_log_file_arrives_once_in_a_sample_of_histories() {
 }
 
 #[test]
-fn equal_rotated_files_in_a_copied_volume_are_not_skipped_in_silence() {
-    run_cases::<log_files::Plan>(log_files::run, [1_798_603_157_903].into_iter(), Duration::MAX);
-}
-
-#[test]
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn each_line_of_a_log_file_arrives_once_in_a_long_run() {
     run_long::<log_files::Plan>(log_files::run);

@@ -406,7 +406,10 @@ impl Draft<'_> {
                 if is_next && is_current(position, root) {
                     return true;
                 }
-                (is_recompressed || (is_next && is_compression)) && !has_other_time(candidate, position)
+                // logrotate gives a compressed file the time that the log had before it was copied or renamed.
+                let is_earlier = candidate.file.stamp.is_no_later_than(position.stamp);
+                (is_recompressed || (is_next && is_compression))
+                    && (is_earlier || !has_other_time(candidate, position))
             };
             let earlier = free
                 .iter()

@@ -22,3 +22,17 @@ pub(super) fn run(steps: &[steps::Step], _: Option<&str>) -> Option<Failure> {
     let title = format!("with {scheme:?}: {}", violation.summary());
     Some(Failure { violation, script: world.shell.script(), steps_run, title })
 }
+
+#[test]
+fn equal_rotated_files_in_a_copied_volume_are_not_skipped_in_silence() {
+    use steps::Step::{CopyVolume, Program, Rotate, Ship, Write};
+    let write = |lines| Write { lines, is_cut: false };
+    let rotate = || Rotate { cuts_to_size: false };
+    let history = [
+        vec![Program(steps::Scheme::NumbersCompressed, steps::Voice::Banner(1))],
+        vec![write(100), Ship, rotate(), write(1), Ship, rotate(), Ship],
+        vec![write(1), rotate(), write(1), rotate(), write(1), rotate()],
+        vec![write(100), CopyVolume { keeps_times: false }, rotate()],
+    ];
+    assert_eq!(run(&history.concat(), None).map(|failure| failure.title), None);
+}

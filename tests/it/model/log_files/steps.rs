@@ -15,6 +15,8 @@ pub enum Scheme {
     /// As the kubelet does it: dates, and a temporary file.
     DatesStreamed,
     CopyTruncate,
+    /// As logrotate does it: the compressed file gets the time of the log, which is earlier than that of the copy.
+    CopyTruncateCompressed,
     /// Each file is filled with zeros first, and sometimes cut to size in the end.
     Preallocated,
     /// A file for each job, which a pattern matches.
@@ -86,6 +88,7 @@ impl ReferenceStateMachine for Plan {
                 NumbersStreamed,
                 DatesStreamed,
                 CopyTruncate,
+                CopyTruncateCompressed,
                 Preallocated,
                 Jobs,
                 Link,

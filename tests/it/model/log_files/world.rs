@@ -67,8 +67,10 @@ impl World {
             is_named: false,
             // A file that is truncated and begins as before looks like one that is still to be truncated, and equal files that
             // have all been replaced look like a copied volume.
-            is_in_doubt: matches!(scheme, Scheme::CopyTruncate | Scheme::NumbersStreamed)
-                && voice != Voice::Unique,
+            is_in_doubt: matches!(
+                scheme,
+                Scheme::CopyTruncate | Scheme::CopyTruncateCompressed | Scheme::NumbersStreamed
+            ) && voice != Voice::Unique,
             has_moved: false,
         }
     }
@@ -218,7 +220,9 @@ impl World {
         let gz = if times > 1 { ".gz" } else { "" };
         Some(match self.scheme {
             Scheme::Numbers | Scheme::CopyTruncate | Scheme::Preallocated => format!("l/app.log.{times}"),
-            Scheme::NumbersCompressed | Scheme::NumbersStreamed => format!("l/app.log.{times}{gz}"),
+            Scheme::NumbersCompressed | Scheme::NumbersStreamed | Scheme::CopyTruncateCompressed => {
+                format!("l/app.log.{times}{gz}")
+            }
             Scheme::DatesStreamed => format!("l/app.log.20260101-{}{gz}", 100_000 + index),
             Scheme::Log4j => format!("l/app-{times}.log"),
             Scheme::Svlogd => format!("l/@4000000{}.s", 10 + index),
@@ -231,6 +235,12 @@ impl World {
         let line = match (self.scheme, new.strip_suffix(".gz").filter(|_| !old.ends_with(".gz"))) {
             _ if old == new => return Ok(()),
             (Scheme::CopyTruncate, _) if times == 1 => format!("cp {old} {new}"),
+            (Scheme::CopyTruncateCompressed, _) if times == 1 => {
+                format!("touch -r {old} written; {NEXT_TICK}; cp {old} {new}")
+            }
+            (Scheme::CopyTruncateCompressed, Some(_)) => {
+                format!("gzip < {old} > {new}; touch -r written {new}; rm {old}")
+            }
             (Scheme::NumbersCompressed, Some(plain)) => format!("mv {old} {plain}; gzip {plain}"),
             (_, Some(plain)) => {
                 format!("{NEXT_TICK}; gzip < {old} > {plain}.tmp; mv {plain}.tmp {new}; rm {old}")
