@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::retention::NO_DELAY;
 use super::{SERVE, Scene, TIERED, User, lines, manifest_of, serve};
-use crate::support::{Process, Server, eventually_blocking, run};
+use crate::support::{Process, Server, eventually_blocking, run, run_with_input};
 
 /// Only sealed segments are uploaded, and they stay on the disk.
 const CREATE: &str =
@@ -221,6 +221,25 @@ fn no_run_is_complete_while_the_tier_lacks_an_object() {
         assert_eq!(in_bucket(&scene, "t"), lines(0..205));
         back_up(&scene);
     }
+}
+
+#[test]
+fn no_run_is_complete_while_the_tier_lacks_an_index() {
+    let scene = Scene::with("");
+    // Only the index of a large segment gets an object of its own.
+    scene.run(&CREATE.replace("4096", "20000000")).succeeded();
+    let line = "x".repeat(70_000) + "\n";
+    run_with_input(&mut scene.user().command("produce t -X batch.size=1"), line.repeat(300)).succeeded();
+    await_uploads(&scene);
+    back_up(&scene);
+    scene
+        .bucket
+        .store
+        .lock()
+        .objects
+        .retain(|key, _| !(key.starts_with("p/tiered/") && key.ends_with(".index")));
+    let error = scene.run("backup s3://b/p").failed(1);
+    assert!(error.contains("t-0 is incomplete: the tier lacks an object of offsets 0 to"), "{error}");
 }
 
 #[test]
