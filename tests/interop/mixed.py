@@ -144,7 +144,9 @@ class MixedCluster(Cluster):
         return MixedNode(self, number, self.first)
 
     def start(self, seconds: float = PATIENCE) -> None:
-        common = [*self.settings, *self.quorum_settings(), *self.security_settings()]
+        # On two busy cores, six JVMs can take longer to start than the minute that Kafka allows by default.
+        registration = f"initial.broker.registration.timeout.ms={PATIENCE * 1000}"
+        common = [registration, *self.settings, *self.quorum_settings(), *self.security_settings()]
         for node in self.nodes.values():
             node.properties.write_text("".join(f"{line}\n" for line in [*self.node_settings(node), *common]))
         self.first.format(list(self.nodes.values()), is_first=True)

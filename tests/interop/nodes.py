@@ -200,6 +200,12 @@ class Node:
             self.process.send_signal(signal.SIGCONT)
         self.is_paused = False
 
+    def exit_report(self) -> str:
+        """For a node that has ended by itself. Java's stack frames are left out, because they would displace the cause."""
+        log = re.sub(r"^\tat .*\n", "", tail(self.out, 100_000), flags=re.MULTILINE)
+        code, free_mib = self.process and self.process.returncode, shutil.disk_usage(self.place).free >> 20
+        return f"node {self.number} ended by itself, exit {code}, with {free_mib} MiB free: {log[-2_000:]}"
+
     def fill(self, left=0):
         """Leaves so many bytes free. Done again while it is full, since a node may delete something."""
         self.is_filled = True
@@ -282,7 +288,7 @@ class Cluster:
         for node in [self.nodes[number] for number in numbers or self.nodes]:
             wait_until(f"node {node.number} is ready; {tail(node.out)}", lambda node=node: node.ready.is_set() or not node.is_running(), seconds)
             if not node.is_running():
-                raise Mismatch(f"node {node.number} ended by itself ({node.process and node.process.returncode}): {tail(node.out)}")
+                raise Mismatch(node.exit_report())
 
     def run(self, *args, given=None, seconds=60, bootstrap=None):
         """One of our commands among the clients: exit code, stdout, stderr."""

@@ -243,8 +243,7 @@ class Storm:
         """Whoever ended without being told is a finding, and is started again."""
         for node in self.cluster.nodes.values():
             if not node.is_running():
-                code = node.process.returncode if node.process else None
-                self.wrong.append(f"node {node.number} ended by itself, exit {code}: {tail(node.out, 2_000)}")
+                self.wrong.append(node.exit_report())
                 node.start()
 
     def others(self, number):
@@ -459,7 +458,7 @@ class Mover(threading.Thread):
 
 def mixed_cluster(folder, count, settings, **options):
     """Kafka formats the directories, with dynamic voters so that a wiped one can get its vote back. Every other node runs klamm."""
-    settings = [*settings, "log.cleaner.dedupe.buffer.size=4194304", f"initial.broker.registration.timeout.ms={PATIENCE * 1000}"]
+    settings = [*settings, "log.cleaner.dedupe.buffer.size=4194304"]
     cluster = MixedCluster(folder, KAFKA, Layout(voters="dynamic"), count, settings, **options)
     for node in list(cluster.nodes.values())[1::2]:
         node.program = KLAMM
@@ -472,7 +471,9 @@ def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster,
     print(f"        seed {seed}", flush=True)
     rng = random.Random(seed)
     folder = Path(os.environ.get("CHAOS_KEEP", world.folder)) / f"chaos-{title}-{seed}"
-    cluster = make_cluster(folder, count, settings=SETTINGS, disk_mib=int(os.environ.get("CHAOS_DISK_MIB", "512")))
+    # A disk gets about 10 MiB a minute, and a hundred faults can take an hour.
+    disk_mib = int(os.environ.get("CHAOS_DISK_MIB", "512" if world.sample else "2048"))
+    cluster = make_cluster(folder, count, settings=SETTINGS, disk_mib=disk_mib)
     clients = None
     try:
         for missing, why in (("partitions of the network", cluster.why_no_networks), ("full disks", cluster.why_no_disks)):

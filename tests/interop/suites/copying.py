@@ -386,7 +386,7 @@ class Storm:
     def look_after(self) -> None:
         for node in self.cluster.nodes.values():
             if node.process is not None and not node.is_running():
-                self.wrong.append(f"node {node.number} ended by itself, exit {node.process.returncode}: {tail(node.out, 2_000)}")
+                self.wrong.append(node.exit_report())
                 node.start()
         for copier in self.copiers:
             if copier.process is None:
