@@ -99,6 +99,17 @@ CASES = {
         klamm consume Web -e -d m/safe | equals Web
         serve -d m/d --tls; echo c | fails_with 'has no sockets' klamm produce web -d m/d --timeout 1s; stop
     """,
+    "a shipper names an unsent file that has the inode of a deleted one, with and without birth times": """
+        for inode_size in 256 128; do
+          truncate -s 16M image; mkfs.ext4 -qF -I $inode_size image; mount -o loop image m
+          ship() { klamm produce t --resume m/app.log -d real/$inode_size 2> messages; }
+          rotate() { mv m/app.log m/2026-01-$1-app.log; echo after $1 > m/app.log; }
+          echo first > m/app.log; ship; rotate 10; ship
+          inode=$(stat -c %i m/2026-01-10-app.log); rm m/2026-01-10-app.log; rotate 11; rotate 12
+          stat -c %i m/2026-01-12-app.log | equals $inode
+          ship; grep '2026-01-12-app.log is not sent' messages; umount m
+        done
+    """,
     "ramfs, which reports no size, is not full": """
         mount -t ramfs ramfs m; seq 2 | klamm produce t -d m/d; klamm consume t -e -d m/d | equals 1 2
     """,

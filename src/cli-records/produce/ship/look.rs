@@ -15,7 +15,7 @@ use super::new_files::{Decision, Surroundings};
 use super::notice::Notice;
 use super::position::{Family, Position};
 use super::resemblance::{self, SentFiles};
-use super::siblings::{self, Missed};
+use super::siblings::{self, KnownFiles, Missed};
 use super::store::Stored;
 
 /// A file that comes back within this time is not sent again.
@@ -420,6 +420,17 @@ impl<'a> Looking<'a> {
         })
     }
 
+    fn known_files(&self, listing: &Listing) -> KnownFiles {
+        let others = self.stored.families.iter().filter(|(root, _)| !listing.contains_key(*root));
+        let families = self.look.families.iter().map(|it| &it.family).chain(others.map(|(_, family)| family));
+        let present =
+            families.flat_map(|it| it.positions.values()).filter(|it| it.missing_since_ms.is_none());
+        KnownFiles {
+            listed: listing.values().flat_map(Listed::inodes).collect(),
+            with_positions: present.map(|it| (it.stamp.inode, it.stamp.created_ns)).collect(),
+        }
+    }
+
     fn add_siblings(&mut self, listing: &Listing, unlisted: &mut HashMap<PathBuf, Vec<Found>>) {
         let mut targets = BTreeMap::<&Path, BTreeSet<(i64, &Path)>>::new();
         let mut renamed = Vec::new();
@@ -442,11 +453,7 @@ impl<'a> Looking<'a> {
         if targets.is_empty() && renamed.is_empty() && self.unaccounted.is_empty() {
             return;
         }
-        let families = self.look.families.iter().map(|it| &it.family).chain(self.stored.families.values());
-        let with_positions =
-            families.flat_map(|it| it.positions.values()).filter(|it| it.missing_since_ms.is_none());
-        let listed = listing.values().flat_map(Listed::inodes);
-        let known: HashSet<u64> = with_positions.map(|position| position.stamp.inode).chain(listed).collect();
+        let known = self.known_files(listing);
         let mut missed: Vec<Missed> =
             targets.values().filter_map(|targets| siblings::of_link(targets, &known)).collect();
         for (root, found) in renamed {
@@ -457,7 +464,8 @@ impl<'a> Looking<'a> {
         for (root, position) in &self.unaccounted {
             let Some(directory) = root.parent() else { continue };
             let beside = unlisted.entry(directory.to_owned());
-            let beside = beside.or_insert_with(|| unlisted_files(directory, &known, self.shipping.is_text));
+            let beside =
+                beside.or_insert_with(|| unlisted_files(directory, &known.listed, self.shipping.is_text));
             missed.extend(siblings::of_lost(root, position.stamp, beside, &known));
             equal.extend(siblings::with_content_of(position, beside, &known));
         }

@@ -14,6 +14,19 @@ use super::position::{Position, Stamp};
 const NUMBER: &str = "[0-9]*";
 const WORD: &str = "[A-Z]*";
 
+/// The files that are listed or have a position.
+pub(super) struct KnownFiles {
+    pub(super) listed: HashSet<u64>,
+    /// Inodes with their birth times, because a new file may have got the inode of a deleted one.
+    pub(super) with_positions: HashSet<(u64, Option<u64>)>,
+}
+
+impl KnownFiles {
+    fn contains(&self, stamp: Stamp) -> bool {
+        self.listed.contains(&stamp.inode) || self.with_positions.contains(&(stamp.inode, stamp.created_ns))
+    }
+}
+
 /// Files that are not sent, the oldest first, and a pattern that matches them.
 pub(super) struct Missed {
     pub(super) paths: Vec<PathBuf>,
@@ -33,12 +46,12 @@ impl Missed {
 pub(super) fn with_content_of(
     lost: &Position,
     beside: &[Found],
-    known: &HashSet<u64>,
+    known: &KnownFiles,
 ) -> Vec<(PathBuf, String)> {
     let has_it = |file: &&Found| {
         lost.has_sent()
             && file.stamp.modified_ns >= lost.stamp.kept_times()[1]
-            && !known.contains(&file.stamp.inode)
+            && !known.contains(file.stamp)
             && file.has(lost).unwrap_or(false)
     };
     let reason = format!(
@@ -49,12 +62,12 @@ pub(super) fn with_content_of(
     beside.iter().filter(has_it).map(|file| (file.path.clone(), reason.clone())).collect()
 }
 
-/// The siblings of the files to which `root` has been `renamed`. `known` has the inodes that have positions.
+/// The siblings of the files to which `root` has been `renamed`.
 pub(super) fn of_renamed(
     root: &Path,
     renamed: &[&Found],
     beside: &[Found],
-    known: &HashSet<u64>,
+    known: &KnownFiles,
 ) -> Vec<Missed> {
     let (Some(directory), Some(name)) = (root.parent(), root.file_name().and_then(|name| name.to_str()))
     else {
@@ -85,7 +98,7 @@ pub(super) fn of_renamed(
 }
 
 /// The files that may have been made of `root` since it was `last_seen`, by a rotation that has left no other trace.
-pub(super) fn of_lost(root: &Path, last_seen: Stamp, beside: &[Found], known: &HashSet<u64>) -> Vec<Missed> {
+pub(super) fn of_lost(root: &Path, last_seen: Stamp, beside: &[Found], known: &KnownFiles) -> Vec<Missed> {
     let name = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     let current = fs::metadata(root).ok().map(|metadata| Stamp::of(&metadata));
     // The file of a second program was there before, or has changed after this one.
@@ -101,7 +114,7 @@ pub(super) fn of_lost(root: &Path, last_seen: Stamp, beside: &[Found], known: &H
 }
 
 /// The siblings of the files to which one link has pointed. Each of those `targets` has the time of its oldest file.
-pub(super) fn of_link(targets: &BTreeSet<(i64, &Path)>, known: &HashSet<u64>) -> Option<Missed> {
+pub(super) fn of_link(targets: &BTreeSet<(i64, &Path)>, known: &KnownFiles) -> Option<Missed> {
     let ((since_ns, first), (_, last)) = targets.first().zip(targets.last())?;
     let pattern = common_pattern(first, last).filter(|_| first != last)?;
     let matcher = glob::Pattern::new(&pattern).ok()?;
@@ -117,12 +130,10 @@ pub(super) fn of_link(targets: &BTreeSet<(i64, &Path)>, known: &HashSet<u64>) ->
 fn unsent(
     mut files: Vec<(PathBuf, Stamp)>,
     since_ns: i64,
-    known: &HashSet<u64>,
+    known: &KnownFiles,
     pattern: String,
 ) -> Option<Missed> {
-    files.retain(|(_, stamp)| {
-        stamp.size > 0 && stamp.modified_ns >= since_ns && !known.contains(&stamp.inode)
-    });
+    files.retain(|(_, stamp)| stamp.size > 0 && stamp.modified_ns >= since_ns && !known.contains(*stamp));
     files.order_by_key(|(_, stamp)| stamp.modified_ns);
     (!files.is_empty()).then(|| Missed { paths: files.into_iter().map(|(path, _)| path).collect(), pattern })
 }
