@@ -206,8 +206,9 @@ impl World {
             let Some(old) = self.files[index].path.take() else { continue };
             if count - index > KEPT_FILES && self.files[index].is_shipped {
                 self.shell.must(&format!("rm {old}"))?;
-                // A file that gets its name and begins with all its lines looks like an edited version of it.
-                self.is_in_doubt |= self.scheme == Scheme::Log4j && self.voice != Voice::Unique;
+                // A file that takes its place and begins with all its lines looks like a longer version of it.
+                self.is_in_doubt |= matches!(self.scheme, Scheme::Log4j | Scheme::NumbersCompressed)
+                    && self.files[index].lines.iter().all(|line| line.starts_with("common"));
                 continue;
             }
             let new = self.rotated_name(index, count - index).unwrap_or_else(|| old.clone());
