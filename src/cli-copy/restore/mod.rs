@@ -153,12 +153,15 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Target::Dir(dir) = args.connection.target()? {
         check_target(&args.directory, &dir)?;
     }
-    let bucket = is_bucket.then(|| output.findings().locate(&args.directory));
-    let outcome = match (&bucket, &args.connection.dir) {
-        (Some(bucket), Some(dir)) if download::applies(args, bucket, dir) => {
-            download::run(args, bucket, dir, output)
-        }
-        _ => block_on(WORKER_THREADS, restore(args, until, output)),
+    let download = args
+        .connection
+        .dir
+        .as_ref()
+        .filter(|_| is_bucket)
+        .map(|dir| (output.findings().locate(&args.directory), dir));
+    let outcome = match download.filter(|(source, dir)| download::applies(args, source, dir)) {
+        Some((source, dir)) => download::run(args, &source, dir, output),
+        None => block_on(WORKER_THREADS, restore(args, until, output)),
     };
     match outcome {
         Err(error) if contents::is_damage(&error) => {
