@@ -296,7 +296,7 @@ found! {
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
     kafka_6361_kip_279_a_single_look_for_the_divergence_is_found: Flaw::AsksOnce, "were committed";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
-    kafka_7415_a_leader_without_an_epochs_start_is_found: Flaw::NotesNoEpochStart, "were committed";
+    kafka_7415_a_leader_without_an_epochs_start_is_found: Flaw::NotesNoEpochStart, "do not come together";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
     kafka_14139_kip_903_indistinguishable_broker_incarnations_are_found: Flaw::IgnoresBrokerEpochs, "were committed";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
