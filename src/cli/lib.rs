@@ -11,6 +11,7 @@ mod embedded;
 pub mod flag_aliases;
 mod help;
 pub mod manual;
+mod parsing;
 pub mod registry;
 mod scripts;
 pub mod serve;
@@ -20,7 +21,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::ErrorKind;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use klamm_cli_admin::{
@@ -31,7 +32,7 @@ use klamm_cli_base::args::Timeout;
 use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
 use klamm_cli_base::output::Output;
 pub use klamm_cli_base::process::Allocator;
-use klamm_cli_base::{UNOPTIMIZED, buckets, directory};
+use klamm_cli_base::{buckets, directory};
 use klamm_cli_copy::{backup, mirror, restore, tier};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
@@ -39,6 +40,8 @@ use klamm_cli_records::{audit, consume, count, erase, get, pipe, produce, tail, 
 use klamm_client::ClientError;
 use klamm_observe::printable;
 use klamm_storage::disk::{raise_open_files_limit, restore_open_files_limit};
+
+use crate::parsing::print_clap;
 
 /// Apache Kafka's core as one Unix program.
 ///
@@ -191,8 +194,8 @@ fn without_dir(command: clap::Command, path: &[&str]) -> clap::Command {
 
 /// Runs the command in `args`, which start with the program name, and returns its exit code.
 pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let line = scripts::expand_script_name(args.into_iter().collect());
-    let matches = match parse(&line) {
+    let mut output = Output::new();
+    let matches = match parsing::parse(args.into_iter().collect(), &mut output) {
         Ok(matches) => matches,
         Err(error) => return print_clap(error),
     };
@@ -203,7 +206,6 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     raise_open_files_limit();
     klamm_net::credential_program::prepare_with(restore_open_files_limit);
     klamm_cli_base::embedded::install(embedded::start);
-    let mut output = Output::new();
     if !matches!(matches.subcommand_name(), Some("backup")) {
         buckets::set_patience(timeout_of(&matches), buckets::READER_GRACE);
     }
@@ -241,41 +243,6 @@ fn timeout_of(matches: &ArgMatches) -> Option<Duration> {
     }
     let plain = matches.try_get_one::<Duration>("timeout").ok()?.copied();
     plain.filter(|_| matches.value_source("timeout") == Some(ValueSource::CommandLine))
-}
-
-/// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.
-fn parse(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
-    let error = match attempt(Cli::command(), line) {
-        Ok(matches) => return Ok(matches),
-        Err(error) => error,
-    };
-    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) {
-        return Err(help_for(line).unwrap_or(error));
-    }
-    if !error.use_stderr() {
-        return Err(error);
-    }
-    // Aliases and the text of an error need the whole tree.
-    let tree = command();
-    let translated = flag_aliases::translate(&tree, line)?;
-    let line = translated.as_deref().unwrap_or(line);
-    attempt(tree, line).map_err(|error| match error.kind() {
-        ErrorKind::DisplayHelp => help_for(line).unwrap_or(error),
-        _ => error,
-    })
-}
-
-fn attempt(tree: clap::Command, line: &[OsString]) -> Result<ArgMatches, clap::Error> {
-    let line = flag_aliases::with_tail_habits(&tree, line);
-    tree.try_get_matches_from(line)
-}
-
-/// The help that `line` asks for. Other command lines are spared the work of laying it out.
-fn help_for(line: &[OsString]) -> Option<clap::Error> {
-    let is_short = line.iter().any(|word| word == "-h");
-    let tree = help::with_overview(command(), is_short);
-    let tree = if is_short { help::with_summaries(tree) } else { help::with_whole_examples(tree, line) };
-    attempt(tree, line).err()
 }
 
 /// Prints an error if it needs a message, and returns its exit code.
@@ -319,31 +286,4 @@ fn as_clap_error(matches: &ArgMatches, message: &str) -> clap::Error {
     // An error in a pattern is shown on a line below the pattern.
     let lines: Vec<_> = message.lines().map(printable).collect();
     command.error(ErrorKind::ValueValidation, lines.join("\n"))
-}
-
-/// Prints clap's error with control characters escaped and misleading tips removed.
-fn print_clap(mut error: clap::Error) -> ExitCode {
-    let context: Vec<_> = error.context().map(|(kind, value)| (kind, value.clone())).collect();
-    for (kind, value) in context {
-        match value {
-            ContextValue::String(text) => {
-                error.insert(kind, ContextValue::String(printable(&text).into_owned()));
-            }
-            // An unknown flag is never meant as a value.
-            ContextValue::StyledStrs(mut tips) if kind == ContextKind::Suggested => {
-                tips.retain(|tip| !tip.to_string().contains("as a value"));
-                error.remove(kind);
-                if !tips.is_empty() {
-                    error.insert(kind, ContextValue::StyledStrs(tips));
-                }
-            }
-            _ => {}
-        }
-    }
-    // If printing fails, there is nowhere to report that.
-    let _ = error.print();
-    if let Some(note) = UNOPTIMIZED.filter(|_| error.kind() == ErrorKind::DisplayVersion) {
-        Output::new().info(note);
-    }
-    if error.use_stderr() { Exit::Usage.into() } else { Exit::Done.into() }
 }

@@ -1,0 +1,76 @@
+//! From the words of a command line to its arguments, or to clap's error or help.
+
+use std::ffi::OsString;
+use std::process::ExitCode;
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::{ArgMatches, CommandFactory};
+use klamm_cli_base::UNOPTIMIZED;
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_observe::printable;
+
+use crate::{Cli, command, flag_aliases, help, scripts};
+
+/// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.
+pub(crate) fn parse(args: Vec<OsString>, _output: &mut Output) -> Result<ArgMatches, clap::Error> {
+    let line = &scripts::expand_script_name(args);
+    let error = match attempt(Cli::command(), line) {
+        Ok(matches) => return Ok(matches),
+        Err(error) => error,
+    };
+    if matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand) {
+        return Err(help_for(line).unwrap_or(error));
+    }
+    if !error.use_stderr() {
+        return Err(error);
+    }
+    // Aliases and the text of an error need the whole tree.
+    let tree = command();
+    let translated = flag_aliases::translate(&tree, line)?;
+    let line = translated.as_deref().unwrap_or(line);
+    attempt(tree, line).map_err(|error| match error.kind() {
+        ErrorKind::DisplayHelp => help_for(line).unwrap_or(error),
+        _ => error,
+    })
+}
+
+fn attempt(tree: clap::Command, line: &[OsString]) -> Result<ArgMatches, clap::Error> {
+    let line = flag_aliases::with_tail_habits(&tree, line);
+    tree.try_get_matches_from(line)
+}
+
+/// The help that `line` asks for. Other command lines are spared the work of laying it out.
+fn help_for(line: &[OsString]) -> Option<clap::Error> {
+    let is_short = line.iter().any(|word| word == "-h");
+    let tree = help::with_overview(command(), is_short);
+    let tree = if is_short { help::with_summaries(tree) } else { help::with_whole_examples(tree, line) };
+    attempt(tree, line).err()
+}
+
+/// Prints clap's error with control characters escaped and misleading tips removed.
+pub(crate) fn print_clap(mut error: clap::Error) -> ExitCode {
+    let context: Vec<_> = error.context().map(|(kind, value)| (kind, value.clone())).collect();
+    for (kind, value) in context {
+        match value {
+            ContextValue::String(text) => {
+                error.insert(kind, ContextValue::String(printable(&text).into_owned()));
+            }
+            // An unknown flag is never meant as a value.
+            ContextValue::StyledStrs(mut tips) if kind == ContextKind::Suggested => {
+                tips.retain(|tip| !tip.to_string().contains("as a value"));
+                error.remove(kind);
+                if !tips.is_empty() {
+                    error.insert(kind, ContextValue::StyledStrs(tips));
+                }
+            }
+            _ => {}
+        }
+    }
+    // If printing fails, there is nowhere to report that.
+    let _ = error.print();
+    if let Some(note) = UNOPTIMIZED.filter(|_| error.kind() == ErrorKind::DisplayVersion) {
+        Output::new().info(note);
+    }
+    if error.use_stderr() { Exit::Usage.into() } else { Exit::Done.into() }
+}
