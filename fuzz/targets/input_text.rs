@@ -13,7 +13,7 @@ use klamm_cli_base::partitions::Partitions;
 use klamm_client::{Bootstrap, Partitioner};
 use klamm_config::{BrokerConfig, Layers, properties};
 use klamm_record::TimestampType;
-use klamm_types::{ByteSize, TopicName, TopicPartition, Uuid, parse_duration};
+use klamm_types::{ByteSize, Period, TopicName, TopicPartition, Uuid};
 use libfuzzer_sys::fuzz_target;
 
 /// One of each.
@@ -116,7 +116,7 @@ fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> 
 /// What stands behind options, in files of settings and in names.
 fn arguments(text: &str) {
     let _ = (text.parse::<Partitions>(), text.parse::<Partitioner>());
-    let _ = (text.parse::<ByteSize>(), parse_duration(text), klamm_cli_base::times::try_utc(text, 1_700_000_000_000));
+    let _ = (text.parse::<ByteSize>(), text.parse::<Period>(), klamm_cli_base::times::try_utc(text, 1_700_000_000_000));
     let _ = (text.parse::<Uuid>(), Bootstrap::parse(text), parse_property(text));
     let _ = (TopicPartition::from_dir_name(text), TopicName::new(text));
 }

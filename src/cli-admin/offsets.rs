@@ -7,6 +7,7 @@ use clap::Subcommand;
 use jiff::Timestamp;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
+use klamm_cli_base::durations::refuse_ambiguous;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
@@ -143,9 +144,7 @@ const TRIM_EXPECTED: &str =
     "TOPIC[:PARTITIONS]=OFFSET is expected, OFFSET a number or 'end'; or give '--until TIME' without =OFFSET";
 
 fn parse_until(text: &str) -> Result<i64, String> {
-    if text.trim_end().strip_suffix('M').is_some_and(|rest| rest.ends_with(char::is_numeric)) {
-        return Err("M is ambiguous; m is minutes, and mo is months".to_owned());
-    }
+    refuse_ambiguous(text)?;
     let now_ms = SystemClock::new().now_ms();
     let until_ms = parse_local(text, now_ms)?;
     if until_ms > now_ms {

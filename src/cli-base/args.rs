@@ -10,9 +10,9 @@ use clap::parser::ValueSource;
 use clap::{Arg, Command};
 use klamm_client::{Bootstrap, ClientConfig, ClientOptions, Cluster};
 use klamm_directory::{require_log_directory, writing};
-use klamm_types::parse_duration;
 
 use crate::client_settings::{Properties, RegistryProperties, variable};
+use crate::durations::parse_duration;
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::java_options::JavaOptions;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use klamm_types::parse_duration;
+use crate::durations::parse_duration;
 
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Limit {

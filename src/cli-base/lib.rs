@@ -7,6 +7,7 @@ pub mod configs;
 pub mod csv;
 pub mod denial;
 pub mod directory;
+pub mod durations;
 pub mod embedded;
 pub mod exit;
 pub mod format;

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use jiff::Timestamp;
 use jiff::civil::Time;
 use jiff::fmt::temporal::Pieces;
 use jiff::tz::TimeZone;
-use jiff::{Span, Timestamp};
 use klamm_query::times::{ParsedTime, Precision, TimeParser, YEARS};
-use klamm_types::{UnitError, parse_duration};
+use klamm_types::UnitError;
 
+use crate::durations::parse_period;
 use crate::zones;
 
 const TIME_FORMS: &str = "a date (2026-01-01), a time today (09:30), both (2026-01-01T09:30:00), in UTC unless \
@@ -37,6 +38,13 @@ pub fn try_utc(text: &str, now_ms: i64) -> Option<ParsedTime> {
 /// Parses a time that is local by default. A duration counts backward.
 pub fn parse_local(text: &str, now_ms: i64) -> Result<i64, String> {
     parse_backward(text, TimeParser { local: zones::local, is_local: true }, now_ms)
+}
+
+/// Whether a later run would get another result from `parse`, which is given the current time: as for `-15m`, `09:30` and `yesterday`.
+pub fn is_relative<T: PartialEq>(now_ms: i64, parse: impl Fn(i64) -> T) -> bool {
+    // The last four days of March all have the same day a month before.
+    const LATER_MS: i64 = 5 * 86_400_000;
+    parse(now_ms) != parse(now_ms + LATER_MS)
 }
 
 fn parse_backward(given: &str, parser: TimeParser, now_ms: i64) -> Result<i64, String> {
@@ -70,7 +78,7 @@ fn parse(text: &str, parser: TimeParser, now_ms: i64) -> Option<ParsedTime> {
         return before(duration, parser, now_ms).map(Into::into);
     }
     if let Some(duration) = text.strip_prefix('+') {
-        return Some(now_ms.saturating_add(millis(parse_duration(duration).ok()?)).into());
+        return shifted(duration, 1, parser, now_ms).map(Into::into);
     }
     match text {
         "now" => Some(now_ms.into()),
@@ -126,15 +134,18 @@ fn on_recent_day(text: &str, parser: TimeParser, now_ms: i64) -> Option<ParsedTi
 
 /// The time that is `15m`, `1h30m` or `2 hours` before now.
 fn before(text: &str, parser: TimeParser, now_ms: i64) -> Option<i64> {
-    if let Ok(duration) = parse_duration(text) {
-        return Some(now_ms.saturating_sub(millis(duration)));
-    }
-    if text.contains([':', '+', '-']) {
-        return None;
-    }
+    shifted(text, -1, parser, now_ms)
+}
+
+/// `direction` is 1 for the future, and -1 for the past. Months are those of the calendar.
+fn shifted(text: &str, direction: i64, parser: TimeParser, now_ms: i64) -> Option<i64> {
+    let period = parse_period(text).ok()?;
+    let Some(span) = period.span else {
+        return Some(now_ms.saturating_add(direction * millis(period.length)));
+    };
     let zone = if parser.is_local { zones::local_or_utc().clone() } else { TimeZone::UTC };
     let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(zone);
-    Some(now.checked_sub(text.parse::<Span>().ok()?).ok()?.timestamp().as_millisecond())
+    Some(now.checked_add(span * direction).ok()?.timestamp().as_millisecond())
 }
 
 fn millis(duration: Duration) -> i64 {
@@ -164,6 +175,8 @@ mod tests {
             ("1h30m", "2026-03-30T08:30"),
             ("2 hours ago", "2026-03-30T08:00"),
             ("2d", "2026-03-28T10:00"),
+            ("2mo", "2026-01-30T11:00"),
+            ("P1Y", "2025-03-30T10:00"),
             ("now", "2026-03-30T10:00"),
             ("09:30", "2026-03-30T07:30"),
             ("9:30:15", "2026-03-30T07:30:15"),
@@ -243,6 +256,17 @@ mod tests {
         }
         for bad in ["25:00", "09:61", "09:30pm", "2027", "202701", "20271301", "0930"] {
             assert_eq!(parse_utc(bad, now).unwrap_err().expected, TIME_FORMS, "{bad}");
+        }
+    }
+
+    #[test]
+    fn a_time_is_relative_by_its_meaning() {
+        let now = parse_utc("2027-03-28T12:00Z", 0).unwrap();
+        for text in ["-1h", "@-1h", "1 hour ago", "PT1H", "-1mo", "now", "yesterday", "09:30Z"] {
+            assert!(is_relative(now, |now| parse_utc(text, now).unwrap()), "{text}");
+        }
+        for text in ["2027-01-01", "2027-01-01T09:30-01:00", "1767225600"] {
+            assert!(!is_relative(now, |now| parse_utc(text, now).unwrap()), "{text}");
         }
     }
 

@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use klamm_types::{ByteSize, parse_duration};
+use klamm_types::{ByteSize, Period};
 
 /// The suffixes of duration keys, with their units.
 const TIME_UNITS: [(&str, Duration); 6] = [
@@ -31,7 +31,9 @@ pub fn valid_units(key: &str, value: &str) -> Option<String> {
     let units = match time_unit(key) {
         _ if !has_unit || without_unit(key, value) != value => return None,
         Some((word, _)) => {
-            format!("ms, s, m (minutes), h, d and w, for a whole number of {word}. Give months as days: 180d")
+            format!(
+                "ms, s, m (minutes), h, d, w, mo (31 days) and y (366 days), for a whole number of {word}"
+            )
         }
         None if counts_bytes(key) => "B, kB, MB, GB, TB, KiB, MiB, GiB and TiB".to_owned(),
         None => return None,
@@ -49,11 +51,12 @@ fn counts_bytes(key: &str) -> bool {
 
 fn duration(key: &str, value: &str) -> Option<u64> {
     let (_, unit) = time_unit(key)?;
+    let period: Period = value.parse().ok()?;
     // A user who means a month or a million must not get a retention of one minute.
-    if value.trim_end().ends_with('M') {
+    if period.is_ambiguous {
         return None;
     }
-    let count = parse_duration(value).ok()?.div_duration_f64(*unit);
+    let count = period.length.div_duration_f64(*unit);
     let is_whole = (count - count.round()).abs() < 1e-9 * count.max(1.0);
     is_whole.then_some(count.round() as u64)
 }
@@ -72,6 +75,7 @@ mod tests {
             ("retention.ms", "7d", "604800000"),
             ("retention.ms", "1.5h", "5400000"),
             ("flush.ms", "7ms", "7"),
+            ("log.retention.hours", "1mo", "744"),
             ("log.retention.hours", "2w", "336"),
             ("offsets.retention.minutes", "1d", "1440"),
             ("retention.bytes", "1GiB", "1073741824"),

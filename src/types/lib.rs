@@ -38,5 +38,5 @@ pub use topic::{
     InvalidTopicName, METADATA_TOPIC, OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC,
     TRANSACTION_STATE_TOPIC, TopicName, TopicPartition,
 };
-pub use units::{ByteSize, UnitError, duration_of_ms, parse_duration, print_duration};
+pub use units::{ByteSize, Period, UnitError, duration_of_ms, print_duration};
 pub use uuid::{InvalidUuid, Uuid};

@@ -4,6 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 use std::time::Duration;
 
+use jiff::{Span, SpanRelativeTo};
 use thiserror::Error;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -79,14 +80,48 @@ impl fmt::Display for ByteSize {
     }
 }
 
-/// Parses `250ms`, `15m`, `1.5h`, `7d`, or `90` (seconds). Negative and overflowing values are errors.
-pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
-    let error = || UnitError {
-        given: text.to_owned(),
-        what: "duration",
-        expected: "a number with ms, s, m, h, d or w; without a unit, seconds",
-    };
-    let (number, unit) = split_unit(text.trim()).ok_or_else(error)?;
+/// A duration as users write it: `250ms`, `1.5h`, `90` (seconds), `6mo`, `1h30m`, `2 hours`, or ISO 8601's `PT15M`.
+#[derive(Debug, Clone, Copy)]
+pub struct Period {
+    /// With 31 days for a month and 366 for a year, so that a retention is never shorter than meant.
+    pub length: Duration,
+    /// The units, for a time that is counted on the calendar. `None` for a number with one of the short, fixed units.
+    pub span: Option<Span>,
+    /// Its unit is a capital `M`, which is read as minutes, but may mean months or millions.
+    pub is_ambiguous: bool,
+}
+
+impl Period {
+    /// Whether it has months or years, whose real lengths vary.
+    pub fn has_months(&self) -> bool {
+        self.span.is_some_and(|span| span.get_months() != 0 || span.get_years() != 0)
+    }
+}
+
+impl FromStr for Period {
+    type Err = UnitError;
+
+    /// Negative and overflowing values are errors.
+    fn from_str(given: &str) -> Result<Self, UnitError> {
+        let error = || UnitError {
+            given: given.to_owned(),
+            what: "duration",
+            expected: "a number with ms, s, m, h, d or w, or a whole one with mo or y; without a unit, seconds",
+        };
+        let text = given.trim();
+        if let Some(length) = fixed_length(text) {
+            return Ok(Self { length, span: None, is_ambiguous: text.ends_with('M') });
+        }
+        if text.contains([':', '+', '-']) {
+            return Err(error());
+        }
+        let span = text.replace('Y', "y").parse().map_err(|_| error())?;
+        Ok(Self { length: length_of(span).ok_or_else(error)?, span: Some(span), is_ambiguous: false })
+    }
+}
+
+fn fixed_length(text: &str) -> Option<Duration> {
+    let (number, unit) = split_unit(text)?;
     let seconds_per_unit = match unit.as_str() {
         "ns" => 1e-9,
         "us" | "µs" => 1e-6,
@@ -96,9 +131,15 @@ pub fn parse_duration(text: &str) -> Result<Duration, UnitError> {
         "h" => 3_600.0,
         "d" => 86_400.0,
         "w" => 604_800.0,
-        _ => return Err(error()),
+        _ => return None,
     };
-    Duration::try_from_secs_f64(number * seconds_per_unit).map_err(|_| error())
+    Duration::try_from_secs_f64(number * seconds_per_unit).ok()
+}
+
+fn length_of(span: Span) -> Option<Duration> {
+    let days = u64::try_from(i32::from(span.get_years()) * 366 + span.get_months() * 31).ok()?;
+    let rest = span.years(0).months(0).to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    Duration::from_secs(days * 86_400).checked_add(rest.try_into().ok()?)
 }
 
 /// Prints a duration in the largest fitting unit, with at most one decimal: `250ms`, `1.5s`, `15m`.
@@ -142,11 +183,28 @@ mod tests {
 
     #[test]
     fn durations_parse_and_print() {
-        assert_eq!(parse_duration("15m"), Ok(Duration::from_secs(900)));
-        assert_eq!(parse_duration("1.5s"), Ok(Duration::from_millis(1_500)));
-        assert_eq!(parse_duration("90"), Ok(Duration::from_secs(90)));
-        assert!(parse_duration("-1s").is_err());
-        assert!(parse_duration("soon").is_err());
+        const DAY: f64 = 86_400.0;
+        for (text, seconds) in [
+            ("15m", 900.0),
+            ("1.5s", 1.5),
+            ("90", 90.0),
+            ("1h30m", 5_400.0),
+            ("2 days", 2.0 * DAY),
+            ("PT6M", 360.0),
+            ("6mo", 186.0 * DAY),
+            ("P6M", 186.0 * DAY),
+            ("1y", 366.0 * DAY),
+            ("1Y", 366.0 * DAY),
+            ("6M", 360.0),
+            ("6 M", 360.0),
+        ] {
+            let period: Period = text.parse().unwrap();
+            assert_eq!(period.length.as_secs_f64(), seconds, "{text}");
+            assert_eq!(period.is_ambiguous, ["6M", "6 M"].contains(&text), "{text}");
+        }
+        for bad in ["", "-1s", "soon", "1y6M", "1h ago", "1mo ago", "01:30:00", "1e99d"] {
+            assert!(bad.parse::<Period>().is_err(), "{bad}");
+        }
         assert_eq!(print_duration(Duration::from_millis(250)), "250ms");
         assert_eq!(print_duration(Duration::from_secs(90)), "1.5m");
     }

@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, StdoutClosed, block_on, in_one_line};
 use klamm_cli_base::groups::view::Progress;
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::Partitions;
-use klamm_types::{Clock, SystemClock, parse_duration, print_duration};
+use klamm_types::{Clock, SystemClock, print_duration};
 use serde_json::json;
 
 use super::blocked::name_transactions;

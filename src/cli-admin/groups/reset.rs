@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use anyhow::bail;
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, bad_file, block_on, usage};
 use klamm_cli_base::groups::view::GroupView;
 use klamm_cli_base::output::{Output, Table};
@@ -14,7 +15,7 @@ use klamm_cli_base::times::parse_utc;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::{Committed, ConsumerGroupMetadata, Group};
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, parse_duration};
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition};
 
 use super::csv::Row;
 use super::offsets_file::{FileOffsets, parse_file};
@@ -153,14 +154,7 @@ impl ResetOptions {
     }
 }
 
-/// Parses ISO 8601 as Kafka's tool does (`PT15M`), or a duration with a unit (`15m`).
 fn duration_ms(text: &str) -> Result<i64, String> {
-    if text.starts_with(['P', 'p']) {
-        let span: jiff::Span = text.parse().map_err(|error: jiff::Error| error.to_string())?;
-        let day = jiff::SpanRelativeTo::days_are_24_hours();
-        let duration = span.to_duration(day).map_err(|error| error.to_string())?;
-        return i64::try_from(duration.as_millis()).map_err(|error| error.to_string());
-    }
     let duration = parse_duration(text).map_err(|error| error.to_string())?;
     i64::try_from(duration.as_millis()).map_err(|error| error.to_string())
 }

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::{ClientError, Cluster};
-use klamm_types::{TopicPartition, parse_duration, plural};
+use klamm_types::{TopicPartition, plural};
 
 use super::assignment::{self, RequestedAssignments, Source, Targets};
 use super::blockers::awaited;

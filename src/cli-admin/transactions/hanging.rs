@@ -7,12 +7,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
 use klamm_client::admin::TransactionFilter;
 use klamm_client::{Cluster, Topics};
-use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, duration_of_ms, parse_duration};
+use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, duration_of_ms};
 
 use super::requests::{ActiveProducer, TransactionDescription};
 use super::show::active_table;

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, format_partitions};
 use klamm_client::admin::TransactionFilter;
-use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, parse_duration, print_duration};
+use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, print_duration};
 use regex::Regex;
 
 use super::requests::{ActiveProducer, TransactionDescription};

@@ -11,6 +11,7 @@ use std::time::Duration;
 use klamm_bucket::{BucketDirectory, Tier, is_bucket};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::buckets;
+use klamm_cli_base::durations::{parse_duration, refuse_ambiguous};
 use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
@@ -22,7 +23,6 @@ use klamm_directory::require_log_directory;
 use klamm_log_reader::backup::Backup;
 use klamm_storage::RealDisk;
 use klamm_storage::backup::{Marker, Stage};
-use klamm_types::parse_duration;
 
 use crate::copying::{self, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
@@ -72,8 +72,8 @@ pub struct Args {
     interval: Option<Duration>,
 
     /// Delete records that are older than this and that the source has deleted, and topics that it has not had for this
-    /// long, as in 90d [default: keep everything]
-    #[arg(long, value_name = "DURATION", value_parser = parse_with_unit)]
+    /// long, as in 90d or 6mo [default: keep everything]
+    #[arg(long, value_name = "DURATION", value_parser = parse_keep)]
     keep: Option<Duration>,
 
     /// Remove what was kept because all topics left the source at once. These are its ACLs and quotas and, with --keep, the
@@ -107,6 +107,11 @@ pub struct Args {
 
     #[command(flatten)]
     connection: Connection,
+}
+
+fn parse_keep(text: &str) -> Result<Duration, String> {
+    refuse_ambiguous(text)?;
+    parse_with_unit(text)
 }
 
 /// Elsewhere a bare number is seconds, but here it would more likely be meant as days or hours.

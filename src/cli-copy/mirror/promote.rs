@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, in_one_line, usage};
 use klamm_cli_base::output::{Output, Table, warn_directly};
 use klamm_client::admin::concurrently;
@@ -16,7 +17,7 @@ use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::cluster_target::groups::{self, Existing};
 use klamm_copier::mirror_target::MirrorTarget;
 use klamm_copier::{Report, Selection, SkippedKind, Source};
-use klamm_types::{TopicName, TopicPartition, parse_duration, plural, print_duration};
+use klamm_types::{TopicName, TopicPartition, plural, print_duration};
 use serde::Serialize;
 
 use super::readiness::{groups_of_target, stranded_groups};

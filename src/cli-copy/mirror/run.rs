@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
@@ -15,7 +16,6 @@ use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::mirror_target::MirrorTarget;
 use klamm_copier::positions::Mirror;
 use klamm_copier::{Options, Report, SAVE_TO, Selection};
-use klamm_types::parse_duration;
 
 use super::fail_back::FailBackPlan;
 use super::{Clusters, direction, mirrors_in_source, positions};

@@ -18,7 +18,7 @@ use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::times::{is_relative, parse_utc};
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::contents::{self, Choice};
 use klamm_directory::require_log_directory;
@@ -116,9 +116,9 @@ struct Until {
 }
 
 fn parse_until(text: &str) -> anyhow::Result<Until> {
-    let time_ms =
-        parse_utc(text, SystemClock::new().now_ms()).map_err(|error| usage(format!("'--until': {error}")))?;
-    Ok(Until { time_ms, is_relative: text.trim().starts_with(['-', '+']) || text.trim() == "now" })
+    let now_ms = SystemClock::new().now_ms();
+    let time_ms = parse_utc(text, now_ms).map_err(|error| usage(format!("'--until': {error}")))?;
+    Ok(Until { time_ms, is_relative: is_relative(now_ms, |now_ms| parse_utc(text, now_ms)) })
 }
 
 fn how_to_continue(until: Option<Until>) -> String {

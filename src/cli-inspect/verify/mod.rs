@@ -23,10 +23,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::args::{ClientProperties, Connection};
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_storage::{Disk, RealDisk};
-use klamm_types::{TopicName, parse_duration};
+use klamm_types::TopicName;
 
 pub use crate::verify::pass::{Checked, Pass};
 

@@ -4,12 +4,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use bytes::{Bytes, BytesMut};
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::output::Output;
 use klamm_client::{Address, BrokerError};
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::{Records, frame};
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef};
-use klamm_types::{ByteSize, parse_duration};
+use klamm_types::ByteSize;
 
 use super::CommonArgs;
 use super::report::{Report, histogram};

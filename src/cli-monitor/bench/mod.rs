@@ -24,10 +24,11 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, Target, Timeout};
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::embedded::Embedded;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_types::{ByteSize, parse_duration};
+use klamm_types::ByteSize;
 use report::Report;
 
 /// The duration of a run that has no other limit.

@@ -21,9 +21,9 @@ mod view;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
-use klamm_types::parse_duration;
 use poller::Poller;
 
 /// How long to wait for one broker before trying another.

@@ -14,13 +14,14 @@ pub(crate) use auditor::{AuditArgs, Auditor};
 use compare::{Ledger, Row, Verdict};
 use jiff::Timestamp;
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::times::parse_utc;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_record::BatchError;
-use klamm_types::{Clock as _, SystemClock, TopicName, parse_duration};
+use klamm_types::{Clock as _, SystemClock, TopicName};
 use serde_json::json;
 
 use crate::audit_tally::{Count, Side, VERSION};

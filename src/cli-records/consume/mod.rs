@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, Usage, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{no_such_topic, split_position};
@@ -19,7 +20,6 @@ use klamm_cli_base::process::was_stdout_closed;
 use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
-use klamm_types::parse_duration;
 
 use crate::audit::{AuditArgs, Auditor};
 use crate::audit_tally::Side;

@@ -9,6 +9,7 @@ use std::time::Duration;
 use clap::builder::RangedU64ValueParser;
 use jiff::tz::TimeZone;
 use klamm_cli_base::args::Connection;
+use klamm_cli_base::durations::parse_period;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::process::explain_lack_of_memory;
@@ -16,7 +17,7 @@ use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Peri
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_query::{LineFormat, Printed};
-use klamm_types::{Order as _, parse_duration, plural};
+use klamm_types::{Order as _, plural};
 
 use self::empty::EmptyPeriods;
 use self::print::{Column, Report};
@@ -60,7 +61,7 @@ pub struct Args {
     by: Vec<String>,
 
     /// Count by periods of the local time: 1m, 1h, 1d. Weeks begin on Mondays
-    #[arg(long, value_name = "DURATION", value_parser = parse_period, help_heading = OUTPUT_HEADING)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_per, help_heading = OUTPUT_HEADING)]
     per: Option<Duration>,
 
     /// With --per, also print periods without records. A terminal shows them anyway. They reach from --since, or else from the
@@ -129,9 +130,15 @@ pub struct Args {
     connection: Connection,
 }
 
-fn parse_period(text: &str) -> Result<Duration, String> {
-    let period = parse_duration(text).map_err(|error| error.to_string())?;
-    if period < Duration::from_millis(1) { Err("expected at least 1ms".to_owned()) } else { Ok(period) }
+fn parse_per(text: &str) -> Result<Duration, String> {
+    let period = parse_period(text).map_err(|error| error.to_string())?;
+    if period.has_months() {
+        return Err("months and years differ in length; use days or weeks, as in 30d".to_owned());
+    }
+    if period.length < Duration::from_millis(1) {
+        return Err("expected at least 1ms".to_owned());
+    }
+    Ok(period.length)
 }
 
 /// The fields whose numbers are gathered, and what is printed of them.

@@ -7,18 +7,17 @@ use std::ops::Range;
 use std::str::FromStr;
 
 use anyhow::ensure;
+use klamm_cli_base::durations::refuse_ambiguous;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, split_position};
+use klamm_cli_base::times::is_relative;
 use klamm_cli_base::zones;
 use klamm_types::{Clock as _, Offset, Order as _, SystemClock, TopicName, TopicPartition};
 
 use super::Args;
 use crate::get::key_of;
 use crate::read::range::{self, End, Start};
-
-/// A time that is the same this much later is fixed.
-const LATER_MS: i64 = 2 * 86_400_000;
 
 /// `0@41-45,50`
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -107,18 +106,22 @@ pub(super) struct Selection {
 impl Selection {
     pub(super) fn of(args: &Args, output: &mut Output) -> anyhow::Result<Self> {
         let (topic, mut partitions, offsets) = split_topic(args)?;
+        args.times.refuse_ambiguous()?;
+        for with_end in offsets.iter().filter(|text| text.contains(':') || text.starts_with("e@")) {
+            refuse_ambiguous(with_end).map_err(|why| usage(format!("'--offset': {why}")))?;
+        }
         let now_ms = SystemClock::new().now_ms();
         let parse = |now_ms| range::Range::parse_all(&offsets, now_ms);
         let range = parse(now_ms).map_err(|error| usage(format!("'--offset': {error}")))?;
         let is_range_fixed =
             matches!(range.start, Start::Offset(_) | Start::TimeMs(_) | Start::AfterBeginning(0))
                 && !matches!(range.end, Some(End::Back(1..)))
-                && parse(now_ms + LATER_MS) == Ok(range);
+                && !is_relative(now_ms, parse);
         let moving = [
             (args.tail.is_some(), "--tail"),
             (args.count.is_some(), "--count"),
             (!is_range_fixed, "--offset"),
-            (args.times.is_relative(LATER_MS), "--since or --until"),
+            (args.times.is_relative(now_ms), "--since or --until"),
             (args.filters.reads_clock(), "--where with now"),
         ];
         let moving = moving.into_iter().find_map(|(is_moving, flag)| is_moving.then_some(flag));

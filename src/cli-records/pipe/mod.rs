@@ -12,6 +12,7 @@ use std::time::Duration;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::input::{Delimited, InputFormat, Splitter};
 use klamm_cli_base::format::{JSON, has_no_verb};
@@ -20,7 +21,7 @@ use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::topics::single_replica_warning;
 use klamm_client::{ClientConfig, Cluster, Membership, Producer, ProducerOptions, TopicHandle};
 use klamm_record::Codec;
-use klamm_types::{TopicName, parse_duration, random};
+use klamm_types::{TopicName, random};
 use partitions::BatchPolicy;
 use processor::{OnError, Plan, Processor, State};
 

@@ -7,6 +7,7 @@ use clap::ArgGroup;
 use clap::builder::NonEmptyStringValueParser;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::csv::parse_separator;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::JSON;
 use klamm_cli_base::lines::LineFlags;
@@ -14,7 +15,6 @@ use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::Partitioner;
 use klamm_query::LineFormat;
-use klamm_types::parse_duration;
 
 use super::sender::{CommitInterval, Rate};
 use crate::audit::AuditArgs;

@@ -1,10 +1,11 @@
 //! `--since` and `--until`, which `consume`, `tail`, `count` and `erase` share.
 
 use jiff::Timestamp;
+use klamm_cli_base::durations::refuse_ambiguous;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Filter;
-use klamm_cli_base::times::parse_local;
+use klamm_cli_base::times::{is_relative, parse_local};
 use klamm_cli_base::zones;
 use klamm_types::{Clock as _, SystemClock};
 
@@ -35,12 +36,15 @@ impl TimeFlags {
         self.since.is_some() || self.until.is_some()
     }
 
-    /// Whether a time is another one `later_ms` from now.
-    pub(crate) fn is_relative(&self, later_ms: i64) -> bool {
-        [&self.since, &self.until].into_iter().flatten().any(|text| {
-            let now_ms = SystemClock::new().now_ms();
-            parse_local(text, now_ms) != parse_local(text, now_ms + later_ms)
-        })
+    pub(crate) fn is_relative(&self, now_ms: i64) -> bool {
+        let mut given = [&self.since, &self.until].into_iter().flatten();
+        given.any(|text| is_relative(now_ms, |now_ms| parse_local(text, now_ms)))
+    }
+
+    /// For a command that deletes what it selects.
+    pub(crate) fn refuse_ambiguous(&self) -> anyhow::Result<()> {
+        let until = self.until.as_deref().unwrap_or_default();
+        refuse_ambiguous(until).map_err(|why| usage(format!("'--until': {why}")))
     }
 
     pub(crate) fn parse(&self, output: &mut Output) -> anyhow::Result<Times> {

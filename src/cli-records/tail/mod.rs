@@ -8,11 +8,11 @@ mod log_directory;
 use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
-use klamm_types::parse_duration;
 
 use crate::read::discovery::{Discovery, Requested};
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup};

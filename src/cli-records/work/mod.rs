@@ -16,13 +16,14 @@ use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, Signals, usage};
 use klamm_cli_base::format::JSON;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientConfig, Cluster, Group};
 use klamm_directory::groups::report_unread_damage_of;
-use klamm_types::{TopicName, parse_duration};
+use klamm_types::TopicName;
 use worker::Worker;
 
 use crate::program::Input;

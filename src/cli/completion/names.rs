@@ -16,7 +16,7 @@ use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientOptions, Topics};
 use klamm_config::{ConfigKey, Scope, table};
 use klamm_directory::groups::StoredGroups;
-use klamm_types::{Clock as _, Order as _, SystemClock, parse_duration};
+use klamm_types::{Clock as _, Order as _, Period, SystemClock};
 
 use super::line::{CURSOR, Line};
 use super::tree;
@@ -123,7 +123,7 @@ impl Question {
         let timeout = values(matches, "timeout")
             .last()
             .filter(|_| matches.value_source("timeout") == Some(ValueSource::CommandLine))
-            .and_then(|text| parse_duration(text).ok());
+            .and_then(|text| Some(text.parse::<Period>().ok()?.length));
         Some(Self {
             timeout: timeout.unwrap_or(TIMEOUT),
             kind,

@@ -28,6 +28,7 @@ use anyhow::{Context, anyhow};
 use environment::EnvironmentArgs;
 use klamm_cli_base::args::parse_property;
 use klamm_cli_base::buckets::{check_tier, require_local};
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::process::return_large_allocations;
@@ -42,7 +43,7 @@ use klamm_node::{
     NodeOptions, PasswordSecrets, Ready, RunningNode, StopError,
 };
 use klamm_storage::disk::{create_dir_with_mode, replace_with_mode};
-use klamm_types::{TopicName, parse_duration};
+use klamm_types::TopicName;
 pub(crate) use review::review;
 use topics::TopicArgs;
 

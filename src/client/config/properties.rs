@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use klamm_record::Codec;
+use klamm_types::Period;
 
 use super::{Acks, ClientConfig, GroupProtocol, IsolationLevel, OffsetReset};
 use crate::assignor::Assignor;
@@ -253,8 +254,12 @@ fn number(text: &str, min: u64, max: u64) -> Result<u64, String> {
 
 fn millis(text: &str) -> Result<Duration, String> {
     // librdkafka takes fractions of a millisecond for linger.
-    let millis: f64 = text.parse().map_err(|_| "expected a number of milliseconds".to_owned())?;
-    Duration::try_from_secs_f64(millis / 1e3).map_err(|_| "expected a number of milliseconds".to_owned())
+    let length = match (text.parse::<f64>(), text.parse::<Period>()) {
+        (Ok(millis), _) => Duration::try_from_secs_f64(millis / 1e3).ok(),
+        (_, Ok(period)) if !period.is_ambiguous => Some(period.length),
+        _ => None,
+    };
+    length.ok_or_else(|| "expected a number of milliseconds, or a duration such as 30s or 5m".to_owned())
 }
 
 /// Java turns the limit off with -1, and librdkafka with 0.

@@ -3,7 +3,8 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use klamm_types::{ByteSize, parse_duration};
+use klamm_cli_base::durations::parse_duration;
+use klamm_types::ByteSize;
 
 /// How much lost time is made up for. It covers late wakeups, but allows no burst after a pause of the input.
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);

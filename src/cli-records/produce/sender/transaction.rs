@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::output::warn_directly;
 use klamm_client::admin::LogDir;
 use klamm_client::{Bootstrap, Cluster, Producer, TransactionError};
 use klamm_protocol::ErrorCode;
 use klamm_storage::disk::DiskSpace;
-use klamm_types::{parse_duration, print_duration};
+use klamm_types::print_duration;
 
 use crate::produce::error::SendError;
 use crate::produce::interrupt::CommittingSignals;
