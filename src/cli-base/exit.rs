@@ -13,8 +13,8 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::runtime::Runtime;
 
-/// The exit codes. A command returns one or an error. Errors map to [`Exit::Failed`], except for [`Usage`], [`BadFile`]
-/// and [`StdoutClosed`]. Nested code may also return an `Exit` as an error, after printing its own messages.
+/// The exit codes. A command returns one or an error. Errors map to [`Exit::Failed`], except for [`Usage`] and
+/// [`BadFile`]. Nested code may also return an `Exit` as an error, after printing its own messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 pub enum Exit {
     /// 0: success.
@@ -79,23 +79,22 @@ pub fn bad_file(message: impl Into<String>) -> anyhow::Error {
     BadFile(message.into()).into()
 }
 
-/// The reader closed stdout. The command exits quietly with 0, as `| head` expects.
+/// Ends the printing under [`crate::output::WhenClosed::Stop`]. Unless the command calls [`Self::ignore`], it is a failure like
+/// any other, so that no unfinished work exits with 0.
 #[derive(Debug, Error)]
 #[error("standard output was closed by its reader")]
 pub struct StdoutClosed;
 
 impl StdoutClosed {
-    /// Tags a broken pipe on stdout, to distinguish it from one on a socket.
-    pub fn mark(error: io::Error) -> io::Error {
-        if error.kind() == io::ErrorKind::BrokenPipe {
-            io::Error::new(io::ErrorKind::BrokenPipe, Self)
-        } else {
-            error
+    /// Takes printing that a closed stdout has ended for done, so that the command goes on to its verdict.
+    pub fn ignore(printed: Result<(), impl Into<anyhow::Error>>) -> anyhow::Result<()> {
+        match printed.map_err(Into::into) {
+            Err(error) if Self::is_in(&error) => Ok(()),
+            printed => printed,
         }
     }
 
-    /// Whether `error` was caused by a closed stdout.
-    pub fn is_in(error: &anyhow::Error) -> bool {
+    fn is_in(error: &anyhow::Error) -> bool {
         error.chain().any(|cause| {
             cause.is::<Self>()
                 || cause
@@ -220,7 +219,7 @@ mod tests {
     fn only_a_broken_pipe_of_stdout_is_quiet() {
         let of_socket = anyhow::Error::from(io::Error::from(io::ErrorKind::BrokenPipe));
         assert!(!StdoutClosed::is_in(&of_socket));
-        let of_stdout = anyhow::Error::from(StdoutClosed::mark(io::ErrorKind::BrokenPipe.into()));
+        let of_stdout = anyhow::Error::from(io::Error::other(StdoutClosed));
         assert!(StdoutClosed::is_in(&of_stdout.context("printing")));
     }
 }

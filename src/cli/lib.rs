@@ -29,8 +29,8 @@ use klamm_cli_admin::{
     transactions, users,
 };
 use klamm_cli_base::args::Timeout;
-use klamm_cli_base::exit::{BadFile, Exit, StdoutClosed, Usage, in_one_line};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::exit::{BadFile, Exit, Usage, in_one_line};
+use klamm_cli_base::output::{Output, WhenClosed};
 pub use klamm_cli_base::process::Allocator;
 use klamm_cli_base::{buckets, directory};
 use klamm_cli_copy::{backup, mirror, restore, tier};
@@ -210,7 +210,8 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         buckets::set_patience(timeout_of(&matches), buckets::READER_GRACE);
     }
     let mut outcome = cli.command.run(&mut output);
-    // Buffered output is delivered whatever the outcome is.
+    // Buffered output is delivered whatever the outcome is, and a reader that has left does not change that outcome.
+    output.when_closed(WhenClosed::Continue);
     if let Err(error) = output.flush_all() {
         outcome = outcome.and(Err(error.into()));
     }
@@ -218,7 +219,6 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     klamm_observe::report_suppressed_lines();
     match outcome {
         Ok(exit @ (Exit::Usage | Exit::Interrupted)) => directory::with_findings(exit, &output).into(),
-        Err(error) if StdoutClosed::is_in(&error) => Exit::Done.into(),
         // Whatever the command has concluded from files that it could not read, the bucket's failure is the cause.
         outcome => match (outcome, buckets::report_failure(&mut output)) {
             (Err(error), _) if buckets::is_local(&error) => report_error(&error, &matches, &mut output),

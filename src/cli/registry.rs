@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::{Exit, Signals, usage};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, WhenClosed};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientConfig, Cluster};
 use klamm_config::{ClientAuth, KeyStore, ListenerTls, Source, TlsSettings};
@@ -147,6 +147,7 @@ async fn serve(
         group: group(&args.topic),
     };
     let mut registry = RunningRegistry::start(options, listener).await?;
+    output.when_closed(WhenClosed::Fail("the registry cannot say that it is ready, and stops"));
     output.line(format_args!("ready listener={scheme}://{}", registry.address()))?;
     output.flush_all()?;
     let exit = loop {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::durations::parse_duration;
-use klamm_cli_base::exit::{Exit, StdoutClosed, block_on, in_one_line};
+use klamm_cli_base::exit::{Exit, block_on, in_one_line};
 use klamm_cli_base::groups::view::Progress;
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
@@ -81,14 +81,13 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
             output.flush_all()?;
             tokio::select! {
                 () = clock.wait(interval) => {}
-                closed = output.closed() => return Err(closed.into()),
+                _ = output.closed() => break,
             }
             if matches!(source, Source::Directory(_)) {
                 source = Source::open(&args.connection, output).await?;
             }
             exit = match report_lag(args, &source, clock.now_ms(), output).await {
                 Ok(exit) => exit,
-                Err(error) if StdoutClosed::is_in(&error) => return Err(error),
                 // Keep watching while a broker restarts.
                 Err(error) => {
                     output.error(in_one_line(&error));

@@ -1,5 +1,5 @@
 //! All command output: data goes to stdout through one buffer, messages go to stderr, and colors and progress bars
-//! appear only on terminals. If the reader closes stdout, the command exits quietly ([`StdoutClosed`]).
+//! appear only on terminals. [`WhenClosed`] says what happens if the reader closes stdout.
 //!
 //! Lines, tables and messages are made [`printable`], and JSON escapes the same characters. Only raw bytes written
 //! through [`io::Write`] (records) are passed through unchanged.
@@ -52,6 +52,17 @@ enum Sink {
     Memory(Vec<u8>),
 }
 
+/// What a write does once the reader has closed stdout, as `head` does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WhenClosed {
+    /// The data is discarded, so the command finishes and keeps its exit code. Every command begins with this.
+    Continue,
+    /// It fails with [`StdoutClosed`]. This is for work that only prints, and may take long.
+    Stop,
+    /// It fails with a message that ends with this text, which says what is left undone. This is for other work that has no end.
+    Fail(&'static str),
+}
+
 /// Stdout and stderr. Data is written through [`io::Write`], [`Output::line`], [`Output::json`] or [`Output::table`];
 /// messages through [`Output::info`], [`Output::warn`] or [`Output::error`].
 pub struct Output {
@@ -62,6 +73,8 @@ pub struct Output {
     is_socket: bool,
     /// Data bytes written so far, including buffered ones.
     accepted_bytes: u64,
+    is_closed: bool,
+    when_closed: WhenClosed,
     has_printed_error: bool,
     is_optional_after_signal: bool,
     findings: Findings,
@@ -103,6 +116,8 @@ impl Output {
             is_pipe: false,
             is_socket: false,
             accepted_bytes: 0,
+            is_closed: false,
+            when_closed: WhenClosed::Continue,
             has_printed_error: false,
             is_optional_after_signal: false,
             findings: Findings::new(|finding| match finding.severity {
@@ -151,6 +166,15 @@ impl Output {
         let unread = rustix::io::ioctl_fionread(stdout.get_ref()).unwrap_or(0);
         let unwritten = stdout.buffer().len() as u64;
         ReaderProgress { taken_bytes: self.accepted_bytes.saturating_sub(unread + unwritten), is_gone }
+    }
+
+    pub fn when_closed(&mut self, rule: WhenClosed) {
+        self.when_closed = rule;
+    }
+
+    /// Whether a write has found that the reader has closed stdout.
+    pub fn is_closed(&self) -> bool {
+        self.is_closed
     }
 
     /// Resolves when the reader closes the pipe or socket. Commands that wait for data select on this too; otherwise
@@ -294,6 +318,29 @@ impl Output {
         write_message(prefix, style, message);
     }
 
+    /// Returns `Ok` if the command continues without the data that stdout has refused.
+    fn handle_write_error(&mut self, error: io::Error) -> io::Result<()> {
+        if self.is_optional_after_signal && is_signalled() {
+            return Ok(());
+        }
+        // A socket whose reader has left data unread is reset.
+        if !matches!(error.kind(), io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionReset) {
+            return Err(error);
+        }
+        self.is_closed = true;
+        self.apply_when_closed()
+    }
+
+    fn apply_when_closed(&self) -> io::Result<()> {
+        match self.when_closed {
+            WhenClosed::Continue => Ok(()),
+            WhenClosed::Stop => Err(io::Error::other(StdoutClosed)),
+            WhenClosed::Fail(undone) => {
+                Err(io::Error::other(format!("standard output was closed; {undone}")))
+            }
+        }
+    }
+
     /// Collects data in memory.
     pub fn in_memory() -> Self {
         Self::to(Sink::Memory(Vec::new()))
@@ -408,9 +455,10 @@ impl Default for Output {
 impl Write for Output {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let accepted = match &mut self.sink {
+            Sink::Stdout(_) if self.is_closed => return self.apply_when_closed().map(|()| bytes.len()),
             Sink::Stdout(stdout) => match stdout.write(bytes) {
-                Err(_) if self.is_optional_after_signal && is_signalled() => Ok(bytes.len()),
-                written => written.map_err(StdoutClosed::mark),
+                Err(error) => return self.handle_write_error(error).map(|()| bytes.len()),
+                written => written,
             },
             Sink::Missing => Err(io::Error::other("standard output is closed")),
             Sink::Discard => Ok(bytes.len()),
@@ -422,10 +470,8 @@ impl Write for Output {
 
     fn flush(&mut self) -> io::Result<()> {
         match &mut self.sink {
-            Sink::Stdout(stdout) => match stdout.flush() {
-                Err(_) if self.is_optional_after_signal && is_signalled() => Ok(()),
-                flushed => flushed.map_err(StdoutClosed::mark),
-            },
+            Sink::Stdout(_) if self.is_closed => self.apply_when_closed(),
+            Sink::Stdout(stdout) => stdout.flush().or_else(|error| self.handle_write_error(error)),
             Sink::Missing | Sink::Discard => Ok(()),
             Sink::Memory(_) => Ok(()),
         }

@@ -160,7 +160,14 @@ impl Observer for Screen<'_> {
             return Ok(());
         }
         self.lines
-            .suspend(|| self.output.json(&WithTraffic::of(report)).and_then(|()| self.output.flush_all()))
+            .suspend(|| self.output.json(&WithTraffic::of(report)).and_then(|()| self.output.flush_all()))?;
+        if self.output.is_closed() {
+            let copied = plural(report.records, "record");
+            return Err(io::Error::other(format!(
+                "standard output was closed; copying has stopped after {copied}, and the same command continues it"
+            )));
+        }
+        Ok(())
     }
 
     fn status(&mut self, status: &Status<'_>) -> Option<Duration> {

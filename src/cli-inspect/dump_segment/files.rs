@@ -6,8 +6,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
-use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::exit::{Exit, StdoutClosed};
+use klamm_cli_base::output::{Output, WhenClosed};
 use klamm_cli_base::render::Selection;
 use klamm_cli_base::schemas::Decoder;
 use klamm_log_reader::inspect::{Content, TransactionIndexFile};
@@ -137,11 +137,20 @@ impl<'o> Dump<'o> {
         if !self.output.is_terminal() {
             self.progress = progress(&*self.disk, &found.targets, self.output);
         }
+        // With these two flags, it is a check.
+        if !self.verify_index_only && !self.index_sanity_check {
+            self.output.when_closed(WhenClosed::Stop);
+        }
+        StdoutClosed::ignore(self.all(&found))?;
+        Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
+    }
+
+    fn all(&mut self, found: &Discovered) -> anyhow::Result<()> {
         let mut coverage = Coverage::new(Arc::clone(&self.disk), &found.dirs, &found.targets);
         for (index, target) in found.targets.iter().enumerate() {
             self.lines.begin(self.output, target)?;
             let dumped = if target.content.holds_batches() {
-                batches::log(&mut self, target, &found.targets[index + 1..], &mut coverage)
+                batches::log(self, target, &found.targets[index + 1..], &mut coverage)
             } else {
                 self.content(target)
             };
@@ -161,7 +170,7 @@ impl<'o> Dump<'o> {
         }
         self.selection.conditions.report(self.output);
         self.selection.conditions.report_mistakes(self.output);
-        Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
+        Ok(())
     }
 
     fn content(&mut self, target: &Target) -> Result<(), DumpError> {

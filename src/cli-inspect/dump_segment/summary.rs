@@ -149,6 +149,7 @@ pub(super) fn run(
         is_damaged |= !segment.damage.is_empty();
         if json {
             output.json(&as_json(log, &segment))?;
+            output.flush_all()?;
         } else {
             rows.push((log.path.parent(), row(log, &segment)));
             if segment.bytes > 0 || !segment.damage.is_empty() {
@@ -158,9 +159,14 @@ pub(super) fn run(
         for what in &segment.damage {
             output.error(format_args!("{log}: {what}"));
         }
+        if output.is_closed() {
+            break;
+        }
     }
     progress.iter().for_each(|bar| bar.finish_and_clear());
-    is_damaged |= coverage.report(&Range::default().offsets(), output);
+    if !output.is_closed() {
+        is_damaged |= coverage.report(&Range::default().offsets(), output);
+    }
     // Hide empty partitions if any has records, since they would crowd out the rest.
     let all = rows.len();
     rows.retain(|(dir, _)| filled.is_empty() || filled.contains(dir));

@@ -103,7 +103,7 @@ async fn print(args: &Args, poller: &Poller, output: &mut Output) -> anyhow::Res
         if printed > 0 {
             tokio::select! {
                 changed = rounds.changed() => changed?,
-                closed = output.closed() => return Err(closed.into()),
+                _ = output.closed() => break,
             }
         }
         let model = poller.model().lock();

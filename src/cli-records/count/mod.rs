@@ -10,7 +10,7 @@ use clap::builder::RangedU64ValueParser;
 use jiff::tz::TimeZone;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::durations::parse_period;
-use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::exit::{Exit, StdoutClosed, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::process::explain_lack_of_memory;
 use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Periods, Statistic};
@@ -240,12 +240,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             return Ok(Exit::Damage);
         }
         let exit = exit?;
-        match exit {
-            Exit::Interrupted => {}
-            _ if is_grouped => print_groups(args, &report, &sink.renderer.take_counts(), output)?,
-            _ if args.json => output.json(&serde_json::json!({ "count": sink.printed }))?,
-            _ => output.line(sink.printed)?,
-        }
+        StdoutClosed::ignore(match exit {
+            Exit::Interrupted => Ok(()),
+            _ if is_grouped => print_groups(args, &report, &sink.renderer.take_counts(), output),
+            _ if args.json => output.json(&serde_json::json!({ "count": sink.printed })),
+            _ => output.line(sink.printed),
+        })?;
         Ok(exit)
     })
 }

@@ -1,6 +1,5 @@
 //! What `erase` prints. The selection may be the secret, so it names only offsets unless it is asked for values.
 
-use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -104,7 +103,7 @@ impl Listing {
         if bar.is_hidden() || !output.is_terminal() {
             return self.print(&stretch, content, output);
         }
-        bar.suspend(|| self.print(&stretch, content, output).and_then(|()| self.written(output.flush_all())))
+        bar.suspend(|| self.print(&stretch, content, output).and_then(|()| Ok(output.flush_all()?)))
     }
 
     fn count(&mut self, partition: i32, offset: i64, reason: Reason) {
@@ -135,7 +134,7 @@ impl Listing {
     /// Prints the last line of the list.
     pub(super) fn finish(&mut self, output: &mut Output) -> anyhow::Result<()> {
         self.pending.take().map_or(Ok(()), |stretch| self.print(&stretch, None, output))?;
-        self.written(output.flush_all())
+        Ok(output.flush_all()?)
     }
 
     fn print(
@@ -159,7 +158,7 @@ impl Listing {
                 json::write(record, &mut line);
                 row.extend(serde_json::from_slice::<Map<String, Value>>(&line)?);
             }
-            return self.written(output.json(&row));
+            return Ok(output.json(&row)?);
         }
         let noun = if offsets.end - offsets.start == 1 { "offset" } else { "offsets" };
         let text = |bytes| String::from_utf8_lossy(&escape_text(bytes)).replace('\n', "\\n");
@@ -167,19 +166,11 @@ impl Listing {
             let key = record.key.map_or_else(String::new, |key| format!("{}\t", text(key)));
             format!(": {key}{}", record.value.map_or_else(|| "(tombstone)".to_owned(), text))
         });
-        self.written(output.line(format_args!(
+        Ok(output.line(format_args!(
             "{}-{partition} {noun} {}{remark}{content}",
             self.topic,
             range_text(offsets)
-        )))
-    }
-
-    /// A closed pipe ends a command with exit code 0, so it must not end this one before the records are gone.
-    fn written(&self, outcome: io::Result<()>) -> anyhow::Result<()> {
-        match outcome {
-            Err(error) if self.executes && error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
-            outcome => Ok(outcome?),
-        }
+        ))?)
     }
 
     pub(super) fn refuse_open_transaction(&self) -> anyhow::Result<()> {
@@ -260,13 +251,13 @@ impl Listing {
         if !self.is_json {
             return Ok(());
         }
-        self.written(output.json(&json!({
+        Ok(output.json(&json!({
             "topic": self.topic.as_str(),
             "erased": self.executes,
             "records": self.erased,
             "unreadable": self.unreadable,
             "command": command,
             "other_places": Vec::from_iter(places.others.iter().map(|(place, _)| place)),
-        })))
+        }))?)
     }
 }

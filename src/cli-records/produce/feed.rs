@@ -123,6 +123,20 @@ impl<'a> Feed<'a> {
         self.sender.is_over() && !(self.drains(source) && source.is_closed())
     }
 
+    /// Fails if stdout was closed, unless the end of `source` is known, so that it can be finished.
+    fn check_reader(&mut self, source: &Source) -> anyhow::Result<()> {
+        if !self.sender.has_lost_reader() {
+            return Ok(());
+        }
+        ensure!(
+            source.bytes().1 || source.is_closed() || self.sender.cannot_send(),
+            "{}: standard output was closed, so the rest of the input is not sent",
+            self.sender.name(Place::AfterLastRecord)
+        );
+        self.sender.set_endless(false);
+        Ok(())
+    }
+
     /// Says what a signal has cost of a pipe.
     fn report_rest(&mut self, source: &Source) {
         let (rest, has_ended) = source.bytes();
@@ -154,6 +168,7 @@ impl<'a> Feed<'a> {
     }
 
     fn send_source(&mut self, mut source: Source) -> anyhow::Result<()> {
+        self.sender.set_endless(source.size.is_none());
         let bar = source.size.map(|size| self.sender.output().progress_bytes(size, &source.name));
         let bar = bar.unwrap_or_else(ProgressBar::hidden);
         let chooses_types = self.syntax.csv().is_some_and(|csv| csv.types.depend_on_cells());
@@ -287,9 +302,10 @@ impl<'a> Feed<'a> {
             if let Some((place, why)) = taken.malformed {
                 bail!("{}: {why}", self.sender.name(place));
             }
-            let was_due = self.sender.is_due();
+            let was_paused = self.sender.is_due() || self.sender.has_lost_reader();
             self.commit_if_due()?;
-            if !was_due || rest == 0 || self.sender.is_stopped() {
+            self.check_reader(&input.source)?;
+            if !was_paused || rest == 0 || self.sender.is_stopped() {
                 return Ok(length - rest);
             }
         }
@@ -406,6 +422,7 @@ impl<'a> Feed<'a> {
         self.sender.output().flush_all()?;
         let mut idle_at = self.syntax.splitter.joins_lines().then(|| clock.elapsed() + RECORD_IDLE);
         while !self.sender.is_over() {
+            self.check_reader(&input.source)?;
             self.sender.note_idle(input.source.is_terminal);
             let idle_in = idle_at.map(|at| at.saturating_sub(clock.elapsed()));
             let next_timeout =

@@ -10,7 +10,7 @@ use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::lines::LineFlags;
-use klamm_cli_base::output::{Output, warn_directly};
+use klamm_cli_base::output::{Output, WhenClosed, warn_directly};
 use klamm_cli_base::render::{Conditions, CsvTable, Filter, PatternFlags, Renderer, Selection, TableStyle};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs};
@@ -290,6 +290,7 @@ impl Setup<'_> {
         let registry_runtime = Runtime::new(1)?;
         sink.decoder = self.decoder(&config, &registry_runtime, output)?;
         let outcome = work(config, &mut sink, output);
+        output.when_closed(WhenClosed::Continue);
         let released = output.write_all(&sink.renderer.held_output());
         sink.report(output);
         let exit = outcome?;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
-use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::exit::{Exit, StdoutClosed};
+use klamm_cli_base::output::{Output, WhenClosed};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched, Loss};
 use klamm_directory::Directory;
@@ -97,9 +97,10 @@ impl Reader<'_> {
             skipped: Vec::new(),
             reported_gaps: BTreeSet::new(),
         };
-        let outcome = work(&mut reader);
-        let flushed = reader.output.flush_all();
-        let saved = reader.save_last_cursor();
+        reader.output.when_closed(WhenClosed::Stop);
+        let outcome = StdoutClosed::ignore(work(&mut reader));
+        let flushed = StdoutClosed::ignore(reader.output.flush_all());
+        let saved = StdoutClosed::ignore(reader.save_last_cursor());
         let is_interrupted = reader.interrupt.is_set() && reader.interrupt.exit() == Exit::Interrupted;
         let exit = if is_interrupted { Exit::Interrupted } else { reader.notices.exit() };
         runtime.shutdown_timeout(Duration::ZERO);

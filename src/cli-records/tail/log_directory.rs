@@ -41,7 +41,7 @@ pub(super) fn wait_for(
         while !exists && clock.elapsed() < deadline {
             tokio::select! {
                 () = clock.wait(POLL_INTERVAL) => exists = require_log_directory(dir).is_ok(),
-                closed = output.closed() => return Err(closed.into()),
+                _ = output.closed() => break,
             }
         }
         Ok(Exit::Done)

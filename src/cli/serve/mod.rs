@@ -30,7 +30,7 @@ use klamm_cli_base::args::parse_property;
 use klamm_cli_base::buckets::{check_tier, require_local};
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, Signals, bad_file, usage};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, WhenClosed};
 use klamm_cli_base::process::return_large_allocations;
 use klamm_cli_base::text_file;
 use klamm_client::files::{ClientCertificate, ClientFiles};
@@ -347,6 +347,7 @@ async fn announce(
 ) -> anyhow::Result<()> {
     own.write_client_files(broker, output)?;
     klamm_cli_base::UNOPTIMIZED.inspect(|note| tracing::info!("{note}"));
+    output.when_closed(WhenClosed::Fail("the broker cannot say that it is ready, and stops"));
     output.line(broker.ready())?;
     if let Some(config) = own.registry.take() {
         let registry = registry.insert(SupervisedRegistry::start(broker, config).await?);

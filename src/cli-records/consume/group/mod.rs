@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use klamm_cli_base::exit::{Exit, StdoutClosed, in_one_line};
-use klamm_cli_base::output::{Output, hint};
+use klamm_cli_base::output::{Output, WhenClosed, hint};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::admin::EARLIEST;
 use klamm_client::{
@@ -69,7 +69,6 @@ pub(super) fn run(
     let outcome = run_member(args, &runtime, &session, subscription, config, sink, output);
     let closed = runtime.block_on(session.close());
     runtime.shutdown_timeout(Duration::ZERO);
-    // A failure to sync commits to disk takes precedence over a closed stdout.
     closed.and(outcome)
 }
 
@@ -125,12 +124,9 @@ fn run_member(
         clock,
         output,
     };
+    member.output.when_closed(WhenClosed::Stop);
     let outcome = if sink.is_done() { Ok(()) } else { member.read(sink) };
-    let exit = match member.finish(outcome) {
-        // Ctrl-C also interrupts the next process of the pipeline, so a closed stdout is expected.
-        Err(error) if interrupt.is_set() && StdoutClosed::is_in(&error) => Exit::Done,
-        finished => finished?,
-    };
+    let exit = member.finish(outcome)?;
     Ok(if interrupt.is_set() && interrupt.exit() == Exit::Interrupted { Exit::Interrupted } else { exit })
 }
 
@@ -618,8 +614,8 @@ impl Member<'_> {
         }
         self.consumer = None;
         self.runtime.block_on(self.membership.leave());
-        outcome?;
-        flushed?;
+        StdoutClosed::ignore(outcome)?;
+        StdoutClosed::ignore(flushed)?;
         Ok(self.notices.exit())
     }
 }

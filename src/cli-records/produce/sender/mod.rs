@@ -25,6 +25,7 @@ use std::time::Duration;
 use anyhow::anyhow;
 pub(super) use delay::Due;
 pub(super) use fields::{FieldError, Fields, Lines};
+use klamm_cli_base::exit::is_signalled;
 use klamm_cli_base::format::input::Delimited;
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::format::{InputRecord, seconds_warning};
@@ -120,6 +121,8 @@ pub(super) struct Sender<'a> {
     now_ms: i64,
     /// Whether what has been read of the current input cannot be read again.
     is_pipe: bool,
+    /// Whether the input may have no end.
+    is_endless: bool,
     /// For `--file-header`.
     file_name: String,
     rules: KnownRules,
@@ -179,6 +182,7 @@ impl<'a> Sender<'a> {
             pace: options.rate.map(Pace::new),
             now_ms: 0,
             is_pipe: false,
+            is_endless: false,
             file_name: String::new(),
             rules: KnownRules::default(),
             lines: Lines::default(),
@@ -262,6 +266,15 @@ impl<'a> Sender<'a> {
     /// Whether to stop reading.
     pub(super) fn is_over(&self) -> bool {
         self.session.interrupt.stops_reading() || self.cannot_send()
+    }
+
+    pub(super) fn set_endless(&mut self, is_endless: bool) {
+        self.is_endless = is_endless;
+    }
+
+    /// Whether stdout was closed while an input that may have no end is read. After a signal, the drain ends that input.
+    pub(super) fn has_lost_reader(&self) -> bool {
+        self.is_endless && self.output.is_closed() && !is_signalled()
     }
 
     pub(super) fn cannot_send(&self) -> bool {
@@ -433,6 +446,9 @@ impl<'a> Sender<'a> {
         let due = pace.schedule(input_bytes, clock.elapsed());
         while let Some(left) = due.checked_sub(clock.elapsed()).filter(|_| !self.is_over()) {
             self.output.flush_all()?;
+            if self.has_lost_reader() {
+                return Ok(());
+            }
             self.session
                 .waker
                 .wait([self.due_in(), self.linger_left()].into_iter().flatten().fold(left, Duration::min))?;
@@ -548,7 +564,9 @@ impl<'a> Sender<'a> {
 impl Receiver for Sender<'_> {
     /// What has left a pipe cannot be read again, so a signal does not stop it, unless it would exceed `--rate`.
     fn is_stopped(&self) -> bool {
-        self.is_due() || if self.is_pipe && self.pace.is_none() { self.cannot_send() } else { self.is_over() }
+        self.is_due()
+            || self.has_lost_reader()
+            || if self.is_pipe && self.pace.is_none() { self.cannot_send() } else { self.is_over() }
     }
 
     fn admit(&mut self, input_bytes: usize) -> Result<bool, SendError> {

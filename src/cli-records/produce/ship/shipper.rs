@@ -7,8 +7,8 @@ use std::pin::pin;
 use std::time::Duration;
 
 use anyhow::{anyhow, bail};
-use klamm_cli_base::exit::{Exit, StdoutClosed, in_one_line};
-use klamm_cli_base::output::warn_directly;
+use klamm_cli_base::exit::{Exit, in_one_line};
+use klamm_cli_base::output::{WhenClosed, warn_directly};
 use klamm_client::denial::is_denial;
 use klamm_client::shipping::{Evidence, History};
 use klamm_client::{ConsumerOptions, IsolationLevel, Mark};
@@ -106,6 +106,9 @@ pub(in crate::produce) fn run<'a>(
 impl<'a> Shipper<'a> {
     fn attempt_until_done(&mut self) -> anyhow::Result<()> {
         let waits = self.shipping.follows || self.options.waits;
+        self.sender
+            .output()
+            .when_closed(WhenClosed::Fail("the next run sends the lines that were not committed"));
         let mut attempts = 0;
         loop {
             let commits = self.commits;
@@ -121,10 +124,6 @@ impl<'a> Shipper<'a> {
                 }
                 (error, None) => anyhow::Error::from(error),
             };
-            // That error alone would end the command quietly, with exit code 0.
-            if StdoutClosed::is_in(&error) {
-                bail!("standard output was closed; the next run sends the lines that were not committed");
-            }
             if self.options.waits && self.wait_for_space()? {
                 if self.sender.is_over() {
                     return Ok(());
