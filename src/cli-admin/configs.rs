@@ -96,7 +96,7 @@ struct SetArgs {
 #[derive(Debug, clap::Args)]
 struct ChangeOptions {
     /// Only validate the change, and count the records that it would delete; do not apply it
-    #[arg(long)]
+    #[arg(long, visible_alias = "dry-run")]
     validate_only: bool,
 
     /// Print one JSON object for each change: entity, key, operation, value, applied

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, anyhow, bail};
 use clap::Subcommand;
 use jiff::Timestamp;
-use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::args::{Connection, DryRun, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::durations::refuse_ambiguous;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
@@ -92,6 +92,9 @@ struct TrimArgs {
     /// Delete the records; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object per line
     #[arg(long)]

@@ -107,7 +107,7 @@ struct UnsetArgs {
 #[derive(Debug, clap::Args)]
 struct ChangeOptions {
     /// Only validate the change; do not apply it
-    #[arg(long)]
+    #[arg(long, visible_alias = "dry-run")]
     validate_only: bool,
 
     /// Print one JSON object for each change: entity, quota, value, applied

@@ -90,6 +90,14 @@ impl TypedValueParser for TimeoutParser {
     }
 }
 
+/// `--dry-run` for a command that changes nothing without `--execute`.
+#[derive(Debug, Clone, Copy, Default, clap::Args)]
+pub struct DryRun {
+    /// Only show what would be done, as without --execute
+    #[arg(long, conflicts_with = "execute", hide_short_help = true)]
+    dry_run: bool,
+}
+
 /// Client properties from `-F` and `-X`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ClientProperties {

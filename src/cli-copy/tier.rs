@@ -7,6 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use clap::Subcommand;
 use klamm_bucket::{BucketError, PartitionKey, TIER_FOLDER, Tier, TierManifest};
+use klamm_cli_base::args::DryRun;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_directory::paths::shown;
@@ -68,6 +69,9 @@ struct DeleteArgs {
     /// Delete them; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
     /// Print one JSON object per line for each folder, as 'klamm tier list' does
     #[arg(long)]
     json: bool,
@@ -88,6 +92,9 @@ struct UnlockArgs {
     /// Unlock the folders; without this, only count them
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {

@@ -92,6 +92,10 @@ pub(super) struct RevokeArgs {
     #[arg(long)]
     execute: bool,
 
+    /// Only show the matching ACLs, even if the principal, operations and resources are all given
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
+
     /// Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, removed
     #[arg(long)]
     json: bool,
@@ -244,7 +248,7 @@ fn by_host(entries: &Entries) -> Vec<(Option<IpAddr>, Vec<&Entry>)> {
 
 pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let selection = EntryFilter::read(&args.terms)?;
-    let executes = args.execute || selection.is_fully_specified();
+    let executes = args.execute || (selection.is_fully_specified() && !args.dry_run);
     args.connection.for_changing(output, async |cluster, output| {
         let mut all = of_cluster(&cluster, &selection.describe_filters(), output).await?;
         let is_selected = |entry: &&Entry| {

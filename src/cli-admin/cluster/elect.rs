@@ -1,6 +1,6 @@
 //! `cluster elect-leaders`: preferred and unclean leader election.
 
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand};
@@ -33,6 +33,9 @@ pub(super) struct Args {
     /// Run the election; required only with --unclean, which may lose records
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object per line for each partition whose leader changed: topic, partition, elected
     #[arg(long)]

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::admin::{FeatureUpdate, UpgradeType};
@@ -51,6 +51,9 @@ pub(super) struct SetArgs {
     /// Apply the change; without this, the controller only validates it
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object per line: feature, level, applied
     #[arg(long)]

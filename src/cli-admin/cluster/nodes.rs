@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::programs::{self, Program};
@@ -72,6 +72,9 @@ pub(super) struct UnregisterArgs {
     /// Unregister the broker; without this, only show what would change
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object: broker, replicas, unregistered
     #[arg(long)]

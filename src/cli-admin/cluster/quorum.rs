@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_client::admin::{Quorum, QuorumMember, VoterEndpoint};
@@ -81,6 +81,9 @@ pub(super) struct RemoveArgs {
     /// Remove the voter; without this, only show what would change
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object: node, directory, voter
     #[arg(long)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use anyhow::bail;
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on, in_one_line};
 use klamm_cli_base::groups::delete_group;
 use klamm_cli_base::groups::view::GroupView;
@@ -33,6 +33,9 @@ pub(super) struct DeleteArgs {
     #[arg(long)]
     execute: bool,
 
+    #[command(flatten)]
+    _dry_run: DryRun,
+
     /// Print one JSON object per line
     #[arg(long)]
     json: bool,
@@ -59,6 +62,9 @@ pub(super) struct DeleteOffsetsArgs {
     /// Delete the offsets; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object per line
     #[arg(long)]

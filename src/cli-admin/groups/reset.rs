@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::bail;
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, bad_file, block_on, usage};
 use klamm_cli_base::groups::view::GroupView;
@@ -59,12 +59,11 @@ pub(super) struct ResetArgs {
     to: ResetOptions,
 
     /// Commit the offsets; without this, only show what would change
-    #[arg(long, conflicts_with = "dry_run")]
+    #[arg(long)]
     execute: bool,
 
-    /// Kafka's flag for the default behavior without --execute
-    #[arg(long, hide = true)]
-    dry_run: bool,
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object per line
     #[arg(long)]

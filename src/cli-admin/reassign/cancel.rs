@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::Partitions;
@@ -34,6 +34,9 @@ pub(super) struct Args {
     /// Cancel the reassignments; without this, only show what would be canceled
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Do not remove throttles
     #[arg(long)]

@@ -2,7 +2,7 @@
 //! command but does not stop the others.
 
 use anyhow::bail;
-use klamm_cli_base::args::{Connection, Target, parse_property};
+use klamm_cli_base::args::{Connection, DryRun, Target, parse_property};
 use klamm_cli_base::denial::explain;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
@@ -52,7 +52,7 @@ pub struct CreateArgs {
     if_not_exists: bool,
 
     /// Only validate the request; do not create the topics
-    #[arg(long)]
+    #[arg(long, visible_alias = "dry-run")]
     validate_only: bool,
 
     /// Print one JSON object per topic
@@ -85,7 +85,7 @@ pub struct AlterArgs {
     replica_assignment: Option<Assignment>,
 
     /// Only validate the request; do not add partitions
-    #[arg(long)]
+    #[arg(long, visible_alias = "dry-run")]
     validate_only: bool,
 
     /// Print one JSON object per topic
@@ -110,6 +110,9 @@ pub struct DeleteArgs {
     /// Delete the topics; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Do not fail if a topic does not exist
     #[arg(long)]

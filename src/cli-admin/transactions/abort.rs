@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use anyhow::bail;
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_types::{TopicName, TopicPartition};
@@ -30,6 +30,9 @@ pub(super) struct TerminateArgs {
     /// Abort the transactions; without this, only show what would be aborted
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object per line, with the fields of 'klamm transactions describe'
     #[arg(long)]
@@ -90,6 +93,9 @@ pub(super) struct AbortArgs {
     /// Abort the transactions; without this, only show what would be aborted
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Abort even if the coordinator still tracks the transaction; it can then no longer complete it in this partition
     #[arg(long)]

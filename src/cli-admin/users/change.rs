@@ -1,7 +1,7 @@
 //! `users add`, `users passwd` and `users delete`.
 
 use anyhow::{Context as _, bail};
-use klamm_cli_base::args::Connection;
+use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_config::NODE_USER;
@@ -75,6 +75,9 @@ pub(super) struct DeleteArgs {
     /// Delete the users; without this, only show what would be deleted
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object per line: user, deleted
     #[arg(long)]

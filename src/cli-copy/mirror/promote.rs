@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::bail;
+use klamm_cli_base::args::DryRun;
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, in_one_line, usage};
 use klamm_cli_base::output::{Output, Table, warn_directly};
@@ -70,6 +71,9 @@ pub(super) struct Args {
     /// Promote; without this, only show what would be promoted
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Print one JSON object for each topic
     #[arg(long)]

@@ -76,6 +76,10 @@ pub(super) struct Args {
     #[arg(long, requires_all = ["fail_back", "once"])]
     execute: bool,
 
+    /// With --fail-back, only show the plan, even if it cuts nothing
+    #[arg(long, requires = "fail_back", conflicts_with = "execute")]
+    dry_run: bool,
+
     /// Where records are saved before they are cut, and group offsets before they are failed back
     #[arg(long, value_name = "DIR", default_value = SAVE_TO)]
     save_to: PathBuf,
@@ -133,6 +137,11 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         } else {
             FailBackPlan::default()
         };
+        if args.dry_run {
+            fail_back.print(args.copy.json, output)?;
+            output.info("nothing was changed: '--once --execute' in place of '--dry-run' fails back");
+            return Ok(Exit::Done);
+        }
         if fail_back.needs_consent() && !args.execute {
             fail_back.print(args.copy.json, output)?;
             bail!(

@@ -12,7 +12,7 @@ mod target_state;
 
 use std::path::{Path, PathBuf};
 
-use klamm_cli_base::args::{Connection, Target, parse_property};
+use klamm_cli_base::args::{Connection, DryRun, Target, parse_property};
 use klamm_cli_base::buckets::{reject_download, require_local};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::embedded::Purpose;
@@ -97,6 +97,9 @@ pub struct Args {
     /// Restore; without this, only show the plan
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     #[command(flatten)]
     copy: CopyArgs,

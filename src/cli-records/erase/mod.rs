@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use indicatif::ProgressBar;
-use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, Target};
+use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, DryRun, Target};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::PatternFlags;
@@ -112,6 +112,9 @@ pub struct Args {
     /// Erase the records; without this, only list them
     #[arg(long)]
     execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     /// Also print each record's key and value
     #[arg(long, help_heading = OUTPUT_HEADING)]

@@ -161,7 +161,6 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ),
     ("cluster remove-voter", "-i --controller-id", Positional(0)),
     ("cluster remove-voter", "--controller-directory-id", Flag("--directory")),
-    ("cluster remove-voter", "--dry-run", Ignored),
     ("cluster features", "--node-id", Hint("'--json' shows what each broker supports")),
     (
         "cluster",
@@ -171,7 +170,6 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("cluster", "disable", Hint("'klamm cluster set-feature FEATURE=0 --downgrade' turns a feature off")),
     ("cluster set-feature", "--feature", Positional(0)),
     ("cluster set-feature", "--unsafe", Flag("--unsafe-downgrade")),
-    ("cluster set-feature", "--dry-run", Ignored),
     (
         "cluster set-feature",
         "--metadata --release-version",
