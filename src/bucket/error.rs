@@ -2,6 +2,7 @@
 
 use std::io;
 
+use klamm_types::suggest;
 use thiserror::Error;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -24,7 +25,8 @@ pub enum BucketError {
     #[error("interrupted while waiting for the store")]
     Interrupted,
     #[error(
-        "{0} is in a bucket, which only 'klamm backup' writes to; 'klamm restore {0} -d DIR --execute' makes a local copy"
+        "{0} is in a bucket, which only 'klamm backup' writes to; {restore} makes a local copy",
+        restore = suggest!("restore {} -d DIR --execute", .0)
     )]
     ReadOnly(String),
 }
@@ -40,7 +42,7 @@ impl Part {
     fn salvage(self) -> &'static str {
         match self {
             Self::Backup => "download the rest with 'klamm restore BUCKET -d DIR --partial'",
-            Self::Tier => "read the rest with 'klamm consume --skip-damaged -d BUCKET'",
+            Self::Tier => "read the rest with 'klamm consume TOPIC --skip-damaged -d BUCKET'",
         }
     }
 }

@@ -17,9 +17,8 @@ use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
 use klamm_client::{ClientError, Cluster, IsolationLevel, UncheckedOffset};
 use klamm_directory::Directory;
 use klamm_directory::erase::has_trimmed_records;
-use klamm_directory::suggestions::directory_flag;
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, Offset, Order as _, SystemClock, TopicPartition, UnitError};
+use klamm_types::{Clock, Offset, Order as _, SystemClock, TopicPartition, UnitError, suggest};
 use serde_json::json;
 
 /// The DeleteRecords offset that means the high watermark.
@@ -454,8 +453,8 @@ fn report_remains(target: &Target, trimmed: &[TopicPartition], output: &mut Outp
     let topics: BTreeSet<_> = trimmed.iter().filter(has_remains).map(|partition| &partition.topic).collect();
     for topic in topics {
         output.info(format_args!(
-            "trimmed records of topic {topic} remain in its files; 'klamm erase {topic} --trimmed{} --execute' removes them",
-            directory_flag(dir)
+            "trimmed records of topic {topic} remain in its files; {} removes them",
+            suggest!("erase {} --trimmed -d {} --execute", topic, dir.display())
         ));
     }
 }

@@ -249,6 +249,7 @@ impl Connection {
         let connects = matches!(self.target()?, Target::Cluster(_));
         let named = self.named_cluster()?;
         let mut config = self.properties.config_over(named.as_ref(), self.timeout.time, connects, output)?;
+        config.client.target_flags = self.target_flags();
         if self.timeout.is_given {
             config.client.token_timeout = self.timeout.time;
         }
@@ -382,7 +383,10 @@ impl Connection {
         }
     }
 
-    fn target_with(&self, environment: impl Fn(&str) -> Option<OsString>) -> anyhow::Result<Target> {
+    pub(crate) fn target_with(
+        &self,
+        environment: impl Fn(&str) -> Option<OsString>,
+    ) -> anyhow::Result<Target> {
         let named = self.properties.named()?;
         if let Some(bootstrap) = &self.bootstrap {
             return Ok(Target::Cluster(bootstrap.clone()));

@@ -26,7 +26,7 @@ pub mod providers;
 pub mod render;
 pub mod runtime;
 pub mod schemas;
-mod target_flag;
+pub mod target_flags;
 pub mod text_file;
 pub mod times;
 pub mod topics;

@@ -46,9 +46,9 @@ impl FromStr for Partitions {
     fn from_str(text: &str) -> Result<Self, String> {
         match text.parse()? {
             TopicArgument { partitions, offset: None } => Ok(partitions),
-            _ => Err(format!(
-                "a list of partitions is expected; 'klamm consume {text}' reads from that position"
-            )),
+            _ => {
+                Err("a list of partitions is expected; 'klamm consume' reads from such a position".to_owned())
+            }
         }
     }
 }

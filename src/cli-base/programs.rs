@@ -9,7 +9,7 @@ use klamm_client::{Address, ClientOptions, Cluster, Connection};
 use klamm_config::{Scope, is_klamm_only};
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
 use klamm_protocol::{ApiKey, programs};
-use klamm_types::{Boxed, BrokerId};
+use klamm_types::{Boxed, BrokerId, suggest};
 use tokio::task::JoinSet;
 
 /// How long a node may take to answer. A controller's listener is often closed to clients.
@@ -104,9 +104,10 @@ pub async fn check_topic_keys(cluster: &Cluster, settings: &[(&str, &str)]) -> a
     let kafkas: Vec<String> = kafkas.map(|(id, _)| id.to_string()).collect();
     anyhow::ensure!(
         kafkas.is_empty() || kafkas.len() == found.len(),
-        "{name} would be lost: only klamm has this key, and Apache Kafka runs on node {}. Set it once every broker \
-        and voter runs klamm ('klamm cluster nodes')",
-        kafkas.join(", ")
+        "{name} would be lost: only klamm has this key, and Apache Kafka runs on node {}. Set it once \
+         every broker and voter runs klamm ({})",
+        kafkas.join(", "),
+        suggest!("cluster nodes")
     );
     Ok(())
 }

@@ -6,7 +6,7 @@ use klamm_client::admin::{ConfigResource, EARLIEST, LATEST};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, IsolationLevel, TopicMetadata};
 use klamm_config::ConfigSource;
 pub use klamm_directory::topics::{PartitionView, TierView, TopicView};
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{TopicName, TopicPartition, suggest};
 
 /// All topics, with only the fields that a Metadata response has.
 pub fn outline(metadata: &ClusterMetadata) -> Vec<TopicView> {
@@ -145,11 +145,12 @@ pub fn single_replica_warning(cluster: &Cluster, topic: &str) -> Option<String> 
     let brokers = cluster.latest().brokers.len();
     (brokers > 1).then(|| {
         format!(
-            "topic {topic} is created with only one replica on a cluster of {brokers} brokers, so a single disk failure \
-             loses its records; 'klamm reassign plan {topic} --replication-factor {} | klamm reassign run -' adds \
-             replicas, and 'klamm topics create -r' or default.replication.factor on every node sets the number for \
-             new topics",
-            brokers.min(3)
+            "topic {topic} is created with only one replica on a cluster of {brokers} brokers, so a single \
+             disk failure loses its records; {} adds replicas, and {} or default.replication.factor on \
+             every node sets the number for new topics",
+            suggest!("reassign plan {} --replication-factor {}", topic, brokers.min(3))
+                .piped_into(suggest!("reassign run -")),
+            suggest!("topics create TOPIC -r N")
         )
     })
 }

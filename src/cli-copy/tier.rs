@@ -11,7 +11,7 @@ use klamm_cli_base::args::DryRun;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_directory::paths::shown;
-use klamm_types::{ByteSize, Order as _, plural};
+use klamm_types::{ByteSize, Order as _, plural, suggest};
 use serde::Serialize;
 
 /// Show the folders of a tier in a bucket, and delete those that no cluster needs.
@@ -203,8 +203,8 @@ fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     output.error(format_args!(
-        "a manifest is missing or has changed; run 'klamm verify {}'",
-        tier.url().display()
+        "a manifest is missing or has changed; run {}",
+        suggest!("verify {}", tier.url().display()).without_target()
     ));
     Ok(Exit::Damage)
 }
@@ -213,7 +213,11 @@ fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let (tier, mut folders) = open(&args.url)?;
     let url = tier.url();
     if let Some(name) = args.folders.iter().find(|name| folders.iter().all(|it| it.folder != **name)) {
-        bail!("{0} has no folder {name}; 'klamm tier list {0}' shows their whole names", url.display());
+        bail!(
+            "{} has no folder {name}; {} shows their whole names",
+            url.display(),
+            suggest!("tier list {}", url.display()).without_target()
+        );
     }
     folders.retain(|it| args.folders.contains(&it.folder));
     for folder in folders.iter().filter(|it| it.state == State::InUse) {

@@ -5,7 +5,7 @@ use std::collections::hash_map::Entry;
 
 use klamm_client::admin::{ConfigResource, Configs};
 use klamm_client::{Cluster, TopicHandle};
-use klamm_types::{duration_of_ms, print_duration};
+use klamm_types::{duration_of_ms, print_duration, suggest};
 
 /// What a topic probably has if its configuration cannot be read.
 const KAFKA_RETENTION_MS: i64 = 7 * 24 * 3_600_000;
@@ -41,20 +41,19 @@ impl Retentions {
         self.0.get(&topic).is_none_or(|retention| retention.ms.is_some_and(|ms| age_ms > ms))
     }
 
-    /// The warning for the topic's first record that is too old. `target` is the command's `-b` or `-d` flag.
+    /// The warning for the topic's first record that is too old.
     pub(crate) async fn check(
         &mut self,
         cluster: &Cluster,
         topic: TopicHandle,
         name: &str,
         age_ms: i64,
-        target: &str,
     ) -> Option<String> {
         let retention = match self.0.entry(topic) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(unknown) => unknown.insert(Retention::of(cluster, name).await),
         };
-        retention.check(age_ms, name, target)
+        retention.check(age_ms, name)
     }
 }
 
@@ -68,7 +67,7 @@ impl Retention {
         }
     }
 
-    fn check(&mut self, age_ms: i64, topic: &str, target: &str) -> Option<String> {
+    fn check(&mut self, age_ms: i64, topic: &str) -> Option<String> {
         let limit = print_duration(duration_of_ms(self.ms.take_if(|ms| age_ms > *ms)?));
         let limit = if self.is_known {
             format!("the retention of topic {topic} ({limit})")
@@ -76,9 +75,10 @@ impl Retention {
             format!("Kafka's default retention ({limit}; that of topic {topic} could not be read)")
         };
         Some(format!(
-            "the timestamp is {} old, older than {limit}, so a broker or the next command that writes may delete such \
-             records; to keep them, run 'klamm configs set topic:{topic} retention.ms=-1{target}' now",
-            print_duration(duration_of_ms(age_ms))
+            "the timestamp is {} old, older than {limit}, so a broker or the next command that writes may \
+             delete such records; to keep them, run {} now",
+            print_duration(duration_of_ms(age_ms)),
+            suggest!("configs set topic:{} retention.ms=-1", topic)
         ))
     }
 }

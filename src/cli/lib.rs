@@ -32,7 +32,7 @@ use klamm_cli_base::args::Timeout;
 use klamm_cli_base::exit::{BadFile, Exit, Usage, in_one_line};
 use klamm_cli_base::output::{Output, WhenClosed};
 pub use klamm_cli_base::process::Allocator;
-use klamm_cli_base::{buckets, directory};
+use klamm_cli_base::{buckets, directory, target_flags};
 use klamm_cli_copy::{backup, mirror, restore, tier};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
@@ -40,6 +40,7 @@ use klamm_cli_records::{audit, consume, count, erase, get, pipe, produce, tail, 
 use klamm_client::ClientError;
 use klamm_observe::printable;
 use klamm_storage::disk::{raise_open_files_limit, restore_open_files_limit};
+use klamm_types::TargetFlags;
 
 use crate::parsing::print_clap;
 
@@ -203,6 +204,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return print_clap(error),
     };
+    target_of(&matches).set_for_process();
     raise_open_files_limit();
     klamm_net::credential_program::prepare_with(restore_open_files_limit);
     klamm_cli_base::embedded::install(embedded::start);
@@ -230,6 +232,16 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             (Ok(exit), None) => directory::with_findings(exit, &output).into(),
             (Err(error), None) => report_error(&error, &matches, &mut output),
         },
+    }
+}
+
+/// The cluster or directory of the commands that messages suggest.
+fn target_of(matches: &ArgMatches) -> TargetFlags {
+    match matches.subcommand() {
+        // A broker does not know how the reader of its log reaches it.
+        Some(("serve", _)) => TargetFlags::default().with("-b", "HOST:PORT"),
+        Some((_, below)) => target_of(below),
+        None => target_flags::of_arguments(matches),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Messages for authorization failures: which principal lacks which permission, and the command that grants it.
 
 use klamm_protocol::ErrorCode;
+use klamm_types::{Suggestion, suggest};
 
 use crate::options::ClientOptions;
 
@@ -27,14 +28,21 @@ pub fn not_authorized_message(options: &ClientOptions, right: &str, resource: &s
     let subject = who.map_or_else(|| "this client".to_owned(), |who| format!("user {who}"));
     format!(
         "{subject} is not authorized for operation '{right}' on {resource}; {}",
-        grant(who, right, resource)
+        hint(&allow(who, right, resource).at(&options.target_flags))
     )
 }
 
 /// The hint that shows how to grant a permission. `PRINCIPAL` is a placeholder for an unknown name.
 pub fn grant(who: Option<&str>, right: &str, resource: &str) -> String {
-    // Other names would need shell quoting.
+    hint(&allow(who, right, resource))
+}
+
+fn allow(who: Option<&str>, right: &str, resource: &str) -> Suggestion {
+    // In other names, `klamm acls` may take a character for a separator.
     let is_plain = |who: &&str| who.chars().all(|it| it.is_alphanumeric() || "-_.@".contains(it));
-    let who = who.filter(is_plain).unwrap_or("PRINCIPAL");
-    format!("a user with permission to alter ACLs can run 'klamm acls allow {who} {right} {resource}'")
+    suggest!("acls allow {} {} {}", who.filter(is_plain).unwrap_or("PRINCIPAL"), right, resource)
+}
+
+fn hint(allow: &Suggestion) -> String {
+    format!("a user with permission to alter ACLs can run {allow}")
 }

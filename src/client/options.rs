@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_net::outgoing::{ConnectionOptions, Login};
 use klamm_net::tls::TlsClient;
 use klamm_protocol::ErrorCode;
-use klamm_types::{Backoff, Clock, SystemClock};
+use klamm_types::{Backoff, Clock, SystemClock, TargetFlags};
 
 use crate::error::ClientError;
 
@@ -45,6 +45,8 @@ pub struct ClientOptions {
     pub idle_max: Duration,
     /// Set by [`crate::ClientConfig::secure`].
     pub tls: Option<Arc<TlsClient>>,
+    /// How a suggested command reaches this cluster.
+    pub target_flags: TargetFlags,
     pub clock: Arc<dyn Clock>,
 }
 
@@ -68,6 +70,7 @@ impl Default for ClientOptions {
             // Azure drops a connection in silence after four minutes.
             idle_max: Duration::from_secs(180),
             tls: None,
+            target_flags: TargetFlags::of_process(),
             clock: SystemClock::new(),
         }
     }

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use klamm_types::suggest;
+
 use super::authorizer::{ALLOW_EVERYONE, CLASS, SUPER_USERS};
 use super::broker::BrokerConfig;
 use super::classes::STANDARD_AUTHORIZER;
@@ -55,7 +57,8 @@ pub fn overridden_min_isr(config: &BrokerConfig) -> Option<Warning> {
         name: KEY.to_owned(),
         value: own.to_string(),
         why: format!(
-            "the cluster's value is {of_cluster}; change it with 'klamm configs set broker {KEY}={own}'"
+            "the cluster's value is {of_cluster}; change it with {}",
+            suggest!("configs set broker {}={}", KEY, own)
         ),
     })
 }

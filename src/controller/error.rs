@@ -15,7 +15,7 @@ pub enum ControllerError {
         "{}: the quorum has the voters {voters:?}, so node {node_id} cannot run alone. Start it as a member, with \
         'klamm serve --node {node_id} --quorum ID@HOST:PORT,…' or its server.properties, beside a majority of the \
         voters, and give commands -b HOST:PORT. To make it a standalone node, first remove the others from the running \
-        cluster with 'klamm cluster remove-voter' and 'klamm cluster unregister'. 'klamm consume -d' reads its \
+        cluster with 'klamm cluster remove-voter' and 'klamm cluster unregister'. 'klamm consume TOPIC -d DIR' reads its \
         records without a quorum",
         file.display()
     )]

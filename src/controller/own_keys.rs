@@ -46,7 +46,7 @@ impl<'i> KeyCheck<'i> {
         })?;
         let message = format!(
             "{name} would be lost: only klamm has this key, and Apache Kafka runs on node {}. Set it once every \
-            broker and voter runs klamm ('klamm cluster nodes').",
+            broker and voter runs klamm ('klamm cluster nodes -b HOST:PORT').",
             self.kafka_nodes
         );
         Some(ApiError::new(ErrorCode::InvalidConfig, message))

@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 
-use klamm_types::{TopicPartition, plural};
+use klamm_types::{TopicPartition, plural, suggest};
 
 use super::{PartitionError, SkippedItem};
 use crate::losses;
@@ -130,20 +130,19 @@ impl fmt::Display for Notice {
             }
             Self::RecordsSaved { partition, offsets, directory } => write!(
                 f,
-                "{partition}: offsets {} to {} are saved before they are cut; 'klamm consume {} -d {}' reads them",
+                "{partition}: offsets {} to {} are saved before they are cut; {} reads them",
                 offsets.start,
                 offsets.end - 1,
-                partition.topic,
-                directory.display()
+                suggest!("consume {} -d {}", partition.topic, directory.display())
             ),
             Self::TransactionsSaved { partition, transactions } => {
                 write!(f, "{partition}: also saved {transactions}")
             }
             Self::GroupsSaved { groups, file } => write!(
                 f,
-                "the offsets of {} are saved before they change; 'klamm groups reset GROUP --from-file {}' reads them",
+                "the offsets of {} are saved before they change; {} reads them",
                 plural(groups, "group"),
-                file.display()
+                suggest!("groups reset GROUP --from-file {}", file.display())
             ),
             Self::GroupNotRewound(group) => {
                 write!(f, "group {} keeps offsets beyond the cut: {}", group.name, group.reason)

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{bail, ensure};
 use klamm_bucket::{BucketError, MANIFEST_KEY, is_bucket};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
+use klamm_types::{suggest, without_login};
 
 /// An empty directory among the files of `klamm restore -d`, until all are synced. Apache Kafka does not start beside it.
 pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
@@ -36,7 +37,8 @@ pub fn reject_download(dir: &Path) -> anyhow::Result<()> {
     if let Some(root) = dir.ancestors().take(3).find(|root| root.join(UNFINISHED_RESTORE).is_dir()) {
         let shown = if root == Path::new("") { Path::new(".") } else { root }.display();
         bail!(
-            "the restore into {shown} has not finished: run 'klamm restore BUCKET -d {shown} --execute' again"
+            "the restore into {shown} has not finished: run {} again",
+            suggest!("restore BUCKET -d {} --execute", shown)
         );
     }
     let shown = dir.display();
@@ -50,12 +52,5 @@ pub fn reject_download(dir: &Path) -> anyhow::Result<()> {
 
 /// Without keys, as in `s3://KEY:SECRET@BUCKET`.
 pub fn shown(dir: &Path) -> String {
-    let text = dir.display().to_string();
-    let keys = text.split_once("://").and_then(|(scheme, rest)| Some((scheme, rest.rsplit_once('@')?)));
-    match keys {
-        Some((scheme, (keys, place))) if keys.split('/').next().is_some_and(|it| it.contains(':')) => {
-            format!("{scheme}://…@{place}")
-        }
-        _ => text,
-    }
+    without_login(&dir.to_string_lossy())
 }

@@ -1,19 +1,28 @@
-//! The commands that messages suggest.
-
-use std::path::Path;
+//! Messages with suggested commands that several commands share.
 
 use klamm_bucket::Location;
+use klamm_types::{TargetFlags, suggest};
 
 pub fn no_such_topic(name: &str) -> String {
-    format!("topic {name} does not exist; 'klamm topics list' shows the existing topics")
+    let as_partition = match name.rsplit_once('-') {
+        Some((topic, number)) if !topic.is_empty() && number.parse::<u16>().is_ok() => {
+            format!("; partition {number} of topic {topic} is written {topic}:{number}")
+        }
+        _ => String::new(),
+    };
+    format!(
+        "topic {name} does not exist{as_partition}; {} shows the existing topics",
+        suggest!("topics list")
+    )
 }
 
-/// Explains that an open transaction ends a read at `offset`. `target` is a `-b` or `-d` flag.
-pub fn open_transaction(offset: i64, target: &str) -> String {
+/// Explains that an open transaction ends a read at `offset`.
+pub fn open_transaction(offset: i64, target: &TargetFlags) -> String {
     format!(
-        "{}; 'klamm transactions list{target}' shows its id, and 'klamm transactions terminate ID --execute{target}' \
-         aborts it",
-        hidden_records(offset)
+        "{}; {} shows its id, and {} aborts it",
+        hidden_records(offset),
+        suggest!("transactions list").at(target),
+        suggest!("transactions terminate ID --execute").at(target)
     )
 }
 
@@ -22,7 +31,7 @@ pub(crate) fn open_transaction_in(location: &Location, offset: i64) -> String {
     if location.is_bucket() {
         format!("{}; its end has not been uploaded", hidden_records(offset))
     } else {
-        open_transaction(offset, &directory_flag(location.path()))
+        open_transaction(offset, &TargetFlags::default().with("-d", location.path()))
     }
 }
 
@@ -30,15 +39,4 @@ fn hidden_records(offset: i64) -> String {
     format!(
         "an open transaction hides the records from offset {offset} on, unless they are read with --uncommitted"
     )
-}
-
-pub fn directory_flag(dir: &Path) -> String {
-    format!(" -d {}", shell_word(&dir.display().to_string()))
-}
-
-pub fn shell_word(text: &str) -> String {
-    if text.chars().all(|c| c.is_alphanumeric() || "/.,:_-".contains(c)) {
-        return text.to_owned();
-    }
-    format!("'{}'", text.replace('\'', "'\\''"))
 }

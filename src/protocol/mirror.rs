@@ -71,11 +71,11 @@ impl MirrorState {
     /// What a read-only topic is, and how to make it writable.
     pub fn remedy(self) -> &'static str {
         match self {
-            Self::Restore => "is being restored; it is writable when `klamm restore` has finished",
+            Self::Restore => "is being restored; it is writable when 'klamm restore' has finished",
             Self::Stopping => {
-                "is being promoted; if that was interrupted, run `klamm mirror promote` or `klamm restore` again"
+                "is being promoted; if that was interrupted, run 'klamm mirror promote -b HOST:PORT' or 'klamm restore' again"
             }
-            _ => "is a read-only mirror; write to its source, or run `klamm mirror promote`",
+            _ => "is a read-only mirror; write to its source, or run 'klamm mirror promote -b HOST:PORT'",
         }
     }
 }

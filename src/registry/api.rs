@@ -13,7 +13,7 @@ use klamm_net::http::server::{BodyError, BodyReader, Handler, HttpLimits, HttpPe
 use klamm_net::http::{HttpRequest, Url};
 use klamm_net::tls::{TlsClient, TlsServer};
 use klamm_schemas::registry::{ApiError, Decision, Method, Request};
-use klamm_types::Boxed;
+use klamm_types::{Boxed, suggest};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::Mutex;
@@ -187,8 +187,11 @@ impl Api {
         let mut read_in_term = self.write_lock.lock().await;
         let failed = |error: RegistryError| match &error {
             RegistryError::Unwritable { failure: WriteFailure::TooLarge, why, topic } => {
-                let remedy =
-                    format!("'klamm configs set topic:{topic} max.message.bytes={RECORD_BYTES_MAX}'");
+                let remedy = suggest!(
+                    "configs set topic:{} max.message.bytes={} -b HOST:PORT",
+                    topic,
+                    RECORD_BYTES_MAX
+                );
                 ApiError::new(
                     42209,
                     format!("The schema is too large: {why}. The topic takes the most after {remedy}"),

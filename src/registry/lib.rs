@@ -23,7 +23,7 @@ pub use auth::{
 use election::{Election, Identity};
 use klamm_client::{ClientError, Cluster};
 use klamm_net::tls::{TlsClient, TlsError, TlsServer};
-use klamm_types::Boxed;
+use klamm_types::{Boxed, suggest};
 use log::Log;
 use supervised::Parent;
 use thiserror::Error;
@@ -63,7 +63,8 @@ pub enum RegistryError {
     #[error("topic {topic} has {count} partitions; a registry needs one")]
     Partitions { topic: String, count: usize },
     #[error(
-        "topic {0} is not compacted, so it would lose schemas: 'klamm configs set topic:{0} cleanup.policy=compact'"
+        "topic {0} is not compacted, so it would lose schemas: {remedy}",
+        remedy = suggest!("configs set topic:{} cleanup.policy=compact", .0)
     )]
     NotCompacted(String),
     #[error("cannot write to topic {topic}: {why}")]

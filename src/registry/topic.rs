@@ -4,7 +4,7 @@ use klamm_client::admin::{ConfigResource, NewTopic};
 use klamm_client::{Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, Topics};
 use klamm_config::CLEANUP_POLICY;
 use klamm_protocol::ErrorCode;
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{TopicName, TopicPartition, Uuid, suggest};
 
 use super::{RegistryError, WriteFailure};
 
@@ -82,7 +82,8 @@ async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryErro
         Some(policy) if !policy.compact => Err(RegistryError::NotCompacted(topic.to_owned())),
         Some(policy) if policy.delete => {
             tracing::warn!(
-                "topic {topic} loses schemas to retention: 'klamm configs set topic:{topic} cleanup.policy=compact'"
+                "topic {topic} loses schemas to retention: {}",
+                suggest!("configs set topic:{} cleanup.policy=compact", topic)
             );
             Ok(())
         }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use klamm_types::Offset;
+use klamm_types::{Offset, suggest};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum DamageKind {
@@ -67,17 +67,21 @@ impl fmt::Display for Damage {
         f.write_str(&self.description())?;
         let directory = self.directory.display();
         match self.kind {
-            DamageKind::Possible => write!(f, ". 'klamm verify {directory}' checks every file"),
+            DamageKind::Possible => {
+                write!(f, ". {} checks every file", suggest!("verify {}", directory).without_target())
+            }
             DamageKind::Missing if self.position.is_none() => {
                 write!(
                     f,
-                    ". Restore the files from a backup; 'klamm verify {directory}' lists all damage, and what --repair does about it"
+                    ". Restore the files from a backup; {} lists all damage, and what --repair does about \
+                     it",
+                    suggest!("verify {}", directory).without_target()
                 )
             }
             _ => write!(
                 f,
-                ". Restore the file from a backup, or run 'klamm verify --repair {directory}', which keeps every \
-                intact batch"
+                ". Restore the file from a backup, or run {}, which keeps every intact batch",
+                suggest!("verify --repair {}", directory).without_target()
             ),
         }
     }

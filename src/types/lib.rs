@@ -17,6 +17,7 @@ mod plural;
 pub mod random;
 mod rate;
 pub mod shipping;
+mod suggestion;
 pub mod task;
 mod throttle;
 mod topic;
@@ -32,6 +33,7 @@ pub use message_limit::MessageLimit;
 pub use order::Order;
 pub use plural::plural;
 pub use rate::{Rate, RateWindow};
+pub use suggestion::{Suggestion, TargetFlags, shell_word, without_login};
 pub use task::Boxed;
 pub use throttle::Throttle;
 pub use topic::{

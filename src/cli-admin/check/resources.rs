@@ -7,7 +7,7 @@ use klamm_client::denial::grant;
 use klamm_client::{ClientError, ClientOptions, Connection, Retry, TopicMetadata, group_coordinator_at};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
-use klamm_types::{BrokerId, plural};
+use klamm_types::{BrokerId, plural, suggest};
 
 use super::connect::ReachableBrokers;
 use super::report::{Finding, Report};
@@ -45,7 +45,7 @@ fn evaluate_leaders(
     match topic.error {
         ErrorCode::None => {}
         ErrorCode::UnknownTopicOrPartition => {
-            let remedy = format!("'klamm topics create {name}' creates it");
+            let remedy = format!("{} creates it", suggest!("topics create {}", name));
             return Finding::failed(step, "it does not exist", Some(remedy));
         }
         ErrorCode::TopicAuthorizationFailed => {
@@ -60,8 +60,10 @@ fn evaluate_leaders(
     };
     let leaderless = partitions(&|leader| leader.is_none());
     if !leaderless.is_empty() {
-        let remedy =
-            format!("start the brokers that host their replicas: 'klamm topics describe {name}' lists them");
+        let remedy = format!(
+            "start the brokers that host their replicas: {} lists them",
+            suggest!("topics describe {}", name)
+        );
         return Finding::failed(step, format!("partitions without a leader: {leaderless}"), Some(remedy));
     }
     let unreachable = partitions(&|leader| leader.is_some_and(|leader| !reached.contains(&leader)));

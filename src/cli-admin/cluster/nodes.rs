@@ -8,7 +8,7 @@ use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::programs::{self, Program};
 use klamm_client::admin::{Quorum, QuorumMember, RegisteredBroker, concurrently};
 use klamm_client::{Cluster, ClusterMetadata, Retry, Topics};
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, suggest};
 use serde_json::json;
 
 /// Show the nodes of the cluster: address, rack, state, role and program.
@@ -225,8 +225,8 @@ pub(super) fn unregister(args: &UnregisterArgs, output: &mut Output) -> anyhow::
         let replicas = partitions.filter(|one| one.replicas.iter().any(|one| one.0 == id)).count();
         if replicas > 0 {
             output.warn(format_args!(
-                "broker {id} still has {replicas} replicas: 'klamm reassign plan --decommission {id}' moves them \
-                away"
+                "broker {id} still has {replicas} replicas: {} moves them away",
+                suggest!("reassign plan --decommission {}", id)
             ));
         }
         if !broker.is_fenced {

@@ -13,7 +13,7 @@ use klamm_client::admin::{ConfigResource, LogDir, Quorum, TransactionFilter};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, abbreviated_to};
+use klamm_types::{BrokerId, abbreviated_to, suggest};
 use tokio::task::JoinSet;
 
 use super::share_coordinator;
@@ -80,7 +80,7 @@ impl Snapshot {
             Ok(ongoing) => snapshot.blockers.push(Blocker::new(
                 "reassignment",
                 format_args!("being reassigned: {}", some_of(ongoing.keys())),
-                "let it finish, or end it with 'klamm reassign cancel'",
+                format!("let it finish, or end it with {}", suggest!("reassign cancel")),
             )),
             // The quorum's blocker says why the controller does not answer.
             Err(_) if snapshot.quorum.is_none() => {}
@@ -133,8 +133,9 @@ impl Snapshot {
                 pending.spawn(async move { (id, view_of(&cluster, BrokerId(id)).await) });
             } else {
                 let remedy = format!(
-                    "{}; if it is gone for good, move its replicas away and run 'klamm cluster unregister {id}'",
-                    start_it(id)
+                    "{}; if it is gone for good, move its replicas away and run {}",
+                    start_it(id),
+                    suggest!("cluster unregister {}", id)
                 );
                 self.blockers.push(Blocker::new(format_args!("broker {id}"), "it is fenced", remedy));
             }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use klamm_cli_base::groups::view::Progress;
 use klamm_client::IsolationLevel;
 use klamm_client::admin::{LATEST, TransactionFilter};
-use klamm_types::{Offset, TopicName, TopicPartition, duration_of_ms, print_duration};
+use klamm_types::{Offset, TopicName, TopicPartition, duration_of_ms, print_duration, suggest};
 
 use super::source::Source as Groups;
 use crate::transactions::requests::{ActiveProducer, TransactionDescription};
@@ -16,10 +16,9 @@ use crate::transactions::source::Source;
 const MIN_OPEN_MS: i64 = 1_000;
 
 /// Sets the blocking transaction in `progress`, and returns a message for each. Failed lookups, and clusters before
-/// Kafka 3.0, yield nothing. `target` is the command's `-b` or `-d`.
+/// Kafka 3.0, yield nothing.
 pub(super) async fn name_transactions(
     groups: &Groups,
-    target: &str,
     progress: &mut [Progress],
     now_ms: i64,
 ) -> Vec<String> {
@@ -50,13 +49,14 @@ pub(super) async fn name_transactions(
         );
         messages.push(match &known {
             Some(known) => format!(
-                "{at} of {}, open for {open_for}; 'klamm transactions terminate {} --execute{target}' aborts it",
-                known.id, known.id
+                "{at} of {}, open for {open_for}; {} aborts it",
+                known.id,
+                suggest!("transactions terminate {} --execute", known.id)
             ),
             None => format!(
-                "{at} of producer {}, idle for {open_for} and unknown to all coordinators; see 'klamm transactions \
-                 find-hanging{target}'",
-                first.producer_id
+                "{at} of producer {}, idle for {open_for} and unknown to all coordinators; see {}",
+                first.producer_id,
+                suggest!("transactions find-hanging")
             ),
         });
         one.transaction = Some(known.map_or_else(|| first.producer_id.to_string(), |known| known.id));

@@ -146,8 +146,7 @@ fn print_undo<'a>(
 ) {
     let offsets =
         deleted.map(|(it, committed)| (it.topic.as_str(), it.partition, Some(committed.offset))).collect();
-    Before { group: &view.group, is_share: view.is_share(), offsets }
-        .print_undo(&connection.target_flag(), output);
+    Before { group: &view.group, is_share: view.is_share(), offsets }.print_undo(output);
 }
 
 fn is_in_use(view: &GroupView, output: &mut Output) -> bool {

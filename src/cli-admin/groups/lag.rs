@@ -114,7 +114,7 @@ async fn report_lag(
     let (progress, some_failed) = source.progress(&views, output).await?;
     failed |= some_failed;
     let mut all: Vec<Progress> = progress.into_iter().flatten().filter(|one| args.shows(one)).collect();
-    let blocked = name_transactions(source, &args.connection.target_flag(), &mut all, now_ms).await;
+    let blocked = name_transactions(source, &mut all, now_ms).await;
     blocked.iter().for_each(|message| output.warn(message));
     source.add_ages(&mut all, now_ms).await;
     let mut totals: Totals<'_> = views.iter().map(|view| (view.group.as_str(), Total::default())).collect();

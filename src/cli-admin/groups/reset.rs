@@ -198,7 +198,7 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
         show(args, &done, output)?;
         let moved = done.iter().filter(|change| change.current != Some(change.offset));
         let offsets = moved.map(|change| (change.topic.as_str(), change.partition, change.current)).collect();
-        Before { group: &args.group, is_share, offsets }.print_undo(&args.connection.target_flag(), output);
+        Before { group: &args.group, is_share, offsets }.print_undo(output);
         Ok(Exit::failed_if(failed || rejected))
     })
 }

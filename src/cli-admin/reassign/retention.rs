@@ -6,7 +6,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::admin::{ConfigResource, Configs, concurrently};
 use klamm_client::{Cluster, ClusterMetadata};
 use klamm_config::{CLEANUP_POLICY, RETENTION_KEYS, deletes_more};
-use klamm_types::{BrokerId, abbreviated_list};
+use klamm_types::{BrokerId, abbreviated_list, suggest};
 
 use super::assignment::Targets;
 use super::snapshot::RESPONSE_TIMEOUT;
@@ -39,9 +39,10 @@ pub(super) async fn warn_of_shorter(
     }
     for ((broker, key, new, kept), topics) in topics_by_difference {
         output.warn(format_args!(
-            "broker {broker} would delete records of {} that the leader keeps: its default is {key}={new}, not {kept}. Run \
-             'klamm configs set broker log.{key}={kept}' before the move, or at once if it has begun",
-            abbreviated_list(topics.iter())
+            "broker {broker} would delete records of {} that the leader keeps: its default is {key}={new}, \
+             not {kept}. Run {} before the move, or at once if it has begun",
+            abbreviated_list(topics.iter()),
+            suggest!("configs set broker log.{}={}", key, kept)
         ));
     }
 }

@@ -13,7 +13,7 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::{ClientError, Cluster};
-use klamm_types::{TopicPartition, plural};
+use klamm_types::{TopicPartition, plural, suggest};
 
 use super::assignment::{self, RequestedAssignments, Source, Targets};
 use super::blockers::awaited;
@@ -210,10 +210,9 @@ async fn check(
         down.extend(awaited(&snapshot.replicas_before(partition), target).filter(is_down));
         if let State::Conflicting(to) = &states[partition] {
             output.error(format_args!(
-                "{partition} is already being reassigned to {}; 'klamm reassign cancel {}:{}' cancels that",
+                "{partition} is already being reassigned to {}; {} cancels that",
                 ids(to),
-                partition.topic,
-                partition.partition
+                suggest!("reassign cancel {}:{}", partition.topic, partition.partition)
             ));
             is_possible = false;
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::{ConfigChange, ConfigResource};
 use klamm_client::{ClientError, Cluster, Topics};
-use klamm_types::{BrokerId, ByteSize, TopicPartition, plural};
+use klamm_types::{BrokerId, ByteSize, TopicPartition, plural, suggest};
 
 use super::throttle::{RATES, REPLICAS, Rates, Throttles, without};
 
@@ -142,10 +142,10 @@ fn warn_of(topics: &[&str], rates: &Rates, output: &mut Output) {
         format!(" and {}", plural(others.len(), "other topic"))
     };
     output.warn(format_args!(
-        "a replication throttle remains on topic {topic}{others}: {rates}. If you do not want it, run \
-         'klamm configs unset broker:ID {}' for each broker, and 'klamm configs unset topic:{topic} {}'",
-        RATES.join(" "),
-        REPLICAS.join(" ")
+        "a replication throttle remains on topic {topic}{others}: {rates}. If you do not want it, run {} \
+         for each broker, and {}",
+        suggest!("configs unset broker:ID").with_arguments(RATES),
+        suggest!("configs unset topic:{}", topic).with_arguments(REPLICAS)
     ));
 }
 

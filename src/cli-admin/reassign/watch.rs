@@ -8,7 +8,7 @@ use indicatif::{MultiProgress, ProgressBar};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::Cluster;
-use klamm_types::{BrokerId, ByteSize, Clock, TopicPartition};
+use klamm_types::{BrokerId, ByteSize, Clock, TopicPartition, suggest};
 use serde_json::json;
 
 use super::assignment::Targets;
@@ -254,7 +254,8 @@ impl<'a> Watch<'a> {
         }
         if stalled.len() > REASONS_MAX {
             let more = stalled.len() - REASONS_MAX;
-            let words = format!("{more} more are making no progress; 'klamm reassign status' shows them");
+            let words =
+                format!("{more} more are making no progress; {} shows them", suggest!("reassign status"));
             self.bars.suspend(|| output.warn(words));
         }
     }

@@ -6,7 +6,7 @@ use anyhow::bail;
 use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{TopicName, TopicPartition, suggest};
 
 use super::hanging::{is_tracked, known};
 use super::requests::ActiveProducer;
@@ -189,11 +189,10 @@ async fn find(args: &AbortArgs, source: &Source, start: &TransactionStart) -> an
         && !args.force
     {
         bail!(
-            "{partition}: the transaction belongs to {} and is not hanging: its coordinator will complete it; 'klamm \
-             transactions terminate {} --execute{}' aborts it now, in all partitions",
+            "{partition}: the transaction belongs to {} and is not hanging: its coordinator will complete \
+             it; {} aborts it now, in all partitions",
             known.id,
-            known.id,
-            args.connection.target_flag()
+            suggest!("transactions terminate {} --execute", known.id)
         );
     }
     Ok(found.clone())

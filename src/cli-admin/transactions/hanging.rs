@@ -13,7 +13,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
 use klamm_client::admin::TransactionFilter;
 use klamm_client::{Cluster, Topics};
-use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, duration_of_ms};
+use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, duration_of_ms, suggest};
 
 use super::requests::{ActiveProducer, TransactionDescription};
 use super::show::active_table;
@@ -91,8 +91,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             open.iter().find(|one| is_hanging(one))
         {
             output.info(format_args!(
-                "'klamm transactions abort {topic}:{partition}={offset} --execute{}' aborts the first of them",
-                args.connection.target_flag()
+                "{} aborts the first of them",
+                suggest!("transactions abort {}:{}={} --execute", topic, partition, offset)
             ));
         }
         Ok(if open.is_empty() { Exit::Done } else { Exit::Damage })

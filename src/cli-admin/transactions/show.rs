@@ -8,7 +8,7 @@ use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, format_partitions};
 use klamm_client::admin::TransactionFilter;
-use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, print_duration};
+use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, print_duration, suggest};
 use regex::Regex;
 
 use super::requests::{ActiveProducer, TransactionDescription};
@@ -134,7 +134,7 @@ pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Resu
 }
 
 pub(super) fn no_such_id(id: &str) -> String {
-    format!("transactional id {id} does not exist; 'klamm transactions list' shows the existing ids")
+    format!("transactional id {id} does not exist; {} shows the existing ids", suggest!("transactions list"))
 }
 
 pub(super) fn described_table(described: &[TransactionDescription]) -> Table {

@@ -6,6 +6,7 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_config::NODE_USER;
 use klamm_security::scram::ITERATIONS;
+use klamm_types::suggest;
 use serde_json::json;
 
 use super::password::Source;
@@ -93,7 +94,7 @@ pub(super) fn add(args: &AddArgs, output: &mut Output) -> anyhow::Result<Exit> {
     args.connection.for_writing(output, async |cluster, output| {
         let user = &args.user;
         if of_cluster(&cluster).await?.contains_key(user) {
-            bail!("user {user} already exists: 'klamm users passwd {user}' changes the password");
+            bail!("user {user} already exists: {} changes the password", suggest!("users passwd {}", user));
         }
         for ScramMechanism(hash) in &args.mechanism {
             cluster.set_credential(user, *hash, &password, args.iterations).await.context(name(*hash))?;
@@ -114,7 +115,7 @@ pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<E
     args.connection.for_changing(output, async |cluster, output| {
         let user = &args.user;
         let Some(mechanisms) = of_cluster(&cluster).await?.remove(user) else {
-            bail!("user {user} does not exist: 'klamm users add {user}' adds it");
+            bail!("user {user} does not exist: {} adds it", suggest!("users add {}", user));
         };
         for (&hash, iterations) in &mechanisms {
             cluster
@@ -135,8 +136,9 @@ pub(super) fn passwd(args: &PasswdArgs, output: &mut Output) -> anyhow::Result<E
 fn warn_if_of_nodes(user: &str, output: &mut Output) {
     if user.strip_prefix("CN=").unwrap_or(user) == NODE_USER {
         output.warn(format_args!(
-            "{user} is the name of the nodes, and a super user with 'klamm serve --tls --user': whoever has this password \
-            may do everything. 'klamm users delete {user} --execute' removes it, and does not affect the nodes' own"
+            "{user} is the name of the nodes, and a super user with 'klamm serve --tls --user': whoever \
+             has this password may do everything. {} removes it, and does not affect the nodes' own",
+            suggest!("users delete {} --execute", user)
         ));
     }
 }

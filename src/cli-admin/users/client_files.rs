@@ -12,6 +12,7 @@ use klamm_config::SecurityProtocol;
 use klamm_security::Mechanism;
 use klamm_security::scram::Hash;
 use klamm_storage::disk::{create_dir_with_mode, replace_with_mode};
+use klamm_types::suggest;
 
 /// Files that can be written once the user has the password. They have the address and the trusted certificates of this
 /// command's own connection, and never its credentials.
@@ -75,8 +76,8 @@ impl Planned {
         self.files.write(&self.endpoints, self.tls.as_ref(), login, replace_with_mode).with_context(
             || {
                 format!(
-                    "the password is set, but not saved: repeat with 'klamm users passwd {}'",
-                    self.login.user
+                    "the password is set, but not saved: repeat with {}",
+                    suggest!("users passwd {}", self.login.user)
                 )
             },
         )?;

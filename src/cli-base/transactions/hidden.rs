@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_client::admin::LATEST;
 use klamm_client::{Cluster, IsolationLevel};
-use klamm_types::TopicPartition;
+use klamm_types::{TargetFlags, TopicPartition};
 
 use klamm_directory::suggestions::open_transaction;
 
@@ -59,7 +59,6 @@ async fn end_offsets(
     found.filter_map(|(partition, found)| Some((partition, found.ok()?.offset?.0))).collect()
 }
 
-/// `target` is the command's [`crate::args::Connection::target_flag`].
-pub fn warning(partition: &TopicPartition, offset: i64, target: &str) -> String {
-    format!("{partition}: {}", open_transaction(offset, target))
+pub fn warning(partition: &TopicPartition, offset: i64) -> String {
+    format!("{partition}: {}", open_transaction(offset, &TargetFlags::of_process()))
 }

@@ -23,7 +23,7 @@ use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics}
 use klamm_copier::cluster_source::{ClusterSource, hidden_topics};
 use klamm_copier::{Description, Selection, SkippedKind, Source as _};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, TopicName};
+use klamm_types::{Order as _, TopicName, suggest};
 
 /// Copy another cluster's topics continuously, with identical offsets, and fail over to the copies.
 ///
@@ -142,7 +142,10 @@ async fn copies(
     if let Some(pattern) =
         selection.unmatched(&found.iter().map(|(name, _)| name).collect::<Vec<_>>()).first()
     {
-        bail!("the target has no mirror that matches {pattern}; 'klamm mirror status' lists its mirrors");
+        bail!(
+            "the target has no mirror that matches {pattern}; {} lists its mirrors",
+            suggest!("mirror status")
+        );
     }
     found.retain(|(name, _)| {
         (selection.topics.is_empty() || selection.names(name)) && !selection.excludes(name)
@@ -150,7 +153,10 @@ async fn copies(
     found.order_by(|(one, _), (other, _)| one.cmp(other));
     for name in selection.named() {
         let Some((_, topic)) = found.iter().find(|(found, _)| *found == name) else {
-            bail!("the target has no mirror of topic {name}; 'klamm mirror status' lists its mirrors");
+            bail!(
+                "the target has no mirror of topic {name}; {} lists its mirrors",
+                suggest!("mirror status")
+            );
         };
         if let Some(id) = source_id.as_ref().filter(|id| **id != topic.source.cluster_id) {
             bail!(

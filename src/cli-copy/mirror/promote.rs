@@ -18,7 +18,7 @@ use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::cluster_target::groups::{self, Existing};
 use klamm_copier::mirror_target::MirrorTarget;
 use klamm_copier::{Report, Selection, SkippedKind, Source};
-use klamm_types::{TopicName, TopicPartition, plural, print_duration};
+use klamm_types::{TopicName, TopicPartition, plural, print_duration, suggest};
 use serde::Serialize;
 
 use super::readiness::{groups_of_target, stranded_groups};
@@ -177,7 +177,10 @@ fn promotable(mut topics: Topics, args: &Args) -> anyhow::Result<Topics> {
         topics.retain(|(_, topic)| topic.state.is_read_only());
     }
     if topics.is_empty() {
-        bail!("the target has no such mirrors; 'klamm mirror status' lists its mirrors and their sources");
+        bail!(
+            "the target has no such mirrors; {} lists its mirrors and their sources",
+            suggest!("mirror status")
+        );
     }
     Ok(topics)
 }

@@ -5,6 +5,7 @@ use klamm_client::admin::concurrently;
 use klamm_client::denial::{is_denial, not_authorized_message};
 use klamm_client::{ClientError, Cluster};
 use klamm_copier::{Description, Group, GroupOffset, Selection, SkippedItem};
+use klamm_types::suggest;
 
 use super::snapshot;
 
@@ -34,10 +35,11 @@ pub(super) async fn groups_of_target(
     let message = |group: &Group| {
         let own = group.offsets.iter().find(|it| offset_in(&in_source, &group.name, it).is_none())?;
         Some(format!(
-            "group {} has offset {} in {} only in the target; if the source has deleted it, use 'klamm groups delete'",
+            "group {} has offset {} in {} only in the target; if the source has deleted it, use {}",
             group.name,
             own.offset,
-            own.topic_partition()
+            own.topic_partition(),
+            suggest!("groups delete {}", group.name)
         ))
     };
     Ok(in_target.groups.iter().filter_map(message).collect())

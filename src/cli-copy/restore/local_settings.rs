@@ -2,6 +2,7 @@
 
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_copier::{MIN_INSYNC_REPLICAS, is_of_tier};
+use klamm_types::suggest;
 
 use super::plan::{Action, Step};
 
@@ -37,9 +38,10 @@ pub(super) fn add(step: &mut Step, is_same_cluster: bool) -> Option<String> {
     let name = step.stored.name();
     (!left_out.is_empty()).then(|| {
         format!(
-            "topic {name} does not get its earlier {}, because {why}; '--config KEY=VALUE' gives it a setting, and so does \
-             'klamm configs set topic:{name} KEY=VALUE' afterward",
-            left_out.join(", ")
+            "topic {name} does not get its earlier {}, because {why}; '--config KEY=VALUE' gives it a \
+             setting, and so does {} afterward",
+            left_out.join(", "),
+            suggest!("configs set topic:{} KEY=VALUE", name)
         )
     })
 }
@@ -49,9 +51,11 @@ pub(super) fn lost_replicas(step: &Step, is_same_cluster: bool) -> Option<String
     let (earlier, name) = (step.stored.topic.replication_factor, step.stored.name());
     (is_same_cluster && step.action == Action::Fill && step.replication_factor < earlier).then(|| {
         format!(
-            "topic {name} had {earlier} replicas, but has been created again with {}, perhaps by a client. After the restore, \
-             run 'klamm reassign plan {name} --replication-factor {earlier} | klamm reassign run -'",
-            step.replication_factor
+            "topic {name} had {earlier} replicas, but has been created again with {}, perhaps by a client. \
+             After the restore, run {}",
+            step.replication_factor,
+            suggest!("reassign plan {} --replication-factor {}", name, earlier)
+                .piped_into(suggest!("reassign run -"))
         )
     })
 }

@@ -10,7 +10,7 @@ use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_copier::cluster_target::groups::present_offsets;
 use klamm_copier::{Group, GroupKind};
-use klamm_types::{TopicPartition, abbreviated_list};
+use klamm_types::{TopicPartition, abbreviated_list, suggest};
 
 use super::plan::Plan;
 
@@ -44,9 +44,11 @@ impl Plan {
         for (groups, verb) in [(moved, "have moved"), (unknown, "may have moved")] {
             if !groups.is_empty() {
                 self.warnings.push(format!(
-                    "these groups {verb} since the backup, and stay where they are: {}. If one of them writes to a restored \
-                     topic, as in 'klamm pipe', what it has written since is missing until 'klamm groups reset' moves it back",
-                    abbreviated_list(groups.iter())
+                    "these groups {verb} since the backup, and stay where they are: {}. If one of them \
+                     writes to a restored topic, as in 'klamm pipe', what it has written since is missing \
+                     until {} moves it back",
+                    abbreviated_list(groups.iter()),
+                    suggest!("groups reset GROUP --to POSITION")
                 ));
             }
         }

@@ -5,7 +5,7 @@ use klamm_config::{
 };
 use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::kafka_default;
-use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
+use klamm_types::{ByteSize, duration_of_ms, plural, print_duration, suggest};
 
 use super::plan::{Action, Step};
 
@@ -43,8 +43,9 @@ pub(super) fn check(step: &mut Step, may_lift: bool, now_ms: i64) -> anyhow::Res
     let retention = print_duration(duration_of_ms(limit_ms));
     if may_lift && newest.is_some_and(|newest| newest < horizon_ms) {
         warnings.push(format!(
-            "all records of topic {name} are older than its retention of {retention}, so it gets {RETENTION_MS}=-1; \
-             'klamm configs set topic:{name} {RETENTION_MS}={limit_ms}' lets them expire"
+            "all records of topic {name} are older than its retention of {retention}, so it gets \
+             {RETENTION_MS}=-1; {} lets them expire",
+            suggest!("configs set topic:{} {}={}", name, RETENTION_MS, limit_ms)
         ));
         step.settings.insert(RETENTION_MS.to_owned(), "-1".to_owned());
     } else if oldest < horizon_ms {

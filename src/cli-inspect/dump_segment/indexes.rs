@@ -9,7 +9,7 @@ use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{LOOKUP_WINDOW, Scanner};
 use klamm_storage::source::PartitionFiles;
 use klamm_storage::time_ranges::{LogId, TimeRangeIndex};
-use klamm_types::Offset;
+use klamm_types::{Offset, suggest};
 
 use crate::dump_segment::files::{Dump, DumpError, LIMITS};
 use crate::dump_segment::lines::{Field, Target};
@@ -120,8 +120,9 @@ pub(super) fn time_ranges(dump: &mut Dump<'_>, target: &Target, base: Offset) ->
     }
     if index.has_unused_bytes {
         dump.output.warn(format_args!(
-            "{target}: from entry {} on, it is stale or damaged, and not used; 'klamm verify --repair' rebuilds it",
-            index.entries.len() + 1
+            "{target}: from entry {} on, it is stale or damaged, and not used; {} rebuilds it",
+            index.entries.len() + 1,
+            suggest!("verify --repair {}", target.dir().display()).without_target()
         ));
     }
     Ok(())

@@ -8,6 +8,7 @@ use klamm_bucket::{Location, TIER_FOLDER, TierTopic, TierView};
 use klamm_directory::{Directory, Findings, TieredTopic};
 use klamm_log_reader::verify::{Finding, Remedy, Severity};
 use klamm_storage::PartitionDir;
+use klamm_types::suggest;
 
 const PUT_BACK: Remedy = Remedy::Manual("nothing is repaired in a bucket");
 
@@ -54,9 +55,10 @@ fn unknown_topics(tier: &TierView) -> Vec<Finding> {
         let folder =
             topic.folders.keys().map(|it| topic.key(*it).to_string()).find(|it| unknown.contains(it))?;
         let what = format!(
-            "the cluster's metadata does not account for this folder, so no broker deletes it. Its records are read as topic {}; \
-             see 'klamm tier list'",
-            topic.shown_name()
+            "the cluster's metadata does not account for this folder, so no broker deletes it. Its records \
+             are read as topic {}; see {}",
+            topic.shown_name(),
+            suggest!("tier list {}", tier.path.display()).without_target()
         );
         Some(Finding::damage(tier.path.join(folder), what, Remedy::Nothing).with_severity(Severity::Note))
     };

@@ -11,7 +11,7 @@ use klamm_log_reader::verify::{Finding, Remedy, Severity};
 use klamm_metadata::TierUse;
 use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{DirKind, PartitionDir, RealDisk};
-use klamm_types::Offset;
+use klamm_types::{Offset, suggest};
 
 /// `metadata_dir` is the directory of the same node that has the metadata log. Fails if the tier cannot be read.
 pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec<Finding>> {
@@ -81,11 +81,11 @@ fn unknown_topics(directory: &Directory) -> anyhow::Result<Vec<Finding>> {
         let is_new = topics.insert((key.partition.topic.clone(), key.topic_id, key.created_at));
         if is_new && !tier.manifest(&key).is_ok_and(|it| it.is_some_and(|it| it.is_swept())) {
             let what = format!(
-                "the metadata log has no tiered topic {} with the ID {}; 'klamm topics list -d {}' shows its name for readers \
-                 and restores",
+                "the metadata log has no tiered topic {} with the ID {}; {} shows its name for readers and \
+                 restores",
                 key.partition.topic,
                 key.topic_id,
-                tier.url().display()
+                suggest!("topics list -d {}", tier.url().display())
             );
             let folder = tier.url().join(TIER_FOLDER).join(key.to_string());
             findings.push(Finding::damage(folder, what, Remedy::Nothing).with_severity(Severity::Note));

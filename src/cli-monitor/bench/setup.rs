@@ -14,7 +14,7 @@ use klamm_protocol::messages::list_offsets_request::{
 };
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
-use klamm_types::Order as _;
+use klamm_types::{Order as _, suggest};
 use nix::poll::PollTimeout;
 
 use super::wire::{Security, Wire};
@@ -95,9 +95,7 @@ fn leaders_of(
 ) -> anyhow::Result<Vec<PartitionLeader>> {
     let name = topic.name.as_deref().unwrap_or_default();
     if ErrorCode::from_wire(topic.error_code) == ErrorCode::UnknownTopicOrPartition {
-        bail!(
-            "topic {name} does not exist: `klamm topics create {name} -p 1` with the same -b or -d creates it"
-        );
+        bail!("topic {name} does not exist: {} creates it", suggest!("topics create {} -p 1", name));
     }
     BrokerError::check(topic.error_code, || format!("topic {name}"), None)?;
     let target = |partition: &MetadataResponsePartition| {

@@ -11,7 +11,7 @@ use klamm_cli_base::runtime::Runtime;
 use klamm_client::{
     AcknowledgeType, AcquireMode, Acquired, BrokerError, ConsumerOptions, Group, ShareConsumer, ShareEvent,
 };
-use klamm_types::{ByteSize, TopicName, TopicPartition, random};
+use klamm_types::{ByteSize, TopicName, TopicPartition, random, suggest};
 use tokio::sync::watch;
 
 use super::latency::stamping_senders;
@@ -111,7 +111,8 @@ fn starts(args: &Args, targets: &[PartitionLeader]) -> anyhow::Result<(Vec<(Topi
     }
     ensure!(
         backlog > 0 || args.rate.is_some(),
-        "the topics are empty: fill them with 'klamm bench produce', or use '--rate N'"
+        "the topics are empty: fill them with {}, or use '--rate N'",
+        suggest!("bench produce TOPIC")
     );
     Ok((starts, backlog))
 }

@@ -10,7 +10,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_directory::{Directory, is_log_path};
 use klamm_storage::log_files::parse_file_name;
-use klamm_types::{METADATA_TOPIC, TopicName};
+use klamm_types::{METADATA_TOPIC, TopicName, suggest};
 
 use super::Args;
 use crate::read::topics;
@@ -89,9 +89,10 @@ fn open_files(
 
 fn open_topics(args: &Args, dir: Option<&Location>, output: &Output) -> anyhow::Result<Option<Directory>> {
     match dir {
-        Some(dir) if args.topics.is_empty() => {
-            Err(usage(format!("name a topic; 'klamm topics list -d {}' lists them", dir.path().display())))
-        }
+        Some(dir) if args.topics.is_empty() => Err(usage(format!(
+            "name a topic; {} lists them",
+            suggest!("topics list -d {}", dir.path().display())
+        ))),
         Some(dir) if args.skip_damaged => {
             let (requested, _) = topics::parse_with_position(&args.topics, args.partitions.as_deref())?;
             if let Some(pattern) = requested.pattern_texts.first() {

@@ -17,7 +17,7 @@ use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Peri
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_query::{LineFormat, Printed};
-use klamm_types::{Order as _, plural};
+use klamm_types::{Order as _, plural, suggest};
 
 use self::empty::EmptyPeriods;
 use self::print::{Column, Report};
@@ -303,7 +303,8 @@ fn warnings(report: &Report<'_>, counts: &Counts, groups: &[Group<'_>]) -> Vec<S
             && groups.iter().all(|group| group.values().nth(index) == Some(Printed::NULL))
         {
             warnings.push(format!(
-                "'--by {field}' is null for every record; 'klamm consume TOPIC -c 1' shows their fields"
+                "'--by {field}' is null for every record; {} shows their fields",
+                suggest!("consume TOPIC -c 1")
             ));
         }
     }

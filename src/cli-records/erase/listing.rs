@@ -1,5 +1,6 @@
 //! What `erase` prints. The selection may be the secret, so it names only offsets unless it is asked for values.
 
+use std::ffi::OsStr;
 use std::ops::Range;
 use std::path::PathBuf;
 
@@ -9,7 +10,7 @@ use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::format::{RecordView, json};
 use klamm_cli_base::output::Output;
 use klamm_directory::erase::{Places, Reason};
-use klamm_types::{TopicName, plural};
+use klamm_types::{TopicName, plural, suggest};
 use serde_json::{Map, Value, json};
 
 use super::Args;
@@ -39,7 +40,7 @@ struct Stretch {
 pub(super) struct Listing {
     topic: TopicName,
     /// The `-d` flags.
-    target: String,
+    dirs: Vec<PathBuf>,
     executes: bool,
     is_json: bool,
     shows_values: bool,
@@ -55,10 +56,10 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    pub(super) fn new(args: &Args, topic: &TopicName, target: String) -> Self {
+    pub(super) fn new(args: &Args, topic: &TopicName, dirs: &[PathBuf]) -> Self {
         Self {
             topic: topic.clone(),
-            target,
+            dirs: dirs.to_vec(),
             executes: args.execute,
             is_json: args.json,
             shows_values: args.values,
@@ -177,12 +178,14 @@ impl Listing {
         if self.in_open_transactions == 0 {
             return Ok(());
         }
-        let Self { topic, target, .. } = self;
+        let topic = &self.topic;
         bail!(
-            "nothing was erased, because topic {topic} has {} of an open transaction among the selected ones; 'klamm \
-             transactions list{target}' shows its id, and 'klamm transactions terminate ID --execute{target}' aborts it. \
-             In a backup, the next run of 'klamm backup' brings its end",
-            plural(self.in_open_transactions, "record")
+            "nothing was erased, because topic {topic} has {} of an open transaction among the selected \
+             ones; {} shows its id, and {} aborts it. In a backup, the next run of 'klamm backup' brings \
+             its end",
+            plural(self.in_open_transactions, "record"),
+            suggest!("transactions list"),
+            suggest!("transactions terminate ID --execute")
         )
     }
 
@@ -191,18 +194,21 @@ impl Listing {
         if self.selected_ranges > COMMAND_RANGES_MAX {
             return None;
         }
-        let mut flags: String = self.selected.iter().map(|records| format!(" --record {records}")).collect();
-        if flags.is_empty() || !self.trimmed.is_empty() {
-            flags += " --trimmed";
+        let mut command = suggest!("erase {}", self.topic).without_target();
+        for records in &self.selected {
+            command = command.with_flags(["--record", &records.to_string()]);
+        }
+        if self.selected.is_empty() || !self.trimmed.is_empty() {
+            command = command.with_flags(["--trimmed"]);
         }
         if !self.trimmed.is_empty() {
-            flags += &format!(" -p {}", Vec::from_iter(self.trimmed.iter().map(i32::to_string)).join(","));
+            command = command
+                .with_flags(["-p", &Vec::from_iter(self.trimmed.iter().map(i32::to_string)).join(",")]);
         }
-        let Self { topic, target, .. } = self;
-        Some(match topic.as_str().starts_with('-') {
-            true => format!("klamm erase{flags}{target} --execute -- {topic}"),
-            false => format!("klamm erase {topic}{flags}{target} --execute"),
-        })
+        for dir in &self.dirs {
+            command = command.with_flags([OsStr::new("-d"), dir.as_os_str()]);
+        }
+        Some(command.with_flags(["--execute"]).line())
     }
 
     /// `discarded` are the files and directories of deleted records, which go with the others.

@@ -17,9 +17,8 @@ use klamm_cli_base::render::PatternFlags;
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::erase::{FOR_A_CLUSTER, LogErasure, Node};
-use klamm_directory::suggestions::directory_flag;
 use klamm_storage::StorageError;
-use klamm_types::{TopicPartition, plural};
+use klamm_types::{TopicPartition, plural, suggest};
 
 use self::listing::Listing;
 use self::selection::{Records, Selection};
@@ -168,8 +167,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     match outcome.as_ref().err().and_then(|error| error.downcast_ref()) {
         Some(StorageError::Damaged(damage)) => {
             output.error(format_args!(
-                "{damage}; these bytes may be any records, so run 'klamm verify --repair' first, which moves them to a \
-                 .kept file"
+                "{damage}; these bytes may be any records, so run {} first, which moves them to a .kept \
+                 file",
+                suggest!("verify --repair")
             ));
             Ok(Exit::Damage)
         }
@@ -208,8 +208,7 @@ fn erase(
     let bar = output.progress_bytes(bytes, "reading");
     let compares_bytes = sink.decoder.is_none() && (args.key.is_some() || !args.filters.grep.is_empty());
     let looks_for_schemas = compares_bytes && !args.decoding.no_schemas;
-    let listing =
-        &mut Listing::new(args, &selection.topic, dirs.iter().map(|dir| directory_flag(dir)).collect());
+    let listing = &mut Listing::new(args, &selection.topic, dirs);
     let mut run = Run { selection, sink, listing, output, bar, partition: 0, limit: None, looks_for_schemas };
     run.limit = apply_limits(args, &logs, &mut run)?;
     run.bar.reset();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use anyhow::bail;
 use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_client::{ClientError, Cluster, Group, IsolationLevel, OffsetReset, Subscription};
-use klamm_types::TopicPartition;
+use klamm_types::{TopicPartition, suggest};
 
 use super::subscription::partitions_of;
 
@@ -39,8 +39,9 @@ pub(crate) async fn initial(
 ) -> anyhow::Result<Offsets> {
     let point = match (reset, partitions.first()) {
         (OffsetReset::None, Some(partition)) => bail!(
-            "{partition}: group {} has no committed offset (auto.offset.reset=none); set one with 'klamm groups reset'",
-            group.id()
+            "{partition}: group {} has no committed offset (auto.offset.reset=none); set one with {}",
+            group.id(),
+            suggest!("groups reset {} {} --to POSITION", group.id(), partition.topic)
         ),
         (OffsetReset::Latest, _) => LATEST,
         _ => EARLIEST,

@@ -181,7 +181,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             );
             let work = Processor {
                 plan,
-                notices: Notices::new(&config.client, Some(&args.group), args.connection.target_flag()),
+                notices: Notices::new(&config.client, Some(&args.group)),
                 clock: Arc::clone(&cluster.options().clock),
                 config,
                 cluster,
@@ -264,7 +264,6 @@ fn plan(args: &Args) -> anyhow::Result<Plan> {
         policy: BatchPolicy { records_max: args.batch, every: args.every.unwrap_or_default() },
         on_error: args.on_error,
         ends: args.exit,
-        target: args.connection.target_flag(),
     })
 }
 

@@ -54,8 +54,6 @@ pub(super) struct Plan {
     pub(super) policy: BatchPolicy,
     pub(super) on_error: OnError,
     pub(super) ends: bool,
-    /// The `-b` or `-d` flag, for the commands that messages suggest.
-    pub(super) target: String,
 }
 
 /// Why a batch was aborted.
@@ -553,7 +551,7 @@ impl Processor<'_> {
         }
         let Some(age_ms) = age_ms(timestamp_ms, now_ms) else { return };
         let name = self.producer.topic_name(self.destination);
-        let check = retentions.check(&self.cluster, self.destination, name, age_ms, &self.plan.target);
+        let check = retentions.check(&self.cluster, self.destination, name, age_ms);
         if let Some(warning) = check.await {
             self.output.warn(format_args!("the command's output: {warning}"));
         }

@@ -8,7 +8,7 @@ use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::admin::LATEST;
 use klamm_client::{ConsumerOptions, Group, OffsetReset, Subscription, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{TopicName, TopicPartition, suggest};
 
 use super::partitions::Start;
 use crate::member::{offsets, partitions_of};
@@ -88,9 +88,10 @@ pub(super) async fn repetition_warning(
     (has_records(&partitions).await && has_records(&sources).await).then(|| {
         let id = group.id();
         format!(
-            "group {id} has no offsets and starts at the beginning, but topic {destination} has records; if this pipe wrote \
-             them and its offsets have expired (offsets.retention.minutes), they are written again. 'klamm groups reset \
-             {id} TOPIC --to TIME' says where to continue"
+            "group {id} has no offsets and starts at the beginning, but topic {destination} has records; \
+             if this pipe wrote them and its offsets have expired (offsets.retention.minutes), they are \
+             written again. {} says where to continue",
+            suggest!("groups reset {} TOPIC --to TIME", id)
         )
     })
 }

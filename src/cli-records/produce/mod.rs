@@ -361,7 +361,6 @@ fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
         is_json: args.reads_json(),
         is_tee: args.tee,
         is_raw: args.raw,
-        target: args.connection.target_flag(),
         count_max: args.count.unwrap_or(u64::MAX),
         unit: syntax.unit(),
         strips_returns: syntax.splitter.reads_lines().then_some(strips_returns),

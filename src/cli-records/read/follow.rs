@@ -11,6 +11,7 @@ use std::time::Duration;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::hint;
 use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
+use klamm_types::suggest;
 use tokio::sync::mpsc;
 
 use super::continuity::{self, Continuity};
@@ -222,9 +223,10 @@ impl Follower<'_, '_> {
         };
         self.print_all()?;
         self.reader.output.error(format_args!(
-            "{partition}: {mismatch}, {CAUSES}, so new records before offset {} were not printed; read it again from an \
-             earlier offset, as with 'klamm consume {}:{} -o OFFSET'",
-            fetched.from, partition.topic, partition.partition
+            "{partition}: {mismatch}, {CAUSES}, so new records before offset {} were not printed; read it \
+             again from an earlier offset, as with {}",
+            fetched.from,
+            suggest!("consume {}:{} -o OFFSET", partition.topic, partition.partition)
         ));
         Err(Exit::Damage.into())
     }

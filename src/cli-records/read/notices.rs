@@ -10,7 +10,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ClientOptions, ConsumeError, ConsumerEvent, Fetched};
 use klamm_protocol::ErrorCode;
 use klamm_record::batches;
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{TopicName, TopicPartition, Uuid, suggest};
 
 use super::sink::PrintError;
 
@@ -19,8 +19,6 @@ pub(crate) struct Notices {
     /// Identifies the principal in authorization errors.
     client: ClientOptions,
     group: Option<String>,
-    /// The `-b` or `-d` flag for suggested commands.
-    target: String,
     /// Topics that have been reported as deleted.
     gone: BTreeSet<TopicName>,
     /// Partitions that have reported the current outage of all brokers.
@@ -34,11 +32,10 @@ pub(crate) struct Notices {
 }
 
 impl Notices {
-    pub(crate) fn new(client: &ClientOptions, group: Option<&str>, target: String) -> Self {
+    pub(crate) fn new(client: &ClientOptions, group: Option<&str>) -> Self {
         Self {
             client: client.clone(),
             group: group.map(str::to_owned),
-            target,
             gone: BTreeSet::new(),
             unreachable: BTreeSet::new(),
             last_warnings: BTreeMap::new(),
@@ -82,7 +79,7 @@ impl Notices {
 
     /// Reports that an open transaction hides the records from `offset` on.
     pub(crate) fn hidden(&mut self, partition: &TopicPartition, offset: i64, output: &mut Output) {
-        self.warn(partition, hidden::warning(partition, offset, &self.target), output);
+        self.warn(partition, hidden::warning(partition, offset), output);
     }
 
     fn warn(&mut self, partition: &TopicPartition, warning: String, output: &mut Output) {
@@ -199,11 +196,14 @@ impl Notices {
         match (next, &self.group) {
             (None, _) => verify.to_owned(),
             (Some(next), None) => {
-                format!("in 'klamm consume', '-p {partition} -o {next}' skips the batch; {verify}")
+                format!(
+                    "{} skips the batch; {verify}",
+                    suggest!("consume {} -p {} -o {}", topic, partition, next)
+                )
             }
             (Some(next), Some(group)) => format!(
-                "'klamm groups reset {group} {topic}:{partition} --to {next} --execute' makes the group skip the \
-                 batch; {verify}"
+                "{} makes the group skip the batch; {verify}",
+                suggest!("groups reset {} {}:{} --to {} --execute", group, topic, partition, next)
             ),
         }
     }

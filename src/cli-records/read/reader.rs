@@ -66,7 +66,7 @@ impl Reader<'_> {
         let clock: Arc<dyn Clock> = SystemClock::new();
         let runtime = Runtime::new(2)?;
         let _inside = runtime.enter();
-        let notices = Notices::new(&config.client, None, connection.target_flag());
+        let notices = Notices::new(&config.client, None);
         let source = match connection.target()? {
             Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
             Target::Dir(dir) => {

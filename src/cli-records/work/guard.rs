@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use klamm_client::{AcknowledgeType, BrokerError, Group, OffsetRange};
-use klamm_types::{TopicName, TopicPartition, plural};
+use klamm_types::{TopicName, TopicPartition, plural, suggest};
 
 /// A queue of at most this many jobs is allowed to fail completely.
 const SMALL_QUEUE_JOBS: u64 = 2;
@@ -152,10 +152,10 @@ impl Guard {
         };
         reset.await.with_context(|| {
             format!(
-                "the brokers archived jobs that reached the delivery limit ({}); once the group has no members, \
-                 restore them with 'klamm groups reset {}'",
+                "the brokers archived jobs that reached the delivery limit ({}); once the group has no \
+                 members, restore them with {}",
                 locations.join(", "),
-                group.id()
+                suggest!("groups reset {} TOPIC:PARTITION --to OFFSET", group.id())
             )
         })
     }

@@ -13,7 +13,7 @@ use klamm_client::admin::{ConfigResource, Configs};
 use klamm_client::{Cluster, Group, IsolationLevel};
 use klamm_config::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{TopicName, TopicPartition, suggest};
 
 use super::Args;
 
@@ -48,7 +48,9 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     }
     if !has_topic(cluster, topic).await? {
         bail!(
-            "topic {topic} does not exist; create it with 'klamm produce {topic}' or 'klamm topics create {topic}'"
+            "topic {topic} does not exist; create it with {} or {}",
+            suggest!("produce {}", topic),
+            suggest!("topics create {}", topic)
         );
     }
     let kind = describe(cluster, name).await?.map(|view| view.kind);
@@ -62,8 +64,9 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     }
     if may_skip(group, topic, settings.as_ref(), kind.is_none()).await {
         output.warn(format_args!(
-            "group {name} will skip the records already in topic {topic}, unless its {OFFSET_RESET} says otherwise; \
-             to process them, run 'klamm groups reset {name} {topic} --to earliest --execute'"
+            "group {name} will skip the records already in topic {topic}, unless its {OFFSET_RESET} says \
+             otherwise; to process them, run {}",
+            suggest!("groups reset {} {} --to earliest --execute", name, topic)
         ));
     }
     let copies = |own: &Configs| {
@@ -88,7 +91,7 @@ async fn warn_of_hidden(args: &Args, group: &Group, partitions: &[TopicPartition
         return;
     }
     for (partition, offset) in hidden {
-        output.warn(hidden::warning(&partition, offset, &args.connection.target_flag()));
+        output.warn(hidden::warning(&partition, offset));
     }
 }
 
@@ -134,8 +137,8 @@ async fn set_dead_letters(
     }
     if !cluster.configs_of(None, ConfigResource::topic(topic)).await?.is(DEAD_LETTERS_ENABLE, "true") {
         bail!(
-            "topic {topic} does not accept dead letters; enable them with 'klamm configs set topic:{topic} \
-             {DEAD_LETTERS_ENABLE}=true'"
+            "topic {topic} does not accept dead letters; enable them with {}",
+            suggest!("configs set topic:{} {}=true", topic, DEAD_LETTERS_ENABLE)
         );
     }
     let mut changes = vec![(DEAD_LETTER_TOPIC, topic), (COPY_RECORD, "true")];

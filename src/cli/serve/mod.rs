@@ -43,7 +43,7 @@ use klamm_node::{
     NodeOptions, PasswordSecrets, Ready, RunningNode, StopError,
 };
 use klamm_storage::disk::{create_dir_with_mode, replace_with_mode};
-use klamm_types::TopicName;
+use klamm_types::{TopicName, suggest};
 pub(crate) use review::review;
 use topics::TopicArgs;
 
@@ -434,7 +434,7 @@ impl Startup {
             return Ok(());
         }
         output.info(format_args!("clients need {needs}; these files configure them:"));
-        output.info(format_args!("  klamm topics list -F {java}"));
+        output.info(format_args!("  {}", suggest!("topics list -F {}", java).without_target().line()));
         output.info(format_args!(
             "  kafka-topics.sh --list --bootstrap-server {bootstrap} --command-config {java}"
         ));

@@ -9,7 +9,7 @@ use klamm_client::Cluster;
 use klamm_config::{COPY_DISABLE, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_log_reader::LogReader;
 use klamm_record::BatchRef;
-use klamm_types::{Offset, Order as _, TopicPartition};
+use klamm_types::{Offset, Order as _, TopicPartition, suggest};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -170,11 +170,11 @@ async fn check(
             return Ok(None);
         };
         let why = format!(
-            "the tier lacks an object of offsets {} to {}; 'klamm verify {}' names it. Put it back from the bucket's earlier \
-             versions, or back the topic up elsewhere while a broker's disk has these records",
+            "the tier lacks an object of offsets {} to {}; {} names it. Put it back from the bucket's \
+             earlier versions, or back the topic up elsewhere while a broker's disk has these records",
             offsets.start,
             offsets.end + -1,
-            tier.url().display()
+            suggest!("verify {}", tier.url().display()).without_target()
         );
         Ok(Some(SkippedItem::failure(SkippedKind::Records, &log.key().partition, why)))
     })

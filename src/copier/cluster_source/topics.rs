@@ -11,7 +11,7 @@ use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, TopicMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{TopicName, TopicPartition, suggest};
 
 use crate::{Bounds, Selection, SkippedItem, SkippedKind, Topic, kafka_default};
 
@@ -52,7 +52,10 @@ pub(super) async fn select(
                 ErrorCode::TopicAuthorizationFailed => {
                     not_authorized_message(cluster.options(), "describe", &format!("topic:{}", topic.name))
                 }
-                _ => "the source does not have it; 'klamm topics list' shows the existing topics".to_owned(),
+                _ => format!(
+                    "the source does not have it; {} shows the existing topics",
+                    suggest!("topics list").at(&cluster.options().target_flags)
+                ),
             };
             skipped.push(SkippedItem::failure(SkippedKind::Topic, &topic.name, why));
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use klamm_client::admin::{ConfigResource, concurrently};
 use klamm_client::{BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata};
 use klamm_protocol::ErrorCode;
-use klamm_types::{Order as _, TopicPartition};
+use klamm_types::{Order as _, TopicPartition, suggest};
 
 use super::settings;
 use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind};
@@ -65,9 +65,17 @@ pub async fn differing(cluster: &Cluster, groups: &[Group], side: Ordering) -> V
                 let partition = it.topic_partition();
                 let offset = present.get(&partition).filter(|offset| (*offset).cmp(&it.offset) == side)?;
                 Some(format!(
-                    "group {} stays at offset {offset} of {partition} in the target, although the backup has it at {}; \
-                     'klamm groups reset' moves it",
-                    group.name, it.offset
+                    "group {} stays at offset {offset} of {partition} in the target, although the backup \
+                     has it at {}; {} moves it",
+                    group.name,
+                    it.offset,
+                    suggest!(
+                        "groups reset {} {}:{} --to {}",
+                        group.name,
+                        partition.topic,
+                        partition.partition,
+                        it.offset
+                    )
                 ))
             })
         }

@@ -9,6 +9,7 @@ use klamm_client::Cluster;
 use klamm_client::admin::QuotaEntity;
 use klamm_security::authorization::ResourceType;
 use klamm_security::authorization::acl::PatternType;
+use klamm_types::{Suggestion, suggest};
 
 use super::access::{Access, Scope, acl_text};
 use crate::cluster_source::{read_acls, read_quotas};
@@ -24,10 +25,14 @@ pub(super) async fn find(
     let mut found = Vec::new();
     if scope != Scope::Nothing && description.acls.is_some() {
         let names = acls(target, description, &desired, scope).await;
-        found.extend(skipped(names, "ACLs", "klamm acls revoke")?);
+        found.extend(skipped(names, "ACLs", &suggest!("acls revoke PRINCIPAL OPERATION RESOURCE"))?);
     }
     if scope == Scope::Cluster && description.quotas.is_some() {
-        found.extend(skipped(quotas(target, &desired).await, "quotas", "klamm quotas unset")?);
+        found.extend(skipped(
+            quotas(target, &desired).await,
+            "quotas",
+            &suggest!("quotas unset ENTITY KEY"),
+        )?);
     }
     Ok(found)
 }
@@ -35,9 +40,9 @@ pub(super) async fn find(
 fn skipped(
     names: Result<Vec<String>, CopyError>,
     kind: &str,
-    command: &str,
+    command: &Suggestion,
 ) -> Result<Vec<SkippedItem>, CopyError> {
-    let why = format!("only the target has it; if the source has removed it, remove it with '{command}'");
+    let why = format!("only the target has it; if the source has removed it, remove it with {command}");
     match names {
         Ok(names) => {
             Ok(names.iter().map(|name| SkippedItem::warning(SkippedKind::Removal, name, &why)).collect())

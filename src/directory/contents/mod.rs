@@ -14,7 +14,7 @@ use klamm_log_reader::backup::{Backup, Run};
 use klamm_storage::StorageError;
 use klamm_storage::backup::Stage;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, TopicName, Uuid, plural};
+use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, TopicName, Uuid, plural, suggest};
 use serde::Serialize;
 
 pub use crate::findings::time_text;
@@ -123,7 +123,10 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
     };
     if let Some(missing) = choice.selection.topics.iter().find(|pattern| !is_there(pattern)) {
         let dir = dir.display();
-        bail!("{dir} has no topic {missing} to restore; 'klamm topics list -d {dir}' lists its topics");
+        bail!(
+            "{dir} has no topic {missing} to restore; {} lists its topics",
+            suggest!("topics list -d {}", dir)
+        );
     }
     for stored in &mut contents.topics {
         for log in &mut stored.logs {

@@ -15,12 +15,12 @@ use klamm_storage::disk::{DiskLock, LockError};
 use klamm_storage::log_files::SWAP_SUFFIX;
 use klamm_storage::{DirKind, Disk, PartitionDir, RealDisk};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{METADATA_TOPIC, SCHEMAS_TOPIC, TopicName, TopicPartition};
+use klamm_types::{METADATA_TOPIC, SCHEMAS_TOPIC, TopicName, TopicPartition, suggest};
 
 use super::log::LogErasure;
 use crate::findings::Findings;
 use crate::reader::{Directory, require_log_directory};
-use crate::suggestions::{no_such_topic, shell_word};
+use crate::suggestions::no_such_topic;
 
 /// The way for a topic that cannot be erased in place.
 pub const FOR_A_CLUSTER: &str = "to erase in a cluster, stop the topic's clients, and run 'klamm backup COPY TOPIC', \
@@ -185,10 +185,10 @@ impl Node {
 
 fn identify(disk: &Arc<dyn Disk>, path: &Path) -> anyhow::Result<(DirectoryReader, MetaProperties)> {
     if is_bucket(path) {
-        let url = shell_word(&crate::paths::shown(path));
         bail!(
-            "objects in a bucket are never rewritten; 'klamm restore {url} -d DIR' downloads a backup, in which records can \
-             be erased"
+            "objects in a bucket are never rewritten; {} downloads a backup, in which records can be \
+             erased",
+            suggest!("restore {} -d DIR", path.display())
         );
     }
     require_log_directory(path)?;

@@ -10,7 +10,9 @@ use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::{Damage, DamageKind, PartitionDir};
-use klamm_types::{Offset, Order as _, TRANSACTION_STATE_TOPIC, TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{
+    Offset, Order as _, TRANSACTION_STATE_TOPIC, TopicName, TopicPartition, Uuid, plural, suggest,
+};
 
 use super::Directory;
 use crate::findings::in_one_line;
@@ -113,9 +115,11 @@ impl Directory {
         let dir = self.path().join(partition.to_string());
         let dir = dir.display();
         bail!(
-            "{dir} has the topic id {found}, but topic {} has {expected}: the directory is from another topic, or from \
-             an earlier one of this name. Restore the right one; 'klamm consume {dir}' prints the records of this one",
-            partition.topic
+            "{dir} has the topic id {found}, but topic {} has {expected}: the directory is from another \
+             topic, or from an earlier one of this name. Restore the right one; {} prints the records of \
+             this one",
+            partition.topic,
+            suggest!("consume {}", dir).without_target()
         )
     }
 
@@ -191,10 +195,11 @@ impl Directory {
         let Range { start, end } = self.uncommitted(partition, log)?;
         let severity = if self.reader.is_clean().ok()? { Severity::Damage } else { Severity::Warning };
         let text = format!(
-            "{}: no high watermark for {partition}, so offsets {start} to {} are not known to be committed and are \
-             skipped. Read from a broker with -b, or read the files with 'klamm dump-segment'",
+            "{}: no high watermark for {partition}, so offsets {start} to {} are not known to be committed \
+             and are skipped. Read from a broker with -b, or read the files with {}",
             self.path().join(HIGH_WATERMARK_FILE).display(),
-            end + -1
+            end + -1,
+            suggest!("dump-segment {}", self.path().join(partition.to_string()).display()).without_target()
         );
         Some(Finding::new(severity, text))
     }
@@ -365,10 +370,11 @@ impl Directory {
         if self.is_metadata_damaged || (!self.reader.is_in_use()? && self.location.at(&first.path).exists()) {
             let severity = if self.is_metadata_damaged { Severity::Damage } else { Severity::Warning };
             let text = format!(
-                "{}: the metadata log has no topic {}: the topic was deleted, or the metadata log is incomplete. 'klamm \
-                 dump-segment' can read the partition directory",
+                "{}: the metadata log has no topic {}: the topic was deleted, or the metadata log is \
+                 incomplete. {} can read the partition directory",
                 first.path.display(),
-                first.partition.topic
+                first.partition.topic,
+                suggest!("dump-segment {}", first.path.display()).without_target()
             );
             self.report(Finding::new(severity, text));
         }

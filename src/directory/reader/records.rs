@@ -9,7 +9,7 @@ use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, Loss, Trans
 use klamm_log_reader::{LogCursor, LogReader, LogTransactions, OtherTimes, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
 use klamm_storage::{Damage, DamageKind, StorageError};
-use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid};
+use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid, suggest};
 
 use super::skipped::SkippedOffsets;
 use super::{Directory, Finding, Severity};
@@ -286,12 +286,14 @@ impl PartitionReader {
     fn skip_damage(&mut self, damage: &Damage) -> Result<(), ConsumeError> {
         self.position = self.cursor.next_offset().0;
         if damage.kind == DamageKind::Corrupt && !self.skips_corrupt {
-            let partition = self.assignment.partition.partition;
+            let TopicPartition { topic, partition } = &self.assignment.partition;
             let offset = self.position;
+            let dir = self.directory.path().display();
             return Err(ConsumeError::CorruptSegment(format!(
-                "{}. 'klamm consume --skip-damaged' prints every intact batch, and 'klamm consume -p {partition} \
-                 -o {offset}' continues after this one",
-                self.directory.finding_of(damage)
+                "{}. {} prints every intact batch, and {} continues after this one",
+                self.directory.finding_of(damage),
+                suggest!("consume {} --skip-damaged -d {}", topic, dir),
+                suggest!("consume {} -p {} -o {} -d {}", topic, partition, offset, dir)
             )));
         }
         self.note_damage(damage);

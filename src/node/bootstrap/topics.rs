@@ -14,7 +14,7 @@ use klamm_protocol::messages::create_topics_request::{
 use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_server::Core;
-use klamm_types::{TopicName, plural};
+use klamm_types::{TopicName, plural, suggest};
 use thiserror::Error;
 use tracing::{info, warn};
 
@@ -132,8 +132,9 @@ fn exists(
                 && usize::try_from(requested) != Ok(has)
             {
                 warn!(
-                    "topic {name} already exists and keeps its {}, not {requested}; 'klamm topics alter' adds partitions",
-                    plural(has, "partition")
+                    "topic {name} already exists and keeps its {}, not {requested}; {} adds partitions",
+                    plural(has, "partition"),
+                    suggest!("topics alter {} -p N", name)
                 );
             }
         }

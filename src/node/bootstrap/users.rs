@@ -17,7 +17,7 @@ use klamm_security::Secret;
 use klamm_security::scram::{Credential, Hash, ITERATIONS, salted_password};
 use klamm_server::RunningBroker;
 use klamm_storage::disk::replace_with_mode;
-use klamm_types::random;
+use klamm_types::{random, suggest};
 use thiserror::Error;
 use tracing::{info, warn};
 
@@ -101,10 +101,10 @@ impl BootstrapUsers {
             }
             if is_known && !user.is_given && !fits(Hash::Sha256) {
                 warn!(
-                    "user {name} has a different password than the one in {}: write it there, or give the user a new \
-                    one with \
-                    'klamm users passwd {name}'",
-                    user.files.java.display()
+                    "user {name} has a different password than the one in {}: write it there, or give the \
+                     user a new one with {}",
+                    user.files.java.display(),
+                    suggest!("users passwd {}", name)
                 );
                 user.is_outdated = true;
                 continue;
@@ -151,10 +151,14 @@ impl ResolvedUser {
         }
         if self.login.password == legacy {
             warn!(
-                "the password of user {name} is derived from authority.pem: replace it with 'klamm users passwd {name} \
-                --generate --client-files {} -F {}'",
-                self.files.java.parent().unwrap_or(Path::new(".")).display(),
-                self.files.java.display()
+                "the password of user {name} is derived from authority.pem: replace it with {}",
+                suggest!(
+                    "users passwd {} --generate --client-files {} -F {}",
+                    name,
+                    self.files.java.parent().unwrap_or(Path::new(".")).display(),
+                    self.files.java.display()
+                )
+                .without_target()
             );
         }
     }

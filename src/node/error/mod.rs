@@ -59,7 +59,7 @@ pub enum StartError {
     /// A new directory is to join a cluster whose voters do not report its id.
     #[error(
         "the quorum had no leader within {} (initial.broker.registration.timeout.ms), and this new node could not \
-        learn its cluster id: {why}. Start the voters, or give the id with --cluster-id ('klamm cluster id' prints it)",
+        learn its cluster id: {why}. Start the voters, or give the id with --cluster-id ('klamm cluster id -b HOST:PORT' prints it)",
         print_duration(*waited)
     )]
     UnknownCluster { waited: Duration, why: String },

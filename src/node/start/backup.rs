@@ -16,7 +16,7 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
 use klamm_storage::backup::{Marker, Stage, is_complete, log_options};
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::{Checkpoint, DirectoryError, Disk, LogDirectories, LogDirectory, StorageError};
-use klamm_types::plural;
+use klamm_types::{plural, suggest};
 use tracing::warn;
 
 use super::metadata::enforcing;
@@ -130,8 +130,9 @@ impl OpenedBackup {
         let dir = self.path.display();
         if !self.is_released && listens {
             warn!(
-                "{dir} is a backup: no records are deleted by retention or compaction, and no committed offsets expire. \
-                'klamm backup --release {dir}' ends that"
+                "{dir} is a backup: no records are deleted by retention or compaction, and no committed \
+                 offsets expire. {} ends that",
+                suggest!("backup --release {}", dir).without_target()
             );
         } else if !kept_in_doubt.is_empty() && listens {
             warn!(

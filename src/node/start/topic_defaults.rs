@@ -9,7 +9,7 @@ use klamm_config::{BrokerConfig, RecordedDefaults, TOPIC_DEFAULTS_FILE, TopicCon
 use klamm_metadata::{BrokerEndpoint, ConfigResource, Image};
 use klamm_storage::disk::{Access, read_small, replace_file};
 use klamm_storage::{Disk, LogDirectories, StorageError};
-use klamm_types::plural;
+use klamm_types::{plural, suggest};
 use tracing::{info, warn};
 
 use super::directories::Validated;
@@ -238,11 +238,12 @@ impl Defaults<'_> {
             count => format!(" and {}", plural(count, "other topic")),
         };
         warn!(
-            "commands apply no retention or compaction to {first}{others}, because the default of {} with which {} \
-            is served is unknown. Set it on the topic with 'klamm configs set', or run 'klamm serve' once with the \
-            directory's server.properties",
+            "commands apply no retention or compaction to {first}{others}, because the default of {} with \
+             which {} is served is unknown. Set it on the topic with {}, or run 'klamm serve' once with the \
+             directory's server.properties",
             Vec::from_iter(keys).join(" and "),
-            self.dir.display()
+            self.dir.display(),
+            suggest!("configs set topic:{} KEY=VALUE", first)
         );
     }
 }

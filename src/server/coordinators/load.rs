@@ -8,7 +8,7 @@ use klamm_coordinator::LogError;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Partition, PartitionError};
 use klamm_storage::{ReadError, StorageError};
-use klamm_types::{LeaderEpoch, Offset, task};
+use klamm_types::{LeaderEpoch, Offset, suggest, task};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::task::spawn_blocking;
@@ -107,9 +107,9 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
         Err(error) if error.is_damage() => {
             error!(
                 partition = %slot.partition.id(),
-                "cannot load {}: {error}. Stop the node, and run 'klamm verify --repair {}'",
+                "cannot load {}: {error}. Stop the node, and run {}",
                 S::WHAT,
-                slot.partition.directory().display()
+                suggest!("verify --repair {}", slot.partition.directory().display()).without_target()
             );
             // With NOT_COORDINATOR, clients would look for another coordinator forever.
             slot.failed(ErrorCode::UnknownServerError);

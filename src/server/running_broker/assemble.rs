@@ -101,7 +101,7 @@ fn report_absent_directories(options: &BrokerOptions, image: &Image, partitions:
     for (id, partitions) in absent {
         let from_tier = match partitions.iter().any(|it| image.is_tiered(it.topic.as_str())) {
             true => {
-                "A tiered one continues after its records in the tier with 'klamm cluster elect-leaders --unclean'. "
+                "A tiered one continues after its records in the tier with 'klamm cluster elect-leaders --unclean -b HOST:PORT'. "
             }
             false => "",
         };

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use klamm_config::{BrokerConfig, Hold};
 use klamm_metadata::Image;
+use klamm_types::suggest;
 use tracing::warn;
 
 use crate::core::Core;
@@ -30,9 +31,9 @@ fn warnings(core: &Core, config: &BrokerConfig, image: &Image) -> BTreeSet<Strin
     // The start of a node reports what its own directories promise.
     if is_held && !core.directories.all().iter().any(|it| it.is_backup()) {
         warnings.insert(format!(
-            "the cluster was started from a backup: no records are deleted by retention or compaction, and no \
-            committed offsets expire. 'klamm backup --release {}' ends that on all nodes",
-            config.metadata_log_dir.display()
+            "the cluster was started from a backup: no records are deleted by retention or compaction, and \
+             no committed offsets expire. {} ends that on all nodes",
+            suggest!("backup --release {}", config.metadata_log_dir.display()).without_target()
         ));
     }
     let keys = Vec::from_iter(config.keys_kept_for_cluster());

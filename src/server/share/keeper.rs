@@ -88,7 +88,7 @@ impl SharePartitionTask {
                 group = &*slot.key.group,
                 partition = %slot.partition.id(),
                 "the share group's start offset {} is beyond the log end offset {log_end}, so it skips the records in between; \
-                 `klamm groups reset` moves it",
+                 'klamm groups reset' moves it",
                 stored.start_offset
             );
         }

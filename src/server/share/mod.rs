@@ -34,8 +34,7 @@ pub use slot::{Receipt, ShareSlot};
 use crate::core::Core;
 
 /// The error message for clients unless [`is_enabled`].
-pub const DISABLED_MESSAGE: &str =
-    "share groups are disabled; enable them with `klamm cluster set-feature share.version=2 --execute`";
+pub const DISABLED_MESSAGE: &str = "share groups are disabled; enable them with 'klamm cluster set-feature share.version=2 --execute -b HOST:PORT'";
 
 pub fn is_enabled(core: &Core) -> bool {
     core.image().feature("share.version") > 0

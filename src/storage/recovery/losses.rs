@@ -177,7 +177,7 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
     } else if is_filled {
         "The torn batch is truncated, and new records get later offsets; only a backup has these records"
     } else if skips_lost_offsets(loader, loaded) {
-        "New records get later offsets. Restore the directory from a backup, or accept the loss with 'klamm verify --repair'"
+        "New records get later offsets. Restore the directory from a backup, or accept the loss with 'klamm verify --repair DIR'"
     } else {
         "New records get these offsets: restore the directory from a backup, or reset the groups that had read further"
     };

@@ -6,6 +6,7 @@ use klamm_client::mirror::Mirrors;
 use klamm_client::{Channel, ClientError};
 use klamm_config::{Scope, is_klamm_only};
 use klamm_protocol::ApiKey;
+use klamm_types::suggest;
 
 use super::for_klamm::METADATA_VERSION;
 use super::{NodeReview, Subject};
@@ -85,7 +86,8 @@ pub(super) async fn of_cluster(subject: &Subject<'_>) -> Result<Vec<Finding>, Cl
     }
     for (name, topics) in by_key {
         let found = format!("Apache Kafka ignores and then drops {name}: {}", topics.join(", "));
-        let remedy = format!("once nothing depends on it, run 'klamm configs unset topic:NAME {name}'");
+        let remedy =
+            format!("once nothing depends on it, run {}", suggest!("configs unset topic:NAME {}", name));
         findings.push(Finding::failed("topics", found, Some(remedy)));
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_config::{Scope, broker_key, is_ignored_plugin, missing_successors, table};
 use klamm_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
+use klamm_types::suggest;
 
 use super::{NodeReview, Subject};
 use crate::check::report::Finding;
@@ -74,9 +75,12 @@ fn features(subject: &Subject<'_>) -> Vec<Finding> {
         if !(min..=max).contains(&level) {
             let found = format!("the cluster is at {name} {level}; klamm supports {min} to {max}");
             let remedy = if level < min {
-                format!("raise it with 'klamm cluster set-feature {name}={min} --execute'")
+                format!("raise it with {}", suggest!("cluster set-feature {}={} --execute", name, min))
             } else {
-                format!("use a newer klamm, or try 'klamm cluster set-feature {name}={max} --downgrade'")
+                format!(
+                    "use a newer klamm, or try {}",
+                    suggest!("cluster set-feature {}={} --downgrade", name, max)
+                )
             };
             findings.push(Finding::failed("features", found, Some(remedy)));
         }
@@ -141,7 +145,8 @@ fn dynamic_setting(
     const STEP: &str = "dynamic";
     let name = setting.name.as_str();
     let value = setting.value.as_deref();
-    let unset = format!("remove it with 'klamm configs unset broker {name}', or broker:ID for one broker");
+    let unset =
+        format!("remove it with {}, or broker:ID for one broker", suggest!("configs unset broker {}", name));
     let Some(key) = broker_key(name) else {
         let successors = missing_successors(Scope::Broker, name, value.unwrap_or("hidden"), is_set);
         return Some(if successors.is_empty() {

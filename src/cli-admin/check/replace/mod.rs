@@ -16,7 +16,7 @@ use klamm_cli_base::programs::{self, Program};
 use klamm_client::{ClientError, ClientOptions, Cluster};
 use klamm_config::BrokerConfig;
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, TopicPartition, plural};
+use klamm_types::{BrokerId, TopicPartition, plural, suggest};
 
 use self::running::Settings;
 use super::report::{Finding, Report};
@@ -211,14 +211,17 @@ async fn program_of(cluster: &Cluster, snapshot: &Snapshot, id: i32) -> Option<P
     programs::of_nodes(cluster, &nodes).await.remove(&id)
 }
 
-fn remedy_for(error: &ClientError) -> &'static str {
+fn remedy_for(error: &ClientError) -> String {
     match error.code() {
         Some(ErrorCode::ClusterAuthorizationFailed | ErrorCode::TopicAuthorizationFailed) => {
-            "allow this user to describe the cluster, every topic, and their configurations"
+            "allow this user to describe the cluster, every topic, and their configurations".to_owned()
         }
         _ => {
-            "check that the brokers of -b are running and reachable; 'klamm check' with the same -b and -F shows \
-            which step of the connection fails"
+            format!(
+                "check that the brokers of -b are running and reachable; {} shows which step of the \
+                 connection fails",
+                suggest!("check")
+            )
         }
     }
 }

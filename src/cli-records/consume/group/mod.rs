@@ -99,7 +99,7 @@ fn run_member(
     let commit_from = clock.elapsed() + config.group.commit_interval;
     let mut member = Member {
         runtime,
-        notices: Notices::new(&config.client, Some(group.id()), args.connection.target_flag()),
+        notices: Notices::new(&config.client, Some(group.id())),
         retries_forever: session.retries_forever,
         cluster,
         group,

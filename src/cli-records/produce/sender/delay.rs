@@ -9,7 +9,7 @@ use klamm_client::Cluster;
 use klamm_client::admin::ConfigResource;
 use klamm_config::DELAY_ENABLE;
 use klamm_protocol::ErrorCode;
-use klamm_types::print_duration;
+use klamm_types::{print_duration, suggest};
 
 use crate::retention::retention_ms;
 
@@ -46,8 +46,8 @@ pub(super) async fn prepare_topic(
     if !has_topic(cluster, topic).await? {
         if cluster.broker_configs().await.is("auto.create.topics.enable", "false") {
             bail!(
-                "topic {topic} does not exist; create it with 'klamm topics create {topic} --config \
-                 {DELAY_ENABLE}=true'"
+                "topic {topic} does not exist; create it with {}",
+                suggest!("topics create {} --config {}=true", topic, DELAY_ENABLE)
             );
         }
         match create_topic_with(cluster, topic, DELAY_ENABLE).await {
@@ -60,16 +60,17 @@ pub(super) async fn prepare_topic(
             let now_ms = cluster.clock().now_ms();
             if let Some(kept) = retention_ms(&settings).filter(|kept| *kept <= due.at_ms(now_ms) - now_ms) {
                 bail!(
-                    "topic {topic} retains records for {} and may delete these before they are due; extend retention \
-                     with 'klamm configs set topic:{topic} retention.ms=MILLISECONDS'",
-                    print_duration(Duration::from_millis(kept.unsigned_abs()))
+                    "topic {topic} retains records for {} and may delete these before they are due; extend \
+                     retention with {}",
+                    print_duration(Duration::from_millis(kept.unsigned_abs())),
+                    suggest!("configs set topic:{} retention.ms=MILLISECONDS", topic)
                 );
             }
         }
         Ok(_) if is_unknown_key(cluster, topic, DELAY_ENABLE).await => bail!(NOT_KLAMM),
         Ok(_) => bail!(
-            "topic {topic} would deliver the records immediately; enable delayed delivery with 'klamm configs set \
-             topic:{topic} {DELAY_ENABLE}=true'"
+            "topic {topic} would deliver the records immediately; enable delayed delivery with {}",
+            suggest!("configs set topic:{} {}=true", topic, DELAY_ENABLE)
         ),
         // The WRITE permission does not imply DESCRIBE_CONFIGS.
         Err(error) => {

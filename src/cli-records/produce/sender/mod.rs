@@ -82,8 +82,6 @@ pub(super) struct SendOptions {
     pub(super) unit: &'static str,
     /// The flag that strips Windows line endings, if records are lines.
     pub(super) strips_returns: Option<&'static str>,
-    /// The `-b` or `-d` flag, repeated in the commands that messages suggest.
-    pub(super) target: String,
 }
 
 impl SendOptions {
@@ -335,7 +333,7 @@ impl<'a> Sender<'a> {
         self.lines.summary(&self.options.fields).for_each(|summary| self.output.warn(summary));
         self.reporter.conclude(self.output);
         if let Some((topic, size)) = self.reporter.take_oversize() {
-            let advice = self.limit.advice(self.session, &topic, size, &self.options.target);
+            let advice = self.limit.advice(self.session, &topic, size);
             advice.into_iter().for_each(|line| self.output.info(line));
         }
     }
@@ -541,7 +539,7 @@ impl<'a> Sender<'a> {
             age_ms(timestamp_ms, self.now_ms).filter(|it| retentions.needs_check(topic, *it))
         {
             let name = self.producer.topic_name(topic);
-            let check = retentions.check(&self.session.cluster, topic, name, age_ms, &self.options.target);
+            let check = retentions.check(&self.session.cluster, topic, name, age_ms);
             if let Some(warning) = self.session.runtime.block_on(check) {
                 self.warn(Place::NextLine, &warning);
             }

@@ -3,6 +3,7 @@
 use klamm_cli_base::format::input::Splitter;
 use klamm_client::ProducerOptions;
 use klamm_client::admin::ConfigResource;
+use klamm_types::suggest;
 
 use crate::produce::parser::{Structure, Syntax};
 use crate::produce::session::Session;
@@ -71,14 +72,15 @@ impl SizeLimit {
     }
 
     /// Lines with every setting that must be raised for a record of `size`, so that the next attempt succeeds.
-    pub(super) fn advice(self, session: &Session<'_>, topic: &str, size: usize, target: &str) -> Vec<String> {
+    pub(super) fn advice(self, session: &Session<'_>, topic: &str, size: usize) -> Vec<String> {
         let needed = size.saturating_add(OVERHEAD_BYTES).next_multiple_of(1 << 20);
         if needed > 1 << 30 {
             return vec!["no record can be larger than 1GiB: send the data in parts".to_owned()];
         }
         let mut lines = Vec::new();
         if topic_limit(session, topic).is_none_or(|taken| taken < size) {
-            lines.push(format!("  klamm configs set topic:{topic} max.message.bytes={needed}{target}"));
+            let raise = suggest!("configs set topic:{} max.message.bytes={}", topic, needed);
+            lines.push(format!("  {}", raise.line()));
         }
         if !self.follows_topic && self.record_bytes < size {
             lines.push(format!("  klamm produce … -X max.request.size={needed}"));

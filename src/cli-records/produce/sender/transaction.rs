@@ -12,7 +12,7 @@ use klamm_client::admin::LogDir;
 use klamm_client::{Bootstrap, Cluster, Producer, TransactionError};
 use klamm_protocol::ErrorCode;
 use klamm_storage::disk::DiskSpace;
-use klamm_types::print_duration;
+use klamm_types::{print_duration, suggest};
 
 use crate::produce::error::SendError;
 use crate::produce::interrupt::CommittingSignals;
@@ -142,9 +142,10 @@ impl<'a> Transaction<'a> {
                 () = interrupt.reached(1), if !self.has_committed && !self.is_repeatable() => Err(SendError::Interrupted),
                 () = interrupt.ended(), if self.is_repeatable() => Err(SendError::Interrupted),
                 () = clock.wait(timeout), if limit.is_some() => Err(SendError::Permanent(anyhow!(
-                    "the transaction coordinator has not begun a transaction within {} (--timeout); check the \
-                     cluster with 'klamm check'",
-                    print_duration(timeout)
+                    "the transaction coordinator has not begun a transaction within {} (--timeout); check \
+                     the cluster with {}",
+                    print_duration(timeout),
+                    suggest!("check")
                 ))),
             }
         })?;

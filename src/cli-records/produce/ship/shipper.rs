@@ -220,7 +220,7 @@ impl<'a> Shipper<'a> {
         }
         shipping.check_patterns(&stored, self.sender.output())?;
         self.sender.open_topic()?;
-        if let Some(warning) = self.session.runtime.block_on(topic.replica_warning(&self.options.target)) {
+        if let Some(warning) = self.session.runtime.block_on(topic.replica_warning()) {
             self.notices.report(Notice::Warning(warning), self.sender.output());
         }
         let topic_id = self.reconcile(&history, &listing, producer_id, &mut stored)?;

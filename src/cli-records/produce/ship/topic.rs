@@ -13,7 +13,7 @@ use klamm_client::{
 };
 use klamm_protocol::ErrorCode;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{TopicName, TopicPartition, Uuid, random};
+use klamm_types::{TopicName, TopicPartition, Uuid, random, suggest};
 
 use super::Shipping;
 use super::position::{Position, Stamp};
@@ -52,8 +52,8 @@ impl<'a> PositionsTopic<'a> {
             && settings.cleanup_policy().is_some_and(|policy| policy.delete || !policy.compact)
         {
             return Err(SendError::Permanent(anyhow!(
-                "retention would delete the positions in topic {POSITIONS_TOPIC}; run 'klamm configs set {resource} \
-                 cleanup.policy=compact'"
+                "retention would delete the positions in topic {POSITIONS_TOPIC}; run {}",
+                suggest!("configs set {} cleanup.policy=compact", resource)
             )));
         }
         Ok(Self {
@@ -68,7 +68,7 @@ impl<'a> PositionsTopic<'a> {
     }
 
     /// The warning for positions that one broker's failure would take from a topic that survives it.
-    pub(super) async fn replica_warning(&self, target: &str) -> Option<String> {
+    pub(super) async fn replica_warning(&self) -> Option<String> {
         let replicas = async |topic: &str| {
             let topic = self.cluster.topic(topic, false).await.ok()?;
             topic.partitions.iter().map(|partition| partition.replicas.len()).min()
@@ -76,9 +76,10 @@ impl<'a> PositionsTopic<'a> {
         let of_lines = replicas(&self.shipping.topic).await.filter(|count| *count > 1)?;
         (replicas(POSITIONS_TOPIC).await? == 1).then(|| {
             format!(
-                "topic {POSITIONS_TOPIC} has only one replica, so a single failure stops the shipper or loses its \
-                 positions; 'klamm reassign plan {POSITIONS_TOPIC} --replication-factor {of_lines}{target} | klamm \
-                 reassign run -{target}' adds replicas"
+                "topic {POSITIONS_TOPIC} has only one replica, so a single failure stops the shipper or \
+                 loses its positions; {} adds replicas",
+                suggest!("reassign plan {} --replication-factor {}", POSITIONS_TOPIC, of_lines)
+                    .piped_into(suggest!("reassign run -"))
             )
         })
     }
@@ -94,7 +95,8 @@ impl<'a> PositionsTopic<'a> {
         };
         let remedy = if error.code() == Some(ErrorCode::PolicyViolation) {
             format!(
-                "; if it is a mirror, 'klamm mirror promote {POSITIONS_TOPIC}' makes it writable, and positions are still copied"
+                "; if it is a mirror, {} makes it writable, and positions are still copied",
+                suggest!("mirror promote {}", POSITIONS_TOPIC)
             )
         } else {
             String::new()

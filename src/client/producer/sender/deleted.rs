@@ -2,6 +2,7 @@
 //! gives up long before each batch has reached its delivery timeout.
 
 use klamm_protocol::ErrorCode;
+use klamm_types::suggest;
 
 use super::super::delivery::DeliveryCause;
 use super::Sender;
@@ -32,7 +33,8 @@ impl Sender {
         let name = &state.name;
         let message = if is_unknown && now >= since + self.cluster.options().bootstrap_timeout {
             format!(
-                "it has been deleted; create it with 'klamm topics create {name}', and send the rest again"
+                "it has been deleted; create it with {}, and send the rest again",
+                suggest!("topics create {}", name)
             )
         } else if !error.is_retriable() {
             format!("it has been deleted, and cannot be created again: {error}")

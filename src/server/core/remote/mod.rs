@@ -45,8 +45,8 @@ pub(crate) enum TierError {
     #[error("nothing has moved for {}; check the store and the disk", print_duration(*.0))]
     Stalled(Duration),
     #[error(
-        "the segment at offset {0} has waited for {waited}: a transaction in it is open, or it is not replicated; see 'klamm \
-         transactions' and 'klamm topics describe'",
+        "the segment at offset {0} has waited for {waited}: a transaction in it is open, or it is not replicated; see 'klamm transactions list -b HOST:PORT' and \
+         'klamm topics describe -b HOST:PORT'",
         waited = print_duration(*.1)
     )]
     Unstable(Offset, Duration),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use klamm_bucket::{PartitionKey, Tier};
 use klamm_metadata::{Image, TierUse};
-use klamm_types::abbreviated_list;
+use klamm_types::{abbreviated_list, suggest};
 
 use super::Shared;
 use crate::core::remote::TierError;
@@ -75,11 +75,11 @@ impl Shared {
         }
         self.core.remote.note_unknown_folders(in_use.len());
         Err(TierError::Cluster(format!(
-            "it is the tier of an earlier cluster: it has {}, which this cluster's metadata does not know. Nothing there is \
-             changed. Give every node a prefix of its own, delete its tier-url files, and get the records with \
-             'klamm restore {}'",
+            "it is the tier of an earlier cluster: it has {}, which this cluster's metadata does not know. \
+             Nothing there is changed. Give every node a prefix of its own, delete its tier-url files, and \
+             get the records with {}",
             abbreviated_list(in_use.iter().map(|key| &key.partition)),
-            tier.url().display()
+            suggest!("restore {}", tier.url().display())
         )))
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use klamm_bucket::{PartitionKey, Unwanted};
 use klamm_metadata::{Image, TierUse};
-use klamm_types::{Uuid, abbreviated_list, duration_of_ms};
+use klamm_types::{Uuid, abbreviated_list, duration_of_ms, suggest};
 use tokio::task::spawn_blocking;
 use tracing::{info, warn};
 
@@ -91,10 +91,10 @@ impl Sweep {
         }
         if core.remote.note_unknown_folders(unknown.len()) != unknown.len() && !unknown.is_empty() {
             warn!(
-                "the tier has folders that this cluster's metadata does not account for, as after a start from an older copy: {}. \
-                 They are kept, and can be read and restored; see 'klamm tier list {}'",
+                "the tier has folders that this cluster's metadata does not account for, as after a start \
+                 from an older copy: {}. They are kept, and can be read and restored; see {}",
                 abbreviated_list(unknown.iter()),
-                tier.url().display()
+                suggest!("tier list {}", tier.url().display()).without_target()
             );
         }
         tier.note_unknown(&core.cluster_id, &unknown)?;
