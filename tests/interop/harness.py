@@ -163,6 +163,15 @@ def class_of(tool: str, version: str | None = None) -> str:
     return subprocess.run([KAFKA, "class", tool], capture_output=True, text=True, check=True, env=kafka_environment(version)).stdout.strip()
 
 
+@functools.cache
+def build_java(driver: str, jars: Path | None = None) -> str:
+    """Compiles a driver against a folder of jars, by default Kafka's; returns the class path to run it with."""
+    done = subprocess.run([KAFKA, "compile", HERE / f"drivers/{driver}.java", jars or ""], capture_output=True, text=True)
+    if done.returncode != 0:
+        raise DriverError(f"javac: {shorten(done.stderr)}")
+    return done.stdout.strip()
+
+
 class KafkaTools:
     """Kafka's own command-line tools, many in one JVM."""
 
@@ -412,24 +421,16 @@ class World:
         if name in ("franz", "sarama", "sarama-old", "kafka-go"):
             return Driver([self.once(f"go {release}", lambda: self.build_go(release)), name, bootstrap])
         if name == "java" and release:
-            return Driver(["java", *SMALL_JVM, "-cp", f"{release}/*", drivers / "JavaClient.java", bootstrap])
+            return Driver(["java", *SMALL_JVM, "-cp", build_java("JavaClient", release), "JavaClient", bootstrap])
         if name == "java":
             return Driver([KAFKA, "java", drivers / "JavaClient.java", bootstrap])
         if name == "java-share":
-            classpath = self.once("ShareClient", lambda: self.build_java(drivers / "ShareClient.java"))
-            return Driver(["java", *SMALL_JVM, "-cp", classpath, "ShareClient", bootstrap])
+            return Driver(["java", *SMALL_JVM, "-cp", build_java("ShareClient"), "ShareClient", bootstrap])
         if name == "kcat":
             return command_clients.Kcat(bootstrap)
         if name == "klamm":
             return command_clients.Klamm(bootstrap, klamm())
         raise ValueError(name)
-
-    def build_java(self, source: Path) -> str:
-        """Compiles a driver that is started often; returns the class path to run it with."""
-        jars = subprocess.run([KAFKA, "classpath"], capture_output=True, text=True, check=True).stdout.strip()
-        classes = self.folder / "classes"
-        subprocess.run(["javac", *(f"-J{option}" for option in SMALL_JVM), "-proc:none", "-cp", jars, "-d", classes, source], check=True)
-        return f"{classes}:{jars}"
 
     def build_go(self, release: Path | None) -> Path:
         binary = (release or PEERS_HOME) / "go-clients"

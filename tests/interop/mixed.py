@@ -18,8 +18,6 @@ from nodes import PATIENCE, Cluster, Node
 from secured import module, openssl, url_base64
 
 USER, PASSWORD = "node", "node-secret"
-# Six JVMs share two cores with the load, and each lives for a minute.
-JVM = "-XX:+UseSerialGC -XX:TieredStopAtLevel=1 -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote -XX:-UsePerfData"
 
 
 @dataclass(frozen=True)
@@ -34,7 +32,7 @@ class Kafka:
         return f"Kafka {self.version}"
 
     def command(self, properties: Path, _: str) -> list[Any]:
-        return ["env", f"KAFKA_VERSION={self.version}", "KAFKA_HEAP=-Xmx320m", f"KAFKA_JVM={JVM}", KAFKA, "serve", properties]
+        return ["env", f"KAFKA_VERSION={self.version}", "KAFKA_HEAP=-Xmx320m", KAFKA, "serve", properties]
 
     def format(self, nodes: Sequence["MixedNode"], is_first: bool) -> None:
         subprocess.run([KAFKA, "install"], check=True, capture_output=True, env=kafka_environment(self.version))

@@ -4,11 +4,10 @@ librdkafka produces, reads and is a member of a classic group. One JVM (drivers/
 transactional one, a group member, a share consumer and Kafka Streams, the last three with the newest protocols that the cluster has."""
 
 import collections
-import subprocess
 import time
 from collections.abc import Callable, Iterable, Iterator
 
-from harness import HERE, SMALL_JVM, Driver, Mismatch, World, shorten
+from harness import SMALL_JVM, Driver, Mismatch, build_java, shorten
 from history import SHIFT, History, split
 from mixed import MixedCluster
 from nodes import PATIENCE
@@ -20,27 +19,16 @@ PRODUCERS = ("producer-librdkafka", "producer-java")
 GROUPS = ("librdkafka", "java")
 
 
-def compiled(world: World) -> str:
-    """The class path of the JVM."""
-    classes = world.folder / "MixedLoad-classes"
-    class_path = f"{classes}:{jars('streams')}/*"
-    done = subprocess.run(["javac", *(f"-J{option}" for option in SMALL_JVM), "-proc:none", "-d", classes, "-cp", class_path,
-                           HERE / "drivers/MixedLoad.java"], capture_output=True, text=True)
-    if done.returncode != 0:
-        raise Mismatch(f"javac MixedLoad.java: {shorten(done.stderr)}")
-    return class_path
-
-
 class Load(Clients):
     """`protocols` are the group protocols that the cluster has beside the classic one: consumer, share, streams."""
 
-    def __init__(self, world: World, cluster: MixedCluster, protocols: Iterable[str]) -> None:
+    def __init__(self, cluster: MixedCluster, protocols: Iterable[str]) -> None:
         super().__init__(cluster, PARTITIONS)
         self.protocols = {"classic", *protocols}
         self.applications = [f"streams-{protocol}" for protocol in ("classic", "streams") if protocol in self.protocols]
         self.java_titles: list[str] = []
         self.java = Driver(["java", *SMALL_JVM, f"-Dlog4j2.configurationFile={jars_of_kafka()}/log4j2.properties",
-                            "-cp", world.once("MixedLoad", lambda: compiled(world)), "MixedLoad", cluster.bootstrap, self.folder])
+                            "-cp", build_java("MixedLoad", jars("streams")), "MixedLoad", cluster.bootstrap, self.folder])
 
     def start_java(self, title: str, kind: str, topic: str = TOPIC, **options: object) -> None:
         self.java.start(title=title, kind=kind, topic=topic, **options)

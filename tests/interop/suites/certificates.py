@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from harness import (
-    HERE,
     ROOT,
     SMALL_JVM,
     Book,
     Driver,
     Mismatch,
     World,
+    build_java,
     expect,
     expect_in,
     klamm,
@@ -120,7 +120,7 @@ class Broker:
 
 class Matrix:
     def __init__(self, world: World) -> None:
-        classpath = world.build_java(HERE / "drivers/TlsPeer.java")
+        classpath = build_java("TlsPeer")
         keytool = "--add-exports=java.base/sun.security.tools.keytool=ALL-UNNAMED"
         self.java = world.once("TlsPeer", lambda: Driver(["java", *SMALL_JVM, keytool, "-cp", classpath, "TlsPeer"]))
         self.shop = shop = Workshop(world.folder / "certificates", self.java)

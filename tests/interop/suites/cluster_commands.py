@@ -80,11 +80,9 @@ class Kafka(Cluster):
         subprocess.run([KAFKA, "stop", self.directory, str(node)], check=True, capture_output=True)
 
     def begin(self, node):
-        libs = subprocess.run([KAFKA, "install"], check=True, capture_output=True, text=True).stdout.strip()
         with open(self.directory / f"{node}.out", "ab") as talk:
             process = subprocess.Popen(
-                ["java", "-Xmx512m", "-XX:TieredStopAtLevel=1", f"-Dlog4j2.configurationFile={libs}/log4j2.properties", "-cp", f"{libs}/*",
-                 "kafka.Kafka", self.directory / f"{node}.properties"],
+                ["env", "KAFKA_HEAP=-Xmx512m", KAFKA, "serve", self.directory / f"{node}.properties"],
                 stdout=talk, stderr=talk, stdin=subprocess.DEVNULL, start_new_session=True)
         # Its end is heard: whoever stops it looks whether the process is still there.
         threading.Thread(target=process.wait, daemon=True).start()

@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-from harness import HERE, KAFKA, PEERS_HOME, Book, Mismatch, World, expect, klamm, shorten, tail, wait_until
+from harness import HERE, KAFKA, PEERS_HOME, Book, Mismatch, World, build_java, expect, klamm, shorten, tail, wait_until
 from nodes import Cluster, Node
 from suites.chaos import replicas
 
@@ -233,7 +233,7 @@ class Copier:
         return code
 
 
-def copiers(cluster: Cluster, classes: Path, rng: random.Random) -> list[Copier]:
+def copiers(cluster: Cluster, rng: random.Random) -> list[Copier]:
     """Two of each kind. Of classic members the first is static: it comes back under its name."""
     made = []
     small = ["-Xmx128m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
@@ -251,7 +251,7 @@ def copiers(cluster: Cluster, classes: Path, rng: random.Random) -> list[Copier]
             topics = [SOURCE, target, kind, name]
             words: list[str | Path]
             if kind == "java":
-                words = ["java", *small, quiet, "-cp", f"{classes}:{classpath}", "Copier", cluster.bootstrap, *topics, *settings]
+                words = ["java", *small, quiet, "-cp", build_java("Copier"), "Copier", cluster.bootstrap, *topics, *settings]
             elif kind == "librdkafka":
                 words = [PEERS_HOME / "python/bin/python", HERE / "drivers/copier.py", cluster.bootstrap, *topics, *settings]
             else:
@@ -489,9 +489,6 @@ def system_transactions_test_copies_outlast_kills(world: World, kills: int) -> N
     seed = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
     print(f"        {kills} kills, seed {seed}", flush=True)
     rng = random.Random(seed)
-    classes = world.folder / "classes"
-    classpath = subprocess.run([KAFKA, "classpath"], capture_output=True, text=True, check=True).stdout.strip()
-    subprocess.run(["javac", "-cp", classpath, "-d", classes, HERE / "drivers/Copier.java"], check=True)
     cluster = Cluster(Path(os.environ.get("KLAMM_KEEP", world.folder)) / f"copying-{seed}", settings=SETTINGS, is_apart=False)
     with contextlib.ExitStack() as ends:
         ends.callback(cluster.close)
@@ -502,7 +499,7 @@ def system_transactions_test_copies_outlast_kills(world: World, kills: int) -> N
         ends.callback(feeder.process.kill)
         follower = Follower(cluster)
         ends.callback(follower.close)
-        storm = Storm(cluster, follower, copiers(cluster, classes, rng), rng)
+        storm = Storm(cluster, follower, copiers(cluster, rng), rng)
         for copier in storm.copiers:
             ends.callback(copier.kill)
             copier.start()

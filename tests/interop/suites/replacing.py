@@ -161,7 +161,7 @@ def run(world: World, programs: Sequence[Program], layout: Layout, protocols: Se
     settings = [*SETTINGS, *(setting for protocol in protocols for setting in PROTOCOLS[protocol])]
     count = 3 if layout.controllers == "combined" else 6
     with (contextlib.closing(MixedCluster(folder, programs[0], layout, count, settings, is_apart=False)) as cluster,
-          contextlib.closing(Load(world, cluster, protocols)) as load):
+          contextlib.closing(Load(cluster, protocols)) as load):
         operator = Operator(cluster, load, random.Random(seed))
         cluster.start()
         load.start_all()
