@@ -117,7 +117,7 @@ def cases(world: World, book: Book) -> None:
     python = world.once("values by confluent-kafka", lambda: Driver([f"{installed}/python/bin/python", drivers / "values.py", registry.url]))
     rust = world.once("values by apache-avro", lambda: Driver([target / "debug/examples/apache-avro-driver"]))
     peers = Peers(bootstrap, registry, python, rust)
-    first = int(os.environ.get("KLAMM_SEED") or (world.sample or Random()).randrange(1 << 32))
+    first = int(os.environ.get("KLAMM_SEED") or (world.sample or Random(os.environ.get("SEED"))).randrange(1 << 32))
     for seed in range(first, first + (SAMPLED_SCHEMAS if world.sample else SCHEMAS)):
         book.case(f"Avro values of seed {seed}", avro, peers, seed)
         book.case(f"JSON values of seed {seed}", json_schema, peers, seed)
