@@ -20,7 +20,7 @@ pub struct PartitionReader {
     assignment: Assignment,
     topic: Arc<str>,
     log: LogReader,
-    /// The topic id when the log was opened. A different id means that the topic was recreated.
+    /// The assignment's topic id, or else that of the opened log. A different id means that the topic was recreated.
     topic_id: Option<Uuid>,
     cursor: LogCursor,
     position: i64,
@@ -43,6 +43,8 @@ pub struct PartitionReader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Opened,
+    /// The log that was opened belongs to another topic than the assignment.
+    Replaced,
     Reading,
     /// The reader has reached the log end once, and the end was checked for damage.
     CaughtUp,
@@ -59,9 +61,14 @@ impl PartitionReader {
     ) -> anyhow::Result<Self> {
         let partition = &assignment.partition;
         let log = directory.log(partition)?.with_context(|| directory.absence(partition))?;
-        let reader = Self::on(directory, log, assignment, read_bytes);
+        let mut reader = Self::on(directory, log, assignment, read_bytes);
         if let Some(found) = reader.topic_id {
             directory.check_topic_id(&reader.assignment.partition, found)?;
+        }
+        let assigned = reader.assignment.topic_id;
+        if !assigned.is_zero() && reader.topic_id != Some(assigned) {
+            reader.topic_id = Some(assigned);
+            reader.stage = Stage::Replaced;
         }
         Ok(reader)
     }
@@ -117,6 +124,7 @@ impl PartitionReader {
     fn advance(&mut self, is_committed_only: bool) -> Result<Option<ConsumerEvent>, ConsumeError> {
         match self.stage {
             Stage::Deleted => return self.reopen(),
+            Stage::Replaced => return self.note_deletion(),
             Stage::Opened => self.check_start(),
             Stage::Reading | Stage::CaughtUp => {}
         }
@@ -126,8 +134,10 @@ impl PartitionReader {
             }
             let follows = self.assignment.end.is_none();
             let read = self.read(is_committed_only);
+            let is_complete =
+                matches!(read, Ok(None)) && self.assignment.end.is_some_and(|end| self.position >= end);
             // Checked after the read, because the data may already belong to a recreated topic.
-            if (follows || !matches!(read, Ok(None))) && self.is_replaced() {
+            if !is_complete && self.is_replaced() {
                 return self.note_deletion();
             }
             match read? {
@@ -433,7 +443,7 @@ impl PartitionReader {
     fn reopen(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let Ok(Some(topic_id)) = self.log.topic_id() else { return Ok(None) };
         let directory = Arc::new(self.directory.reopen().map_err(unreadable)?);
-        let assignment = Assignment { start: 0, ..self.assignment.clone() };
+        let assignment = Assignment { start: 0, topic_id, ..self.assignment.clone() };
         // It may have been deleted again.
         let Ok(reader) = Self::open(&directory, assignment, self.read_bytes) else { return Ok(None) };
         *self = Self { is_of_whole_topic: self.is_of_whole_topic, ..reader };

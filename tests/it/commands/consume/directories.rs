@@ -93,3 +93,26 @@ fn a_member_and_a_pipe_outlast_the_commands_that_hold_the_directory() {
     assert_eq!(target.run(&["consume", "u", "-e"]).succeeded(), "0\n1\n2\n3\n");
     assert_eq!(target.run(&["consume", "u", "-e", "-g", "g"]).succeeded(), "");
 }
+
+#[test]
+fn a_reverse_read_fails_if_its_topic_is_recreated() {
+    use std::io::Read as _;
+
+    let lines = |letter: &str, count| (letter.repeat(20_000) + "\n").repeat(count);
+    for new_count in [1, 600] {
+        let dir = tempfile::tempdir().unwrap();
+        let target = Target::dir(dir.path());
+        target.produce(&["t"], lines("o", 600));
+        let piped = std::process::Stdio::piped;
+        let mut reader =
+            target.command(&["tail", "t", "-r"]).stdout(piped()).stderr(piped()).spawn().unwrap();
+        // The full pipe holds the reader back.
+        reader.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        target.run(&["topics", "delete", "t", "--execute"]).succeeded();
+        target.produce(&["t"], lines("n", new_count));
+        let output = reader.wait_with_output().unwrap();
+        let messages = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(1), "{messages}");
+        assert!(!output.stdout.contains(&b'n'), "{messages}");
+    }
+}
