@@ -3,7 +3,7 @@
 //! A log can only be read forward, so each round reads the range of offsets before the previous one. The ranges grow
 //! geometrically: no record is read twice, and at most four times as many are read as necessary.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klamm_client::{Assignment, ConsumerEvent, Fetched};
@@ -167,10 +167,14 @@ pub(crate) fn print_last(
         let mut held = find_last(reader, spans, count, order)?;
         return reader.print_held(&mut held, |_| true);
     };
-    let earlier = before_last(reader, spans, count)?;
-    earlier
-        .iter()
-        .for_each(|it| context.match_from(it.partition.topic.as_str(), it.partition.partition, it.latest));
+    let mut matches = offsets_of(find_last(reader, spans, count, order)?)?;
+    // The part of each span that precedes its first match.
+    let mut earlier = Vec::new();
+    for span in spans {
+        let offsets = matches.remove(&id_of(&span.partition)).unwrap_or_default();
+        earlier.push(Span { latest: *offsets.first().unwrap_or(&span.latest), ..span.clone() });
+        context.match_from(span.partition.topic.as_str(), span.partition.partition, span.latest, offsets);
+    }
     let leading = context.leading;
     reader.sink.context = Some(context);
     let starts = starts_of_last(reader, &earlier, leading)?;
@@ -187,19 +191,13 @@ pub(crate) fn print_last(
     Ok(())
 }
 
-/// The parts of `spans` that precede the last `count` selected records.
-fn before_last(reader: &mut Reader<'_>, spans: &[Span], count: usize) -> anyhow::Result<Vec<Span>> {
-    let mut held = find_last(reader, spans, count, Order::Merged)?;
-    let mut firsts = BTreeMap::new();
+fn offsets_of(mut held: Held) -> anyhow::Result<BTreeMap<PartitionId, BTreeSet<i64>>> {
+    let mut offsets = BTreeMap::<_, BTreeSet<_>>::new();
     while let Some(rank) = held.oldest() {
-        firsts.entry(rank.partition_id.clone()).or_insert(rank.offset);
+        offsets.entry(rank.partition_id.clone()).or_default().insert(rank.offset);
         held.remove_oldest()?;
     }
-    let before = |span: &Span| Span {
-        latest: *firsts.get(&id_of(&span.partition)).unwrap_or(&span.latest),
-        ..span.clone()
-    };
-    Ok(spans.iter().map(before).collect())
+    Ok(offsets)
 }
 
 /// For each span, an offset from which it has at least `count` records of context, or all that there are.

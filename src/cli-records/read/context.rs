@@ -2,7 +2,7 @@
 //!
 //! It sees each partition's records in the order in which they are printed, which `--reverse` turns around.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_cli_base::render::{LogRecord, Role};
 
@@ -25,8 +25,9 @@ pub(super) struct Context {
 struct Partition {
     topic: String,
     number: i32,
-    /// Records before this offset can only be context.
+    /// Records before this offset can only be context, except for `earlier_matches`.
     first_match: i64,
+    earlier_matches: BTreeSet<i64>,
     /// The last records that were not printed. When the second buffer has enough of them, it replaces the first.
     recent: [RecordBuffer; 2],
     /// The number of records since the last that was printed; `None` if none was.
@@ -53,14 +54,18 @@ impl Context {
         self.trailing_left == 0
     }
 
-    /// Lets the records before `offset` be only context.
-    pub(super) fn match_from(&mut self, topic: &str, partition: i32, offset: i64) {
-        self.enter(topic, partition).first_match = offset;
+    /// Lets the records before `offset` be only context, except for those at the offsets `earlier`.
+    pub(super) fn match_from(&mut self, topic: &str, partition: i32, offset: i64, earlier: BTreeSet<i64>) {
+        let partition = self.enter(topic, partition);
+        partition.first_match = offset;
+        partition.earlier_matches = earlier;
     }
 
     #[inline]
     pub(super) fn may_match(&mut self, record: LogRecord<'_>) -> bool {
-        record.record.offset.0 >= self.enter(record.topic, record.partition).first_match
+        let offset = record.record.offset.0;
+        let partition = self.enter(record.topic, record.partition);
+        offset >= partition.first_match || partition.earlier_matches.contains(&offset)
     }
 
     /// Call it if the partition's next record does not follow those before it.

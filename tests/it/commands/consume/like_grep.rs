@@ -140,3 +140,19 @@ fn a_reverse_read_is_whole_if_older_records_are_much_larger() {
         assert!(reversed.lines().eq(lines.lines().rev()));
     });
 }
+
+#[test]
+fn context_keeps_the_last_matches_if_timestamps_are_out_of_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.run(&["topics", "create", "t", "-p", "2"]).succeeded();
+    target.produce(&["t", "--keep-partition", "-f", "%p %T %s\n"], "0 900 hit\n0 200 hit\n1 400 hit\n");
+    let last = |flags: &[&str]| {
+        target
+            .run(&[&["consume", "t", "-e", "--tail", "2", "--grep", "hit", "-f", "%T "], flags].concat())
+            .succeeded()
+    };
+    assert_eq!(last(&[]), "400 900 ");
+    assert_eq!(last(&["--context", "0"]), "400 900 ");
+    assert_eq!(last(&["--context", "1"]), "400 900 200 ");
+}
