@@ -234,7 +234,7 @@ fn tail(
         discovery: Some(discovery),
         window: args.window,
         report_interval: Duration::ZERO,
-        waiting_hint: None,
+        waiting_hint: args.idle.is_none().then_some(follow::WAITING_HINT),
     };
     follow::print(reader, spans.iter().map(|span| span.assignment(span.latest, None)).collect(), options)
 }

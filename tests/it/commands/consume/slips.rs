@@ -17,7 +17,7 @@ fn first_message(target: &Target, arguments: &[&str]) -> String {
         target.command(arguments).stdin(Stdio::null()).stdout(Stdio::null()).stderr(slave).spawn().unwrap();
     let mut line = String::new();
     BufReader::new(File::from(master)).read_line(&mut line).unwrap();
-    if arguments[0] == "consume" {
+    if matches!(arguments[0], "consume" | "tail") {
         child.kill().unwrap();
     }
     child.wait().unwrap();
@@ -34,6 +34,7 @@ fn only_a_terminal_gets_hints() {
         assert!(first_message(target, &["topics", "describe", "weeb"]).contains("did you mean web?"));
         assert!(first_message(target, &["consume", "web", "-g", "g"]).contains("waiting (-e exits)"));
         assert!(first_message(target, &["consume", "web"]).contains("at the end; waiting (-e exits)"));
+        assert!(first_message(target, &["tail", "web"]).contains("at the end; waiting (-e exits)"));
     });
 }
 
