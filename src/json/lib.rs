@@ -7,4 +7,4 @@ mod write;
 
 pub use decimal::{Decimal, DecimalRef};
 pub use sum::Sum;
-pub use write::{is_plain_number, write_string};
+pub use write::{is_plain_number, write_bytes, write_string};

@@ -6,9 +6,15 @@ use crate::scan::{self, first_special};
 const INTEGER_DIGITS_MAX: usize = 15;
 
 /// Appends a JSON string.
+#[inline]
 pub fn write_string(text: &str, out: &mut Vec<u8>) {
+    write_bytes(text.as_bytes(), out);
+}
+
+/// Like [`write_string`]. Bytes that are not UTF-8 stay as they are, which [`scan`] accepts.
+pub fn write_bytes(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
-    let mut rest = text.as_bytes();
+    let mut rest = text;
     // JSON in a string has a quote every few bytes. Copying a fixed size and taking some back is faster than copying
     // each short run exactly.
     while let Some(word) = rest.first_chunk() {

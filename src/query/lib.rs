@@ -190,6 +190,7 @@ pub struct Query {
     tests_assignment: bool,
     has_empty_search: bool,
     lines: Option<LineFormat>,
+    keeps_bytes: bool,
     has_ordered_text: Arc<AtomicBool>,
 }
 
@@ -207,14 +208,10 @@ impl fmt::Debug for Query {
     }
 }
 
-fn text(bytes: &[u8]) -> Val {
-    String::from_utf8_lossy(bytes).into_owned().into()
-}
-
 fn variables(topic: &str, partition: i32, record: &RecordRef<'_>) -> [Val; 6] {
     let RecordRef { offset, timestamp_ms, key, value, .. } = *record;
     let headers = &record.headers.iter().collect::<Vec<_>>();
-    Input { topic, partition, offset: offset.0, timestamp_ms, key, value, headers }.variables()
+    Input { topic, partition, offset: offset.0, timestamp_ms, key, value, headers }.variables(false)
 }
 
 impl Query {
@@ -273,6 +270,7 @@ impl Query {
             tests_assignment,
             has_empty_search,
             lines: None,
+            keeps_bytes: false,
             has_ordered_text: Arc::default(),
         })
     }
@@ -287,6 +285,12 @@ impl Query {
             return Err(format!("'{format}' has no field {name}; it has {}", known.join(", ")));
         }
         Ok(query)
+    }
+
+    /// Makes [`Self::each`] keep the bytes that are not UTF-8 instead of replacing them, for results that are compared.
+    #[must_use]
+    pub fn keeping_bytes(self) -> Self {
+        Self { keeps_bytes: true, ..self }
     }
 
     /// The members that the query reads, if it reads nothing else.
@@ -305,7 +309,8 @@ impl Query {
         let Some(format) = &self.lines else { return work(value) };
         BUFFER.with_borrow_mut(|json| {
             json.clear();
-            if format.write_json(value, context, self.names(), json) {
+            let write = if self.keeps_bytes { LineFormat::write_exact_json } else { LineFormat::write_json };
+            if write(format, value, context, self.names(), json) {
                 work(json)
             } else {
                 Err(QueryError::Misfit)

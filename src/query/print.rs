@@ -5,7 +5,7 @@ use std::io::Write as _;
 use jaq_core::Native;
 use jaq_core::native::{self, Fun};
 use jaq_json::{Error, Num, Val, ValR};
-use klamm_json::{scan, write_string};
+use klamm_json::{scan, write_bytes, write_string};
 
 use crate::{Limited, numbers};
 
@@ -29,6 +29,22 @@ impl<'a> Printed<'a> {
 
 /// Appends compact JSON. jaq's own text has numbers such as `2.0` and `NaN`, any value as a key, and strings of bytes.
 pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
+    let start = out.len();
+    exact_json(value, out);
+    replace_invalid(out, start);
+}
+
+/// Replaces the bytes from `start` on that are not UTF-8 with U+FFFD.
+#[inline]
+pub(crate) fn replace_invalid(out: &mut Vec<u8>, start: usize) {
+    if str::from_utf8(&out[start..]).is_err() {
+        let bytes = out.split_off(start);
+        out.extend_from_slice(String::from_utf8_lossy(&bytes).as_bytes());
+    }
+}
+
+/// Like [`json`], but keeps the bytes that are not UTF-8.
+pub(crate) fn exact_json(value: &Val, out: &mut Vec<u8>) {
     match value {
         Val::Num(Num::Float(number)) if number.is_nan() => out.extend_from_slice(b"null"),
         Val::Num(Num::Float(number)) => {
@@ -42,17 +58,17 @@ pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
             }
         }
         Val::Num(Num::Dec(text)) if !scan::is_valid(text.as_bytes(), 0) => {
-            json(&Val::from(text.parse().unwrap_or(f64::NAN)), out);
+            exact_json(&Val::from(text.parse().unwrap_or(f64::NAN)), out);
         }
-        Val::BStr(bytes) => write_string(&String::from_utf8_lossy(bytes), out),
+        Val::BStr(bytes) => write_bytes(bytes, out),
         Val::TStr(bytes) if str::from_utf8(bytes).is_err() => {
-            write_string(&String::from_utf8_lossy(bytes), out);
+            write_bytes(bytes, out);
         }
         Val::Arr(items) => {
             out.push(b'[');
             for (index, item) in items.iter().enumerate() {
                 out.extend((index > 0).then_some(b','));
-                json(item, out);
+                exact_json(item, out);
             }
             out.push(b']');
         }
@@ -61,11 +77,11 @@ pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
             for (index, (key, member)) in members.iter().enumerate() {
                 out.extend((index > 0).then_some(b','));
                 match key {
-                    Val::TStr(_) | Val::BStr(_) => json(key, out),
+                    Val::TStr(_) | Val::BStr(_) => exact_json(key, out),
                     other => write_string(&other.to_string(), out),
                 }
                 out.push(b':');
-                json(member, out);
+                exact_json(member, out);
             }
             out.push(b'}');
         }

@@ -4,7 +4,7 @@ use jaq_json::Val;
 use klamm_record::HeaderRef;
 
 use crate::fast_path::{FastPath, Scalar};
-use crate::{BUFFER, Printed, Query, QueryError, Results, message, print, text};
+use crate::{BUFFER, Printed, Query, QueryError, Results, message, print};
 
 /// What a query sees of a record: its value, and the rest through variables.
 #[derive(Debug, Clone, Copy)]
@@ -19,7 +19,14 @@ pub struct Input<'a> {
 }
 
 impl Input<'_> {
-    pub(crate) fn variables(&self) -> [Val; 6] {
+    pub(crate) fn variables(&self, keeps_bytes: bool) -> [Val; 6] {
+        let text = |bytes: &[u8]| {
+            if keeps_bytes {
+                Val::utf8_str(bytes.to_vec())
+            } else {
+                String::from_utf8_lossy(bytes).into_owned().into()
+            }
+        };
         let number = |number: i64| isize::try_from(number).map_or(Val::Null, Val::from);
         let optional = |bytes: Option<&[u8]>| bytes.map_or(Val::Null, text);
         let headers = self.headers.iter().map(|header| (text(header.key), optional(header.value)));
@@ -43,11 +50,12 @@ struct Collected {
     error: Option<String>,
 }
 
-fn collect(results: Results<'_>) -> Collected {
+fn collect<const KEEPS_BYTES: bool>(results: Results<'_>) -> Collected {
     let mut collected = Collected::default();
     for result in results {
         match &result {
             Ok(Val::TStr(text) | Val::BStr(text)) => collected.bytes.extend_from_slice(text),
+            Ok(other) if KEEPS_BYTES => print::exact_json(other, &mut collected.bytes),
             Ok(other) => print::json(other, &mut collected.bytes),
             Err(error) => return Collected { error: Some(message(error.clone())), ..collected },
         }
@@ -86,6 +94,7 @@ impl Query {
         let Some(name) = self.fast_path.as_deref().and_then(FastPath::only_member) else { return false };
         BUFFER.with_borrow_mut(|json| {
             format.write_field(line, now_ms.into(), name, json)
+                && (self.keeps_bytes || str::from_utf8(json).is_ok())
                 && Scalar::of(json).and_then(Scalar::printed).map(each).is_some()
         })
     }
@@ -104,8 +113,9 @@ impl Query {
             each(only);
             return Ok(Ok(()));
         }
+        let collect = if self.keeps_bytes { collect::<true> } else { collect::<false> };
         let (Collected { bytes, ends, error }, _) =
-            self.run(json, scanned.as_ref(), || input.variables(), collect)?;
+            self.run(json, scanned.as_ref(), || input.variables(self.keeps_bytes), collect)?;
         if let Some(error) = error {
             return Ok(Err(error));
         }

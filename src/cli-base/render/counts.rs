@@ -123,6 +123,9 @@ impl Failures {
 
 impl Counter {
     pub fn new(by: Vec<Query>, measures: Vec<Measure>, periods: Option<Periods>) -> Self {
+        let by: Vec<_> = by.into_iter().map(Query::keeping_bytes).collect();
+        let measures: Vec<_> =
+            measures.into_iter().map(|it| Measure { query: it.query.keeping_bytes(), ..it }).collect();
         let results = vec![Values::default(); by.len() + measures.len()];
         Self { by, measures, periods, counts: Counts::default(), results, key: Vec::new() }
     }

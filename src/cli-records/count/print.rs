@@ -3,8 +3,11 @@
 use std::io::{self, Write as _};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::output::{Output, Table, columns_of, cut};
 use klamm_cli_base::render::{Group, Numbers, Statistic};
 use klamm_json::write_string;
@@ -155,7 +158,10 @@ impl Report<'_> {
         let values = row.values.iter().map(|value| match value.bytes() {
             _ if row.count == 0 => "-".to_owned(),
             b"" => "\"\"".to_owned(),
-            text => String::from_utf8_lossy(text).into_owned(),
+            text => match str::from_utf8(text) {
+                Ok(text) => text.to_owned(),
+                Err(_) => String::from_utf8_lossy(&escape_text(text)).into_owned(),
+            },
         });
         self.period(row.start_ms).into_iter().chain(values).collect()
     }
@@ -252,11 +258,26 @@ fn write_object(time: Option<&str>, row: &Row<'_>, names: &[String], line: &mut 
             Printed::Json(_) => line.extend_from_slice(text.as_bytes()),
         }
     }
-    write!(line, "{end}\"count\":{}", row.count)?;
+    line.extend_from_slice(end.as_bytes());
+    write_base64(&row.values, line)?;
+    write!(line, "\"count\":{}", row.count)?;
     for (name, result) in names.iter().zip(&row.results) {
         line.push(b',');
         write_string(name, line);
         write!(line, ":{result}")?;
     }
     writeln!(line, "}}")
+}
+
+/// Adds the exact bytes of the values that JSON cannot represent, if there are any.
+fn write_base64(values: &[Printed<'_>], line: &mut Vec<u8>) -> io::Result<()> {
+    let is_text = |value: &Printed<'_>| str::from_utf8(value.bytes()).is_ok();
+    let encoded = |value: &Printed<'_>| {
+        if is_text(value) { "null".to_owned() } else { format!("\"{}\"", STANDARD.encode(value.bytes())) }
+    };
+    match values {
+        _ if values.iter().all(is_text) => Ok(()),
+        [only] => write!(line, "\"value_base64\":{},", encoded(only)),
+        _ => write!(line, "\"values_base64\":[{}],", Vec::from_iter(values.iter().map(encoded)).join(",")),
+    }
 }

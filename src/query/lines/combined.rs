@@ -7,7 +7,7 @@
 use core::net::IpAddr;
 use std::io::Write as _;
 
-use super::{Object, is_digits, known, month, quoted, word, write_text};
+use super::{Object, is_digits, known, month, quoted, word, write_bytes};
 
 pub(super) const FIELDS: [&str; 14] = [
     "client", "ident", "user", "time", "request", "method", "path", "protocol", "status", "bytes", "referer",
@@ -116,7 +116,7 @@ fn write_time(time: &[u8], month: i8, out: &mut Vec<u8>) {
     [&time[..2], b"T", &time[12..20], &time[21..24], b":", &time[24..]]
         .iter()
         .for_each(|part| iso.extend_from_slice(part));
-    write_text(&iso, out);
+    write_bytes(&iso, out);
 }
 
 #[inline(always)]
@@ -130,7 +130,7 @@ fn escaped(object: &mut Object<'_>, name: &str, text: Option<&[u8]>) {
 fn write_unescaped(text: Option<&[u8]>, out: &mut Vec<u8>) {
     let Some(text) = text else { return out.extend_from_slice(b"null") };
     let plain = text.contains(&b'\\').then(|| unescape(text)).filter(|plain| str::from_utf8(plain).is_ok());
-    write_text(plain.as_deref().unwrap_or(text), out);
+    write_bytes(plain.as_deref().unwrap_or(text), out);
 }
 
 fn unescape(mut text: &[u8]) -> Vec<u8> {

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 
 use klamm_json::scan;
 
-use super::{Object, quoted, write_text, write_value};
+use super::{Object, quoted, write_bytes, write_value};
 
 /// A pair, or a word by itself.
 struct Item<'a> {
@@ -80,7 +80,7 @@ fn write_escaped(text: &[u8], out: &mut Vec<u8>) {
     [b"\"", text, b"\""].iter().for_each(|part| out.extend_from_slice(part));
     if str::from_utf8(text).is_err() || !scan::is_valid(&out[start..], 0) {
         out.truncate(start);
-        write_text(text, out);
+        write_bytes(text, out);
     }
 }
 

@@ -6,7 +6,7 @@ mod syslog;
 
 use std::fmt;
 
-use klamm_json::{is_plain_number, scan, write_string};
+use klamm_json::{is_plain_number, scan, write_bytes};
 use regex::bytes::Regex;
 
 use crate::DEPTH_MAX;
@@ -67,6 +67,22 @@ impl LineFormat {
         out: &mut Vec<u8>,
     ) -> bool {
         let start = out.len();
+        let fits = self.write_exact_json(value, context, wanted, out);
+        if !matches!(self, Self::Json) {
+            crate::print::replace_invalid(out, start);
+        }
+        fits
+    }
+
+    /// Like [`Self::write_json`], but keeps the bytes that are not UTF-8.
+    pub(crate) fn write_exact_json(
+        &self,
+        value: &[u8],
+        context: TimeContext,
+        wanted: Option<&[String]>,
+        out: &mut Vec<u8>,
+    ) -> bool {
+        let start = out.len();
         let mut write = |text| {
             out.truncate(start);
             self.write_whole(text, context, wanted, out)
@@ -82,7 +98,7 @@ impl LineFormat {
         out: &mut Vec<u8>,
     ) -> bool {
         if matches!(self, Self::Raw) {
-            write_text(line, out);
+            write_bytes(line, out);
             return true;
         }
         if matches!(self, Self::Json) {
@@ -100,7 +116,7 @@ impl LineFormat {
         fits
     }
 
-    /// Replaces `out` by the JSON of one field. Returns false if the line does not fit, or lacks the field.
+    /// Replaces `out` by the exact JSON of one field. Returns false if the line does not fit, or lacks the field.
     #[inline]
     pub(crate) fn write_field(
         &self,
@@ -180,7 +196,7 @@ impl Object<'_> {
             self.out.clear();
         } else {
             self.out.push(b',');
-            write_text(name, self.out);
+            write_bytes(name, self.out);
             self.out.push(b':');
         }
         self.out
@@ -190,7 +206,7 @@ impl Object<'_> {
     #[inline(always)]
     fn text(&mut self, name: &str, text: Option<&[u8]>) {
         match (self.member(name.as_bytes()), text) {
-            (Some(out), Some(text)) => write_text(text, out),
+            (Some(out), Some(text)) => write_bytes(text, out),
             (Some(out), None) => out.extend_from_slice(b"null"),
             (None, _) => {}
         }
@@ -205,18 +221,11 @@ impl Object<'_> {
     }
 }
 
-fn write_text(text: &[u8], out: &mut Vec<u8>) {
-    match str::from_utf8(text) {
-        Ok(text) => write_string(text, out),
-        Err(_) => write_string(&String::from_utf8_lossy(text), out),
-    }
-}
-
 fn write_value(text: Option<&[u8]>, out: &mut Vec<u8>) {
     match text {
         None => out.extend_from_slice(b"null"),
         Some(number) if is_plain_number(number) => out.extend_from_slice(number),
-        Some(text) => write_text(text, out),
+        Some(text) => write_bytes(text, out),
     }
 }
 

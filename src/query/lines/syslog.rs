@@ -9,7 +9,7 @@
 
 use jiff::civil::Time;
 
-use super::{Object, is_digits, known, month, quoted, word, write_text};
+use super::{Object, is_digits, known, month, quoted, word, write_bytes};
 use crate::times::{LocalZone, TimeContext, TimeParser, Written, WrittenZone};
 
 pub(super) const FIELDS: [&str; 9] =
@@ -76,7 +76,7 @@ fn parse_time<'a>(
         let written = Written { year: None, month, day, time: Some(time), zone: WrittenZone::None };
         let time =
             TimeParser { local: zone, is_local: true }.resolve(&written, context)?.to_zoned(zone().clone());
-        write_text(time.strftime("%FT%T%.f%:z").to_string().as_bytes(), out);
+        write_bytes(time.strftime("%FT%T%.f%:z").to_string().as_bytes(), out);
     }
     Some(rest)
 }
@@ -158,16 +158,16 @@ fn write_elements<'a>(mut text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]>
     while let Some(element) = text.strip_prefix(b"[") {
         let (id, mut rest) = name(element, b" ]")?;
         out.push(if out.is_empty() { b'{' } else { b',' });
-        write_text(id, out);
+        write_bytes(id, out);
         out.extend_from_slice(b":{");
         while let Some(parameter) = rest.strip_prefix(b" ") {
             let (key, after) = name(parameter, b"=")?;
             let value;
             (value, rest) = quoted(&after[1..])?;
             out.extend((out.last() != Some(&b'{')).then_some(b','));
-            write_text(key, out);
+            write_bytes(key, out);
             out.push(b':');
-            write_text(&unescape(value), out);
+            write_bytes(&unescape(value), out);
         }
         out.push(b'}');
         text = rest.strip_prefix(b"]")?;

@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use super::{Target, on_both};
-use crate::support::{KLAMM, run};
+use crate::support::{KLAMM, raw_output, run};
 
 #[test]
 fn groups_are_combinations_and_have_statistics() {
@@ -57,4 +57,36 @@ fn too_many_groups_for_the_memory_are_an_error_with_a_remedy() {
         format!(r#"ulimit -d 500000; exec {KLAMM} count t --by '"x" * 1000000 + "\($offset)"' -d ."#);
     let output = run(Command::new("sh").args(["-c", &script]).current_dir(home.path()));
     assert!(output.out.is_empty() && output.failed(1).contains("not enough memory for the groups"));
+}
+
+#[test]
+fn bytes_that_are_not_utf8_are_told_apart() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    // `a=` and then 0xff, 0xfe or U+FFFD.
+    let record = |it| {
+        format!(
+            r#"{{"key_base64":"{it}","value_base64":"{it}","headers":[{{"key":"h","value_base64":"{it}"}}]}}"#
+        ) + "\n"
+    };
+    target.produce(&["t", "--json"], ["YT3/", "YT3+", "YT3vv70=", "YT3/"].map(record).concat());
+    let command = |line: &str| target.command(&Vec::from_iter(line.split(' ')));
+    for field in ["$key", "[$key]", "$headers.h", "$headers", ". -R", ".a --parse logfmt", ". --parse logfmt"]
+    {
+        assert_eq!(
+            run(&mut command(&format!("count t --distinct {field}"))).succeeded(),
+            "4\t3\n",
+            "{field}"
+        );
+    }
+    let bytes = |line| raw_output(&mut command(line), b"").stdout;
+    assert_eq!(bytes("count t --by $key"), b"a=\xff\t2\na=\xef\xbf\xbd\t1\na=\xfe\t1\n");
+    let rows = run(&mut command("count t --by $key --json")).json();
+    assert_eq!(
+        Vec::from_iter(rows.iter().map(|row| row["value_base64"].as_str())),
+        [Some("YT3/"), None, Some("YT3+")]
+    );
+    let rows = run(&mut command("count t --by $topic --by $key --json")).json();
+    assert_eq!(rows[0]["values_base64"], serde_json::json!([null, "YT3/"]));
+    assert_eq!(bytes("consume t -c 1 --jq $key,.a --parse logfmt"), "a=\u{fffd}\n\u{fffd}\n".as_bytes());
 }
