@@ -112,6 +112,13 @@ pub struct PatternFlags {
     fixed_strings: bool,
 }
 
+impl PatternFlags {
+    /// For a command that has only `--fixed-strings`.
+    pub fn with_fixed_strings(fixed_strings: bool) -> Self {
+        Self { fixed_strings, ..Self::default() }
+    }
+}
+
 impl Filter {
     /// Parses `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`. Without a prefix, the pattern applies to the value.
     pub fn parse(text: &str) -> Result<Self, String> {

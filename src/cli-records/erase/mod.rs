@@ -55,7 +55,7 @@ Examples:
   klamm erase orders --record 0@41 -d data --execute
   klamm erase users --key alice -d data --execute
   klamm erase orders --where '.customer == 4711' --values -d data
-  klamm erase orders -R --where 'contains(\"p+ss(word\")' -d data
+  klamm erase orders --grep '!p+ss(word' --fixed-strings -d data
   klamm erase orders --tail 1 -d data
   klamm erase orders --trimmed -d data --execute")]
 pub struct Args {
@@ -95,6 +95,10 @@ pub struct Args {
 
     #[command(flatten)]
     filters: FilterFlags,
+
+    /// Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:
+    #[arg(long, requires = "grep", help_heading = SELECTION_HEADING)]
+    fixed_strings: bool,
 
     /// Only the last N of the records. They are those of all partitions together, in timestamp order
     #[arg(long, value_name = "N", conflicts_with = "offset", help_heading = SELECTION_HEADING)]
@@ -141,6 +145,12 @@ pub struct Args {
     properties: ClientProperties,
 }
 
+impl Args {
+    fn patterns(&self) -> PatternFlags {
+        PatternFlags::with_fixed_strings(self.fixed_strings)
+    }
+}
+
 type Logs = Vec<(TopicPartition, LogErasure)>;
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -150,7 +160,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let setup = Setup {
         format: &FormatFlags::of_decoding(args.decoding),
         filters: &args.filters,
-        patterns: PatternFlags::default(),
+        patterns: args.patterns(),
         registry: &args.registry,
         connection: &connection,
         count: None,

@@ -131,6 +131,13 @@ impl Selection {
             || args.filters.is_given()
             || !(offsets.is_empty() && args.record.is_empty());
         check(args, selects, moving)?;
+        // The pattern is not repeated, since it may be the secret that is being erased.
+        if !args.fixed_strings && args.filters.grep.iter().any(|pattern| pattern.starts_with('!')) {
+            output.warn(
+                "the leading ! negates '--grep', which selects the records that do NOT match; \
+                 '--fixed-strings' searches for the text with its !",
+            );
+        }
 
         let times = args.times.parse(output)?;
         if args.filters.reads_local_times() {
@@ -211,7 +218,7 @@ fn check(args: &Args, selects: bool, moving: Option<&str>) -> anyhow::Result<()>
         ));
     }
     // As from a shell variable that is not set.
-    if let Some(flag) = args.filters.empty_search() {
+    if let Some(flag) = args.filters.empty_search(args.patterns()) {
         return Err(usage(format!(
             "the text that '{flag}' looks for is empty, which would select every record"
         )));

@@ -100,7 +100,7 @@ pub(crate) struct FormatFlags {
 #[derive(Debug, Default, clap::Args)]
 pub(crate) struct FilterFlags {
     /// Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is
-    /// matched by default. If repeated, all patterns must match
+    /// matched by default, and ! selects the records that do not match. If repeated, all patterns must match
     #[arg(long, value_name = "PATTERN", help_heading = SELECTION_HEADING)]
     pub(crate) grep: Vec<String>,
 
@@ -208,8 +208,8 @@ impl FilterFlags {
     }
 
     /// The flag that searches for an empty text, which every text has.
-    pub(crate) fn empty_search(&self) -> Option<&'static str> {
-        let is_empty = |text: &String| match Filter::parse(text) {
+    pub(crate) fn empty_search(&self, patterns: PatternFlags) -> Option<&'static str> {
+        let is_empty = |text: &String| match Filter::parse_with(text, patterns) {
             Ok(Filter::Matches { is_negated: false, pattern, .. }) => is_empty_pattern(pattern.as_str()),
             _ => false,
         };

@@ -257,3 +257,15 @@ fn a_directory_in_use_has_only_a_preview() {
     home.produce("t", "b");
     assert_eq!(home.records("t"), "1=b");
 }
+
+#[test]
+fn a_negated_search_is_pointed_out_and_fixed_strings_take_it_literally() {
+    let home = Home::new();
+    home.produce("t", "one pw=!Secret a| two");
+    let preview = home.run("erase t --grep !Secret");
+    assert!(preview.err.contains("do NOT match") && !preview.err.contains("Secret"), "{preview:?}");
+    assert!(home.run("erase t --grep= --fixed-strings --execute").failed(2).contains("is empty"));
+    assert!(!home.erase("t --grep !Secret --fixed-strings").err.contains("negates"));
+    home.erase("t --grep a| --fixed-strings");
+    assert_eq!(home.records("t"), "0=one 3=two");
+}
