@@ -19,6 +19,9 @@ use self::names::{Kind, Question};
 /// The first line of the generated function, in bash and zsh.
 const FUNCTION: &str = "_klamm() {\n";
 
+/// `log-dirs` takes either topics or a subcommand, but the generated function expects the subcommand after the topics.
+const ZSH_LOG_DIRS: &str = "    [[ $CURRENT -gt 3 && \"$words[2,3]\" == 'log-dirs move' ]] && words[2]+=(topics) && (( CURRENT++ ))\n";
+
 /// Print a shell completion script.
 ///
 /// In bash, zsh and fish, the script also completes configuration keys and the names of topics, groups and named
@@ -75,16 +78,18 @@ pub fn script(shell: Shell) -> Vec<u8> {
     let mut generated = Vec::new();
     clap_complete::generate(shell, &mut tree, "klamm", &mut generated);
     let generated = String::from_utf8_lossy(&generated);
-    let calling = |function: &str| {
+    let calling = |function: &str, then: &str| {
         generated.replacen(
             FUNCTION,
-            &format!("{function}\n{FUNCTION}    _klamm_names \"$@\" && return 0\n"),
+            &format!("{function}\n{FUNCTION}    _klamm_names \"$@\" && return 0\n{then}"),
             1,
         )
     };
     let script = match shell {
-        Shell::Bash => calling(include_str!("names.bash")),
-        Shell::Zsh => calling(include_str!("names.zsh")),
+        // Without a reply, bash completes the path itself: it quotes it, and ends a directory with a slash.
+        Shell::Bash => calling(include_str!("names.bash"), "").replace(r#"$(compgen -f "${cur}")"#, ""),
+        // With two colons, zsh takes all later words for values of that argument, and offers no flag.
+        Shell::Zsh => calling(include_str!("names.zsh"), ZSH_LOG_DIRS).replace("\n'*::", "\n'*:"),
         Shell::Fish => format!("{generated}\n{}{}", include_str!("names.fish"), fish_options(&tree)),
         _ => generated.into_owned(),
     };
