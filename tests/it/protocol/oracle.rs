@@ -34,13 +34,19 @@ fn their_bytes(kind: Kind, key: TheirKey, version: i16, bytes: &Bytes) -> Result
     if input.is_empty() { Ok(output.freeze()) } else { Err(format!("{} bytes left", input.len())) }
 }
 
-fn check(entry: &Entry, version: i16, random: &mut Random) -> Option<String> {
+/// `None` if the oracle cannot read this version.
+fn their_key(entry: &Entry, version: i16) -> Option<TheirKey> {
     let schema = entry.schema;
     let key = TheirKey::try_from(schema.type_key).ok()?;
     let range = key.valid_versions();
     if !(range.min..=range.max).contains(&version) || ORACLE_BUGS.contains(&(schema.name, version)) {
         return None;
     }
+    Some(key)
+}
+
+fn check(entry: &Entry, key: TheirKey, version: i16, random: &mut Random) -> Option<String> {
+    let schema = entry.schema;
     let bytes = Bytes::from(random_message(schema, version, random));
     let context = format!("{} version {version}: {bytes:?}", schema.name);
     let ours = match (entry.recode)(&bytes, version) {
@@ -61,13 +67,14 @@ fn random_messages_leave_as_they_leave_another_implementation() {
     let mut checked = 0;
     for entry in ALL.iter().filter(|entry| matches!(entry.schema.kind, Kind::Request | Kind::Response)) {
         for version in entry.schema.versions() {
+            let Some(key) = their_key(entry, version) else { continue };
             for _ in 0..MESSAGES_PER_VERSION {
                 checked += 1;
-                findings.extend(check(entry, version, &mut random));
+                findings.extend(check(entry, key, version, &mut random));
             }
         }
     }
-    assert!(checked > 3000);
+    assert!(checked > 3000, "only {checked} messages were compared");
     let shown = findings.len().min(10);
     assert!(
         findings.is_empty(),
