@@ -1,6 +1,6 @@
 //! Who may use a directory's socket, with which rights, and whose its files are.
 
-use std::io::{IoSlice, Read as _};
+use std::io::{IoSlice, Read as _, Write as _};
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown};
 use std::os::unix::net::UnixStream;
@@ -61,7 +61,10 @@ fn a_command_has_all_permissions_beside_a_broker_with_authentication_and_is_audi
 /// A directory of [`SERVICE`], and commands of any user on it; `None` unless this is root.
 pub(super) fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)> {
     if !geteuid().is_root() {
-        eprintln!("skipped: only root can act as other users");
+        // For `.ci/run`. Cargo hides what a passing test prints with `eprintln!`.
+        let test = std::thread::current();
+        let notice = format!("SKIPPED  {}: only root can act as other users\n", test.name().unwrap());
+        std::io::stderr().write_all(notice.as_bytes()).unwrap();
         return None;
     }
     let dir = Dir::new();
