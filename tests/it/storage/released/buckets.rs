@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use super::{KEEP_EVERYTHING, lines, read, released};
+use super::{KEEP_EVERYTHING, lines, move_positions, read, released};
 use crate::support::bucket::Bucket;
 use crate::support::{CommandOutput, Server, eventually_blocking, klamm, run, run_with_input};
 
@@ -44,18 +44,6 @@ fn continue_positions(archive: &str) {
     );
     assert_eq!(write(&["consume", "web", "-e", "-g", "readers"], ""), requests(101..=410));
     run(klamm().arg("verify").arg(&dir)).succeeded();
-}
-
-/// The positions belong to a host, and to a path below `logs`.
-fn move_positions(dir: &Path, base: &Path) {
-    let positions = read(dir, &["consume", "_klamm_positions", "-e", "-f", "%k\\t%s\\n"]);
-    let (before, _) = positions.split_once("/logs/").unwrap();
-    let (_, earlier_base) = before.rsplit_once('"').unwrap();
-    let host = nix::unistd::gethostname().unwrap().into_string().unwrap();
-    let positions =
-        positions.replace(earlier_base, base.to_str().unwrap()).replace("\"sample\"", &format!("{host:?}"));
-    run_with_input(klamm().args(["produce", "_klamm_positions", "-K", "\t", "-d"]).arg(dir), positions)
-        .succeeded();
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! The directories that released versions wrote open whole. `testdata/released/README.md` says what they hold.
 
 mod buckets;
+mod times;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -40,6 +41,18 @@ fn read(dir: &Path, arguments: &[&str]) -> String {
     let output = run(klamm().args(arguments).arg("-d").arg(dir));
     assert_eq!(output.err, "", "{arguments:?}");
     output.succeeded()
+}
+
+/// The positions belong to a host, and to a path below `logs`.
+fn move_positions(dir: &Path, base: &Path) {
+    let positions = read(dir, &["consume", "_klamm_positions", "-e", "-f", "%k\\t%s\\n"]);
+    let (before, _) = positions.split_once("/logs/").unwrap();
+    let (_, earlier_base) = before.rsplit_once('"').unwrap();
+    let host = nix::unistd::gethostname().unwrap().into_string().unwrap();
+    let positions =
+        positions.replace(earlier_base, base.to_str().unwrap()).replace("\"sample\"", &format!("{host:?}"));
+    run_with_input(klamm().args(["produce", "_klamm_positions", "-K", "\t", "-d"]).arg(dir), positions)
+        .succeeded();
 }
 
 /// Every record and setting that was acknowledged is there.
