@@ -81,7 +81,7 @@ pub use produce_batch::ProducedBatch;
 pub use producer::{
     AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, InvalidRecords, InvalidTimestamp,
     NewRecord, Producer, ProducerNotice, Tags, TopicHandle, TransactionError, WaitCause, WaitPolicy,
-    init_producer_id, is_about_missing_key,
+    init_producer_id, is_about_missing_key, is_about_timestamp,
 };
 pub use retry::Retry;
 pub use share::{AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent};

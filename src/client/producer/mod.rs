@@ -29,7 +29,7 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
 use klamm_types::{BrokerId, random, task};
 use pool::Pool;
 use queue::{Batch, Content, Rules};
-pub use revision::{InvalidRecords, InvalidTimestamp, is_about_missing_key};
+pub use revision::{InvalidRecords, InvalidTimestamp, is_about_missing_key, is_about_timestamp};
 use sender::{Event, FlushResult, Sender};
 pub use sender::{WaitPolicy, init_producer_id};
 use thiserror::Error;

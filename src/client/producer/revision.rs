@@ -10,6 +10,9 @@ use klamm_record::{BatchBuilder, BatchRef, Compression, RecordRef};
 use super::delivery::Tags;
 use super::queue::{Batch, for_each_record, producer_of};
 
+/// The reason for a timestamp that lies beyond one that the broker has rejected.
+const BEYOND_REJECTED: &str = "its timestamp is out of range";
+
 /// What becomes of a record that the broker rejects, by the reason. By default, its whole batch fails.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct InvalidRecords {
@@ -75,25 +78,35 @@ impl<'a> Faults<'a> {
             self.keyless = Some(why);
             return true;
         }
-        if why.contains("timestamp.after.max") {
+        if !is_about_timestamp(why) {
+            return false;
+        }
+        if why.contains("(message.timestamp.after.max.ms)") {
             self.too_late_ms = Some(self.too_late_ms.map_or(time_ms, |known_ms| known_ms.min(time_ms)));
-        } else if why.contains("timestamp.before.max") {
+        } else if why.contains("(message.timestamp.before.max.ms)") {
             self.too_early_ms = self.too_early_ms.max(Some(time_ms));
         }
         self.timestamps.insert(time_ms, why);
-        why.contains("timestamp")
+        true
     }
 
     fn of_timestamp(&self, time_ms: i64) -> Option<&'a str> {
         let is_beyond = self.too_late_ms.is_some_and(|late_ms| time_ms > late_ms)
             || self.too_early_ms.is_some_and(|early_ms| (0..early_ms).contains(&time_ms));
-        self.timestamps.get(&time_ms).copied().or(is_beyond.then_some("its timestamp is out of range"))
+        self.timestamps.get(&time_ms).copied().or(is_beyond.then_some(BEYOND_REJECTED))
     }
 }
 
 /// Recognizes the message of klamm and that of Apache Kafka.
 pub fn is_about_missing_key(why: &str) -> bool {
-    why.contains("without a key") || why.contains("without key")
+    why.contains("cannot accept a record without a key") || why.contains("cannot accept message without key")
+}
+
+/// Recognizes the message of klamm and that of Apache Kafka. A single word could be the name of a topic in another message.
+pub fn is_about_timestamp(why: &str) -> bool {
+    why == BEYOND_REJECTED
+        || why.contains(" is out of range: it may be at most ")
+        || why.contains(" is out of range. The timestamp should be within ")
 }
 
 impl Revision {
@@ -156,5 +169,27 @@ impl Revision {
             .unwrap_or_else(|| (Tags::default(), why.to_owned()));
         tags.push(tag);
         self.skipped.push((tags, why));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_phrases_of_brokers_reject_a_timestamp() {
+        let mut builder = BatchBuilder::new(Compression::NONE);
+        builder.append(5, None, Some(b"v"), []);
+        let bytes = builder.build().unwrap();
+        let batch = BatchRef::first(&bytes).unwrap();
+        let is_known = |why: &str| Faults::of(&batch, &[(0, why.to_owned())]).is_some();
+        assert!(is_known(
+            "its timestamp 5 is out of range: it may be at most 1 hour behind the broker's clock"
+        ));
+        assert!(is_known(
+            "Timestamp 5 of message with offset 0 is out of range. The timestamp should be within [7, 9]"
+        ));
+        assert!(!is_known("schema 9 is not registered under timestamps-value"));
+        assert!(!is_known("schema 9 is not registered under message.timestamp.after.max.ms-value"));
     }
 }

@@ -11,7 +11,9 @@ use klamm_cli_base::format::json::write_string;
 use klamm_cli_base::format::output::write_decimal;
 use klamm_cli_base::output::{Output, message_time};
 use klamm_client::denial::not_authorized_message;
-use klamm_client::{ClientOptions, Delivery, DeliveryCause, DeliveryError, is_about_missing_key};
+use klamm_client::{
+    ClientOptions, Delivery, DeliveryCause, DeliveryError, is_about_missing_key, is_about_timestamp,
+};
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchRef, DecompressionLimits, Scratch};
 use klamm_types::{MessageLimit, plural, print_duration};
@@ -511,7 +513,7 @@ impl Reporter {
     fn record_error(&self, delivery: &Delivery, tags: &[u64], why: &str) -> String {
         let remedy = match why {
             _ if is_about_missing_key(why) => self.key_remedy,
-            _ if why.contains("timestamp") => &self.time_remedy,
+            _ if is_about_timestamp(why) => &self.time_remedy,
             _ => "",
         };
         let (which, why) = (self.inputs.records(tags), why.trim_end_matches('.'));
