@@ -246,6 +246,22 @@ mod tests {
     }
 
     #[test]
+    fn am_and_pm_select_the_half_of_the_day() {
+        for (written, utc) in [
+            ("2026-01-05 12:30:00 AM +01:00", "2026-01-04T23:30Z"),
+            ("2026-01-05 12:30:00 PM +01:00", "2026-01-05T11:30Z"),
+            ("2026-01-05 9:30 am", "2026-01-05T09:30Z"),
+            ("Jan 5, 2026 9:30:00 PM", "2026-01-05T21:30Z"),
+            ("Mon Jan  5 09:30:00 PM CET 2026", "2026-01-05T20:30Z"),
+        ] {
+            assert_eq!(time_ms(written), Some(time_ms(utc).unwrap()), "{written}");
+        }
+        for text in ["2026-01-05 13:30:00 AM +01:00", "2026-01-05 00:30:00 PM", "2026-01-05 PM"] {
+            assert_eq!(time_ms(text), None, "{text}");
+        }
+    }
+
+    #[test]
     fn relative_and_impossible_times_are_rejected() {
         for text in [
             "",

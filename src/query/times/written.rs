@@ -67,6 +67,7 @@ impl<'a> Written<'a> {
 
     fn parse_words(text: &'a str) -> Option<Self> {
         let mut words: Vec<&str> = text.split_whitespace().map(|word| word.trim_end_matches(',')).collect();
+        let half_day_hour = take_meridiem(&mut words);
         let zone = take_zone(&mut words)?;
         let rest = words.join(" ").replace(',', ".");
         // A failed attempt costs more than the rest of this function.
@@ -77,9 +78,28 @@ impl<'a> Written<'a> {
         if parts.year().is_some_and(|year| year < 1969) {
             return None;
         }
-        let time = parts.hour().map(|_| parts.to_time()).transpose().ok()?;
+        let mut time = parts.hour().map(|_| parts.to_time()).transpose().ok()?;
+        if let Some(first_hour) = half_day_hour {
+            time = Some(in_half_day(time?, first_hour)?);
+        }
         Some(Self { year: parts.year(), month: parts.month()?, day: parts.day()?, time, zone })
     }
+}
+
+/// Removes AM or PM, and returns the hour at which that half of the day begins.
+fn take_meridiem(words: &mut Vec<&str>) -> Option<i8> {
+    let at =
+        words.iter().position(|word| word.eq_ignore_ascii_case("AM") || word.eq_ignore_ascii_case("PM"))?;
+    Some(if words.remove(at).eq_ignore_ascii_case("AM") { 0 } else { 12 })
+}
+
+/// `None` for a contradiction, such as 13:00 AM.
+fn in_half_day(time: Time, first_hour: i8) -> Option<Time> {
+    let hour = first_hour + time.hour() % 12;
+    if hour != time.hour() && !(1..=12).contains(&time.hour()) {
+        return None;
+    }
+    time.with().hour(hour).build().ok()
 }
 
 /// Removes the words that name a zone. Go prints both an offset and an abbreviation.
@@ -90,7 +110,6 @@ fn take_zone<'a>(words: &mut Vec<&'a str>) -> Option<WrittenZone<'a>> {
     let is_name = |at: &usize| words[*at].bytes().all(|byte| byte.is_ascii_alphabetic());
     let name = (after_time..words.len()).find(is_name).map(|at| words.remove(at));
     Some(match (offset, name) {
-        (_, Some(name)) if name.eq_ignore_ascii_case("PM") => return None,
         (Some(offset), _) => {
             WrittenZone::Offset(DateTimeParser::new().parse_time_zone(offset).ok()?.to_fixed_offset().ok()?)
         }
