@@ -11,6 +11,7 @@ use klamm_cli_base::durations::refuse_ambiguous;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_cli_base::times::{parse_local, parse_utc};
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
@@ -51,9 +52,9 @@ Examples:
   klamm offsets get orders --at 2026-01-01T00:00:00Z --json
   klamm offsets get orders --at -15m -d /var/lib/klamm")]
 struct GetArgs {
-    /// Topics and partitions: orders, orders:0, orders:0,2-4
+    /// Topics and partitions: orders, orders:0,2-4, ^pattern
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]")]
-    partitions: Vec<Partitions>,
+    partitions: Vec<TopicSelector>,
 
     /// earliest, latest, max-timestamp, or a time (the first record at or after it); may be repeated
     #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true)]
@@ -184,11 +185,11 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
-            let (partitions, complete) =
-                expand(&args.partitions, |topic| directory.partitions_of(topic), output);
+            let named = selector::resolve_in_directory(&directory, &args.partitions)?;
+            let (partitions, complete) = expand(&named, |topic| directory.partitions_of(topic), output);
             directory.warn_of_remote(&partitions)?;
             directory.report_damage_in_logs(&partitions);
-            for whole in args.partitions.iter().filter(|named| named.is_whole()) {
+            for whole in named.iter().filter(|named| named.is_whole()) {
                 directory.report_partitions_elsewhere(whole.topic.as_str());
             }
             let mut printer = Printer::new(args);
@@ -203,7 +204,8 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
         Target::Cluster(_) => block_on(0, async {
             let isolation = args.connection.client_config(output)?.consumer.isolation;
             let cluster = args.connection.cluster(output).await?;
-            let (mut partitions, complete) = expand_in_cluster(&cluster, &args.partitions, output).await?;
+            let named = selector::resolve_in_cluster(&cluster, &args.partitions).await?;
+            let (mut partitions, complete) = expand_in_cluster(&cluster, &named, output).await?;
             let mut printer = Printer::new(args);
             for point in &points {
                 let (found, unchecked) = cluster.records_at(&partitions, point.timestamp, isolation).await;

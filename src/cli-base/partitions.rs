@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{Cluster, Topics};
-pub use klamm_directory::suggestions::no_such_topic;
+pub use klamm_directory::suggestions::{no_such_topic, partition_hint};
 use klamm_protocol::ErrorCode;
 use klamm_types::{Order as _, TopicName, TopicPartition};
 
@@ -33,6 +33,18 @@ impl Partitions {
         self.ranges.is_empty()
     }
 
+    /// The error if a selected partition is beyond the topic's `existing` ones.
+    pub fn missing_among(&self, existing: &[i32]) -> Option<String> {
+        let beyond = existing.iter().max().map_or(0, |most| most + 1);
+        let (first, _) = self.ranges.iter().find(|(_, last)| *last >= beyond)?;
+        Some(format!(
+            "topic {} has no partition {}: it has {}",
+            self.topic,
+            beyond.max(*first),
+            existing.len()
+        ))
+    }
+
     /// Whether this partition is selected.
     pub fn names(&self, topic: &str, partition: i32) -> bool {
         let in_range = |&(first, last): &(i32, i32)| (first..=last).contains(&partition);
@@ -57,6 +69,9 @@ impl FromStr for TopicArgument {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
+        if text.starts_with('^') {
+            return Err(format!("{text} is a pattern, but the name of a topic is required here"));
+        }
         let (name, rest) = text.split_once(':').map_or((text, None), |(name, rest)| (name, Some(rest)));
         let topic = TopicName::new(name).map_err(|error| error.to_string())?;
         let (partition, offset) = rest.and_then(split_position).unzip();
@@ -111,23 +126,12 @@ pub fn expand<'a>(
             complete = false;
             continue;
         };
-        for &(first, last) in &selection.ranges {
-            let beyond = existing.iter().max().map_or(0, |most| most + 1);
-            if last >= beyond {
-                let missing = first.max(beyond);
-                output.error(format_args!(
-                    "topic {} has no partition {missing}: it has {}",
-                    selection.topic,
-                    existing.len()
-                ));
-                complete = false;
-            }
+        if let Some(missing) = selection.missing_among(&existing) {
+            output.error(missing);
+            complete = false;
         }
-        let selected = |partition: &i32| {
-            selection.ranges.is_empty()
-                || selection.ranges.iter().any(|(first, last)| (first..=last).contains(&partition))
-        };
-        let selected = existing.into_iter().filter(selected);
+        let selected =
+            existing.into_iter().filter(|partition| selection.names(selection.topic.as_str(), *partition));
         found.extend(selected.map(|partition| TopicPartition::new(selection.topic.clone(), partition)));
     }
     found.order();

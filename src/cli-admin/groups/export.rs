@@ -3,7 +3,7 @@
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::partitions::Partitions;
+use klamm_cli_base::selector::{self, TopicSelector};
 use serde_json::json;
 
 use super::csv::Row;
@@ -25,9 +25,9 @@ pub(super) struct ExportArgs {
     #[command(flatten)]
     which: GroupSelection,
 
-    /// Only these topics and partitions; may be repeated
+    /// Only these topics and partitions, or a ^pattern; may be repeated
     #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
-    topic: Vec<Partitions>,
+    topic: Vec<TopicSelector>,
 
     /// Print Kafka's CSV format, topic,partition,offset; with several groups, the group comes first
     #[arg(long, conflicts_with = "json")]
@@ -45,6 +45,7 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
     let named = args.which.named()?;
     block_on(0, async {
         let source = Source::open(&args.connection, output).await?;
+        source.check_topics(&args.topic, output).await?;
         let (views, mut failed) = views(&source, named, output).await?;
         for view in &views {
             let (committed, some_failed) = source.committed(view, output).await?;
@@ -52,9 +53,7 @@ pub(super) fn run(args: &ExportArgs, output: &mut Output) -> anyhow::Result<Exit
             for (partition, committed) in &committed {
                 let topic = partition.topic.as_str();
                 let number = partition.partition;
-                if !args.topic.is_empty()
-                    && !args.topic.iter().any(|requested| requested.names(topic, number))
-                {
+                if !selector::selects(&args.topic, topic, number) {
                     continue;
                 }
                 if args.csv {

@@ -9,7 +9,7 @@ use klamm_cli_base::exit::{Exit, block_on, in_one_line};
 use klamm_cli_base::groups::view::Progress;
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::partitions::Partitions;
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_types::{Clock, SystemClock, print_duration};
 use serde_json::json;
 
@@ -43,9 +43,9 @@ pub(super) struct LagArgs {
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
 
-    /// Only these topics and partitions; may be repeated
+    /// Only these topics and partitions, or a ^pattern; may be repeated
     #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
-    topic: Vec<Partitions>,
+    topic: Vec<TopicSelector>,
 
     /// Print one line per group instead of one per partition
     #[arg(long)]
@@ -74,6 +74,7 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let clock = SystemClock::new();
         let mut source =
             Source::open(&args.connection.for_alert(!args.fail_above.is_empty()), output).await?;
+        source.check_topics(&args.topic, output).await?;
         let mut exit = report_lag(args, &source, clock.now_ms(), output).await?;
         while let Some(interval) = args.watch
             && exit != Exit::Condition
@@ -246,7 +247,7 @@ fn check_limits(
 
 impl LagArgs {
     fn shows(&self, one: &Progress) -> bool {
-        self.topic.is_empty() || self.topic.iter().any(|requested| requested.names(&one.topic, one.partition))
+        selector::selects(&self.topic, &one.topic, one.partition)
     }
 }
 

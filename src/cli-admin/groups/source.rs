@@ -9,6 +9,8 @@ use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::groups::requests;
 use klamm_cli_base::groups::view::{GroupListing, GroupView, Progress};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, Offsets, concurrently};
 use klamm_client::{
     ClientError, Cluster, Committed, CommittedOffsets, Group, IsolationLevel, Position, ShareOffsets, Topics,
@@ -57,6 +59,24 @@ impl GroupOffsets {
 }
 
 impl Source {
+    /// Checks `--topic`. A missing topic is only a warning, since a group can have offsets for a deleted one.
+    pub(super) async fn check_topics(
+        &self,
+        selectors: &[TopicSelector],
+        output: &mut Output,
+    ) -> anyhow::Result<()> {
+        let existing = match self {
+            _ if selectors.is_empty() => return Ok(()),
+            Self::Cluster(cluster) => selector::topics_of_cluster(cluster).await?,
+            Self::Directory(stored) => selector::topics_of_directory(&stored.directory)?,
+        };
+        selector::resolve(selectors, &existing)?;
+        for missing in selectors.iter().filter(|it| !existing.iter().any(|name| it.has_topic(name))) {
+            output.warn(no_such_topic(&missing.to_string()));
+        }
+        Ok(())
+    }
+
     pub(super) async fn open(connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
         match connection.target()? {
             Target::Cluster(_) => Ok(Self::Cluster(connection.cluster(output).await?)),

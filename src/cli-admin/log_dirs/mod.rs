@@ -8,10 +8,10 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::partitions::no_such_topic;
-use klamm_client::Topics;
+use klamm_cli_base::partitions::{expand, expand_in_cluster};
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::LogDir;
-use klamm_types::{BrokerId, ByteSize};
+use klamm_types::{BrokerId, ByteSize, TopicPartition};
 use serde_json::json;
 
 /// Show the size, free space and lag of log directories, and move partitions between them.
@@ -30,9 +30,9 @@ pub struct Args {
     #[command(subcommand)]
     action: Option<Action>,
 
-    /// Only these topics [default: all]
-    #[arg(value_name = "TOPIC")]
-    topics: Vec<String>,
+    /// Only these topics and partitions: orders, orders:0,2-4, ^pattern [default: all]
+    #[arg(value_name = "TOPIC[:PARTITIONS]")]
+    topics: Vec<TopicSelector>,
 
     /// Only these brokers [default: all]
     #[arg(long, value_name = "ID", conflicts_with = "dir")]
@@ -63,18 +63,18 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
             let mut dir = directory.log_dir()?;
-            if !args.topics.is_empty() {
-                dir.replicas.retain(|replica| {
-                    args.topics.iter().any(|topic| topic == replica.partition.topic.as_str())
-                });
-            }
+            let named = selector::resolve_in_directory(&directory, &args.topics)?;
             let is_selected =
-                |topic: &str| args.topics.is_empty() || args.topics.iter().any(|it| it == topic);
-            directory.report_damage(&directory.own_partitions(is_selected));
+                |it: &TopicPartition| selector::selects(&args.topics, it.topic.as_str(), it.partition);
+            dir.replicas.retain(|replica| is_selected(&replica.partition));
+            let mut own = directory.own_partitions(|topic| {
+                args.topics.is_empty() || args.topics.iter().any(|it| it.has_topic(topic))
+            });
+            own.retain(is_selected);
+            directory.report_damage(&own);
             let exit = print(args, &[dir], output)?;
-            let missing = args.topics.iter().filter(|topic| directory.partitions_of(topic).is_none());
-            let missing = missing.map(|topic| output.error(no_such_topic(topic))).count();
-            Ok(if missing > 0 { Exit::Failed } else { exit })
+            let (_, complete) = expand(&named, |topic| directory.partitions_of(topic), output);
+            Ok(if complete { exit } else { Exit::Failed })
         }
         Target::Cluster(_) => block_on(0, describe(args, output)),
     }
@@ -85,22 +85,13 @@ async fn describe(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut failed = false;
     let requested = match args.topics.as_slice() {
         [] => None,
-        names => {
-            let names: Vec<&str> = names.iter().map(String::as_str).collect();
-            let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
-            let mut requested = BTreeMap::new();
-            for name in names {
-                let partitions =
-                    metadata.topics.get(name).map(|topic| &topic.partitions).filter(|p| !p.is_empty());
-                match partitions {
-                    Some(partitions) => {
-                        requested.insert(name.to_owned(), partitions.iter().map(|p| p.partition).collect());
-                    }
-                    None => {
-                        failed = true;
-                        output.error(no_such_topic(name));
-                    }
-                }
+        selectors => {
+            let named = selector::resolve_in_cluster(&cluster, selectors).await?;
+            let (partitions, complete) = expand_in_cluster(&cluster, &named, output).await?;
+            failed = !complete;
+            let mut requested = BTreeMap::<String, Vec<i32>>::new();
+            for TopicPartition { topic, partition } in partitions {
+                requested.entry(topic.to_string()).or_default().push(partition);
             }
             Some(requested)
         }

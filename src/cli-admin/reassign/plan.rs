@@ -7,6 +7,7 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand};
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{Reassignment, RegisteredBroker};
 use klamm_client::planner::{self, Broker, Change, CurrentAssignment, PlanOptions, Role};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, Topics};
@@ -40,9 +41,9 @@ Examples:
   klamm reassign plan orders --replication-factor 3
   klamm reassign plan orders:0-5 --brokers 4,5,6")]
 pub(super) struct Args {
-    /// Topics and partitions: orders, orders:0,2-4 [default: all, including internal topics]
+    /// Topics and partitions: orders, orders:0,2-4, ^pattern [default: all, including internal topics]
     #[arg(value_name = "TOPIC[:PARTITIONS]")]
-    topics: Vec<Partitions>,
+    topics: Vec<TopicSelector>,
 
     /// Change the number of replicas of each partition
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
@@ -68,6 +69,10 @@ pub(super) struct Args {
     #[arg(short, long)]
     quiet: bool,
 
+    /// No effect: the plan is always JSON
+    #[arg(long)]
+    json: bool,
+
     #[command(flatten)]
     connection: Connection,
 }
@@ -78,7 +83,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let (_, registered) = cluster.registered_brokers().await?;
         let mut brokers = roles(args, &registered)?;
         let (metadata, ongoing) = assignments(&cluster, output).await?;
-        let Some((placed, cordoned)) = placed(args, &cluster, &metadata, &ongoing, output).await else {
+        let topics = selector::resolve(&args.topics, &Vec::from_iter(metadata.topics.keys().cloned()))?;
+        let Some((placed, cordoned)) = placed(&topics, &cluster, &metadata, &ongoing, output).await else {
             return Ok(Exit::Failed);
         };
         cordon(&mut brokers, &cordoned, output);
@@ -184,7 +190,7 @@ fn cordon(brokers: &mut [Broker], cordoned: &BTreeSet<i32>, output: &mut Output)
 
 /// All partitions, with the selected ones marked, and the cordoned brokers; `None` if a named partition does not exist.
 async fn placed(
-    args: &Args,
+    topics: &[Partitions],
     cluster: &Cluster,
     metadata: &ClusterMetadata,
     ongoing: &Ongoing,
@@ -194,7 +200,7 @@ async fn placed(
         let topic = metadata.topics.get(topic)?;
         Some(topic.partitions.iter().map(|one| one.partition).collect::<Vec<_>>())
     };
-    let (selected, complete) = expand(&args.topics, of_topic, output);
+    let (selected, complete) = expand(topics, of_topic, output);
     let selected: BTreeSet<TopicPartition> = selected.into_iter().collect();
     let mut placed = Vec::new();
     for topic in metadata.topics.values() {
@@ -203,7 +209,7 @@ async fn placed(
             let partition = TopicPartition::new(name.clone(), one.partition);
             let target = ongoing.get(&partition).map(Reassignment::target);
             placed.push(CurrentAssignment {
-                is_planned: args.topics.is_empty() || selected.contains(&partition),
+                is_planned: topics.is_empty() || selected.contains(&partition),
                 partition,
                 is_moving: target.is_some(),
                 replicas: target.unwrap_or_else(|| one.replicas.iter().map(|id| id.0).collect()),

@@ -1,10 +1,13 @@
 //! `reassign status`: reassignments in progress, the bytes left to copy, and what they are waiting for.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::partitions::expand_in_cluster;
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::Topics;
 use klamm_types::{BrokerId, ByteSize, TopicPartition};
 use serde_json::json;
@@ -20,15 +23,15 @@ use super::throttle_removal::report_remaining;
 /// Show reassignments in progress, how much is left to copy, and what they are waiting for.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit code 4: a plan was given, and it is not yet complete.
+Exit code 4: a plan or topics were given, and their reassignment is not yet complete.
 
 Examples:
   klamm reassign status
   klamm reassign status plan.json && echo done
   klamm reassign status --json | jq .left_bytes")]
 pub(super) struct Args {
-    /// Show the progress of this plan [default: all reassignments]
-    #[arg(value_name = "FILE|TOPIC[:PARTITIONS]=BROKERS")]
+    /// Show the progress of this plan, or of these topics: orders, orders:0,2-4, ^pattern [default: all reassignments]
+    #[arg(value_name = "FILE|TOPIC[:PARTITIONS][=BROKERS]")]
     sources: Vec<Source>,
 
     /// Print one JSON object per line: topic, partition, state, replicas, adding, removing, size_bytes, left_bytes, waits_for
@@ -49,11 +52,20 @@ struct Row {
     blockers: Vec<Blocker>,
 }
 
+/// `None` for a plan. An existing file wins over a topic, and so does a missing one that is named like a plan.
+fn selector_of(source: &Source) -> Option<TopicSelector> {
+    let Source::File(text) = source else { return None };
+    let path = Path::new(text);
+    if path.exists() || path.extension().is_some_and(|it| it == "json") { None } else { text.parse().ok() }
+}
+
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let requested = RequestedAssignments::read(&args.sources)?;
+    let selectors = args.sources.iter().map(selector_of).collect::<Option<Vec<_>>>();
+    let has_plan = selectors.is_none();
+    let selectors = selectors.unwrap_or_default();
+    let requested = RequestedAssignments::read(if has_plan { &args.sources } else { &[] })?;
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
-        let has_plan = !args.sources.is_empty();
         let (topics, targets, complete) = if has_plan {
             let topics: BTreeSet<String> = requested.topics().into_iter().collect();
             let names: Vec<&str> = topics.iter().map(String::as_str).collect();
@@ -61,9 +73,12 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let (targets, complete) = requested.resolve(&metadata, output)?;
             (topics, targets, complete)
         } else {
-            let all = cluster.list_reassignments().await?;
+            let named = selector::resolve_in_cluster(&cluster, &selectors).await?;
+            let complete = named.is_empty() || expand_in_cluster(&cluster, &named, output).await?.1;
+            let mut all = cluster.list_reassignments().await?;
+            all.retain(|it, _| selector::selects(&selectors, it.topic.as_str(), it.partition));
             let topics = all.keys().map(|partition| partition.topic.to_string()).collect();
-            (topics, all.iter().map(|(partition, one)| (partition.clone(), one.target())).collect(), true)
+            (topics, all.iter().map(|(partition, one)| (partition.clone(), one.target())).collect(), complete)
         };
         let snapshot = Snapshot::at(&cluster, &topics).await?;
         let alive: Vec<BrokerId> = if snapshot.ongoing.is_empty() {
@@ -74,11 +89,11 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let throttles = Throttles::read(&cluster, alive, &topics).await?;
         let rows = rows(&snapshot, &targets, &throttles);
         print(args, &rows, output)?;
-        if snapshot.ongoing.is_empty() {
+        if snapshot.ongoing.is_empty() && selectors.is_empty() {
             report_remaining(&cluster, output).await;
         }
         let is_done = rows.iter().all(|row| row.state == "done");
-        Ok(match (complete, has_plan && !is_done) {
+        Ok(match (complete, !args.sources.is_empty() && !is_done) {
             (false, _) => Exit::Failed,
             (true, true) => Exit::Condition,
             (true, false) => Exit::Done,
@@ -152,7 +167,11 @@ fn print(args: &Args, rows: &[Row], output: &mut Output) -> anyhow::Result<()> {
     }
     output.table(&table)?;
     if rows.is_empty() && !args.json {
-        output.info("nothing is being reassigned");
+        output.info(if args.sources.is_empty() {
+            "nothing is being reassigned"
+        } else {
+            "none of these partitions is being reassigned"
+        });
     }
     Ok(())
 }

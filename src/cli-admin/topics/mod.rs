@@ -8,9 +8,10 @@ mod overview;
 mod show;
 
 use clap::Subcommand;
-use klamm_cli_base::exit::Exit;
+use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::{Output, takes_hints};
 use klamm_cli_base::partitions::{hidden_topic, no_such_topic};
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_cli_base::topics::TopicView;
 use klamm_cli_base::topics::did_you_mean;
 use klamm_client::{Cluster, Topics};
@@ -97,6 +98,53 @@ fn keep(selection: &Selection, mut topics: Vec<TopicView>) -> (Vec<TopicView>, S
     (topics, selected)
 }
 
+/// Like [`keep`], for a command that only reads, which also takes partitions and patterns.
+fn keep_for_reading(
+    selection: &Selection,
+    existing: Vec<TopicView>,
+    output: &mut Output,
+) -> anyhow::Result<(Vec<TopicView>, Selected)> {
+    let visible =
+        || existing.iter().filter(|view| selection.internal || !view.internal).map(|view| &view.topic);
+    if let Some(regex) = &selection.regex
+        && !visible().any(|name| regex.is_match(name))
+    {
+        output.warn(selector::no_match(
+            "'--regex', which must match the whole name; '^PREFIX' without '-e' selects by prefix",
+        ));
+    }
+    let mut whole = Selection { topics: Vec::new(), ..selection.clone() };
+    let mut partial = Vec::new();
+    for text in &selection.topics {
+        match TopicSelector::unless_plain(text).map_err(usage)? {
+            None => whole.topics.push(text.clone()),
+            Some(TopicSelector::Named(named)) => partial.push(named),
+            Some(TopicSelector::Pattern(pattern)) => {
+                let matching = Vec::from_iter(visible().filter(|name| pattern.is_match(name)).cloned());
+                anyhow::ensure!(!matching.is_empty(), selector::no_match(pattern));
+                whole.topics.extend(matching);
+            }
+        }
+    }
+    let mut all = whole.clone();
+    all.topics.extend(partial.iter().map(|named| named.topic.to_string()));
+    let (mut topics, selected) = keep(&all, existing);
+    for TopicView { topic, partitions, .. } in &mut topics {
+        let own = Vec::from_iter(partial.iter().filter(|named| named.topic.as_str() == topic));
+        let numbers = Vec::from_iter(partitions.iter().map(|view| view.partition));
+        if let Some(missing) = own.iter().find_map(|named| named.missing_among(&numbers)) {
+            anyhow::bail!(missing);
+        }
+        if !(own.is_empty()
+            || whole.topics.contains(topic)
+            || whole.regex.as_ref().is_some_and(|it| it.is_match(topic)))
+        {
+            partitions.retain(|view| own.iter().any(|named| named.names(topic, view.partition)));
+        }
+    }
+    Ok((topics, selected))
+}
+
 /// The result of applying a [`Selection`].
 #[derive(Debug, PartialEq, Eq)]
 struct Selected {
@@ -129,6 +177,12 @@ impl Selected {
     /// Reports each named topic that is missing or unauthorized.
     fn report_missing(&self, output: &mut Output) -> Exit {
         for topic in &self.missing {
+            if let Ok(Some(_)) = TopicSelector::unless_plain(topic) {
+                output.error(format_args!(
+                    "{topic}: this command takes the names of whole topics, or '-e REGEX'"
+                ));
+                continue;
+            }
             let near = if takes_hints() { did_you_mean(topic, &self.others) } else { String::new() };
             output.error(no_such_topic(topic) + &near);
         }

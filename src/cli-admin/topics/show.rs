@@ -11,10 +11,14 @@ use klamm_client::Topics;
 use klamm_types::{ByteSize, TopicName, TopicPartition, duration_of_ms, print_duration};
 
 use super::overview::{self, Overview};
-use super::{Selected, Selection, keep};
+use super::{Selected, Selection, keep_for_reading};
+
+const TOPICS_HELP: &str =
+    "Topics and partitions: orders, orders:0,2-4, ^pattern [default: all except internal topics]";
 
 /// List topics, one per line.
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("topics", |topics| topics.help(TOPICS_HELP)))]
 #[command(after_help = "\
 Examples:
   klamm topics list -d data
@@ -40,6 +44,7 @@ pub struct ListArgs {
 
 /// Describe topics: leaders, replicas, offsets, sizes, configuration.
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("topics", |topics| topics.help(TOPICS_HELP)))]
 #[command(after_help = "\
 Exit code 4: with --fail-if-any, at least one partition is shown.
 
@@ -84,7 +89,7 @@ pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = Arc::new(open_directory(&dir, output)?);
-            let (mut topics, selected) = keep(&args.selection, directory.topics()?);
+            let (mut topics, selected) = keep_for_reading(&args.selection, directory.topics()?, output)?;
             let mut errors = Vec::new();
             let mut overviews = Vec::new();
             if args.long {
@@ -98,7 +103,7 @@ pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
             let topics = view::outline(&*cluster.metadata(Topics::All).await?);
-            let (mut topics, mut selected) = keep(&args.selection, topics);
+            let (mut topics, mut selected) = keep_for_reading(&args.selection, topics, output)?;
             selected.find_unauthorized(&cluster).await?;
             let mut errors = Vec::new();
             let mut overviews = Vec::new();
@@ -161,7 +166,7 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
-            let (mut topics, selected) = keep(&args.selection, directory.topics()?);
+            let (mut topics, selected) = keep_for_reading(&args.selection, directory.topics()?, output)?;
             let errors = directory.complete(&mut topics);
             let partitions = partitions_of(&topics);
             directory.warn_of_remote(&partitions)?;
@@ -174,7 +179,7 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.current_cluster(args.fail_if_any, output).await?;
             let topics = view::outline(&*cluster.metadata(Topics::All).await?);
-            let (mut topics, mut selected) = keep(&args.selection, topics);
+            let (mut topics, mut selected) = keep_for_reading(&args.selection, topics, output)?;
             selected.find_unauthorized(&cluster).await?;
             let errors = view::complete(&cluster, &mut topics).await;
             print_descriptions(args, topics, &selected, &errors, output)

@@ -10,7 +10,8 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
+use klamm_cli_base::partitions::expand_in_cluster;
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::TransactionFilter;
 use klamm_client::{Cluster, Topics};
 use klamm_types::{BrokerId, Clock, SystemClock, TopicName, TopicPartition, duration_of_ms, suggest};
@@ -34,9 +35,9 @@ Examples:
   klamm transactions find-hanging orders --json
   klamm transactions find-hanging --longer-than 1h || alert")]
 pub(super) struct Args {
-    /// Topics and partitions [default: all, including internal topics]
+    /// Topics and partitions: orders, orders:0,2-4, ^pattern [default: all, including internal topics]
     #[arg(value_name = "TOPIC[:PARTITIONS]")]
-    partitions: Vec<Partitions>,
+    partitions: Vec<TopicSelector>,
 
     /// Check only the replicas on this broker, using its own producer state
     #[arg(long, value_name = "ID")]
@@ -140,7 +141,8 @@ async fn selected_partitions(
         });
         (partitions.collect(), true)
     } else {
-        expand_in_cluster(cluster, &args.partitions, output).await?
+        expand_in_cluster(cluster, &selector::resolve_in_cluster(cluster, &args.partitions).await?, output)
+            .await?
     };
     if let Some(broker) = args.broker.map(BrokerId) {
         partitions.retain(|partition| {

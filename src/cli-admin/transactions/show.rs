@@ -6,7 +6,8 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::partitions::{Partitions, format_partitions};
+use klamm_cli_base::partitions::format_partitions;
+use klamm_cli_base::selector::TopicSelector;
 use klamm_client::admin::TransactionFilter;
 use klamm_types::{BrokerId, Clock, SystemClock, duration_of_ms, print_duration, suggest};
 use regex::Regex;
@@ -170,9 +171,9 @@ Examples:
   klamm transactions producers orders --open
   klamm transactions producers orders:0 --broker 2     # the producer state of this replica")]
 pub(super) struct ProducersArgs {
-    /// Topics and partitions: orders, orders:0, orders:0,2-4
+    /// Topics and partitions: orders, orders:0,2-4, ^pattern
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]")]
-    partitions: Vec<Partitions>,
+    partitions: Vec<TopicSelector>,
 
     /// Only producers with an open transaction
     #[arg(long)]

@@ -9,7 +9,8 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
+use klamm_cli_base::partitions::{expand, expand_in_cluster};
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::Cluster;
 use klamm_client::admin::TransactionFilter;
 use klamm_coordinator::transactions::Transaction;
@@ -77,13 +78,17 @@ impl Source {
     /// The selected partitions, and whether all of them exist.
     pub(super) async fn expand(
         &self,
-        selection: &[Partitions],
+        selection: &[TopicSelector],
         output: &mut Output,
     ) -> anyhow::Result<(Vec<TopicPartition>, bool)> {
         match self {
-            Self::Cluster(cluster) => expand_in_cluster(cluster, selection, output).await,
+            Self::Cluster(cluster) => {
+                expand_in_cluster(cluster, &selector::resolve_in_cluster(cluster, selection).await?, output)
+                    .await
+            }
             Self::Directory(files) => {
-                Ok(expand(selection, |topic| files.directory.partitions_of(topic), output))
+                let named = selector::resolve_in_directory(&files.directory, selection)?;
+                Ok(expand(&named, |topic| files.directory.partitions_of(topic), output))
             }
         }
     }

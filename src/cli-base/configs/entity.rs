@@ -5,7 +5,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use klamm_client::admin::QuotaEntity;
-use klamm_types::{BrokerId, TopicName};
+use klamm_types::BrokerId;
 
 /// Entity types, in the order in which a usage error lists them. Those without a [`Kind`] are a [`QuotaEntity`].
 const KINDS: &[(&str, Option<Kind>)] = &[
@@ -113,7 +113,9 @@ impl FromStr for Entity {
         };
         match (kind, name) {
             (_, Some("")) => Err("missing name after ':'".to_owned()),
-            (Kind::Topic, Some(name)) => TopicName::new(name).map(|_| ()).map_err(|error| error.to_string()),
+            (Kind::Topic, Some(name)) => {
+                crate::selector::whole_topic(name, "settings belong to a whole topic").map(drop)
+            }
             (Kind::Broker | Kind::BrokerLogger, Some(id)) => match id.parse::<i32>() {
                 Ok(id) if id >= 0 => Ok(()),
                 _ => Err(format!("{id:?} is not a broker id: a number is expected")),

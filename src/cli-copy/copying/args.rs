@@ -1,8 +1,9 @@
 //! The arguments that `backup`, `restore` and `mirror` share.
 
+use klamm_cli_base::selector::whole_topic;
 use klamm_copier::Selection;
 use klamm_copier::cluster_target::access::Scope;
-use klamm_types::{ByteSize, TopicName};
+use klamm_types::ByteSize;
 
 /// Declare it after other positional arguments.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -24,7 +25,10 @@ impl SelectionArgs {
 
 /// Parses a topic name in which `*` matches any text.
 pub fn parse_pattern(text: &str) -> Result<String, String> {
-    let name = TopicName::new(&text.replace('*', "x")).map_err(|error| error.to_string())?;
+    if text.starts_with('^') {
+        return Err("a pattern is written with * here, as in 'orders*'".to_owned());
+    }
+    let name = whole_topic(&text.replace('*', "x"), "whole topics are copied")?;
     if name.is_internal() {
         return Err("a coordinator's topic cannot be copied; group offsets are copied without it".to_owned());
     }

@@ -18,6 +18,7 @@ use clap::Subcommand;
 use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::partition_hint;
 use klamm_client::mirror::{MirrorTopic, Mirrors};
 use klamm_client::{ClientError, ClientOptions, Cluster, ConnectionError, Topics};
 use klamm_copier::cluster_source::{ClusterSource, hidden_topics};
@@ -154,7 +155,8 @@ async fn copies(
     for name in selection.named() {
         let Some((_, topic)) = found.iter().find(|(found, _)| *found == name) else {
             bail!(
-                "the target has no mirror of topic {name}; {} lists its mirrors",
+                "the target has no mirror of topic {name}{}; {} lists its mirrors",
+                partition_hint(name.as_str()),
                 suggest!("mirror status")
             );
         };

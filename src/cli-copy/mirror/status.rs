@@ -6,6 +6,7 @@ use anyhow::Context as _;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
 use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{ConfigResource, FoundOffset};
 use klamm_client::mirror::{MirrorState, MirrorTopic};
 use klamm_client::{Assignment, Cluster, Position, Topics, Unread};
@@ -32,12 +33,12 @@ Examples:
   klamm mirror status --from @main -b @standby orders --partitions
   klamm mirror status --from @main -b @standby --fail-above 1m || alert")]
 pub(super) struct Args {
-    /// Topics, in which * matches any text [default: all that are or were copies]
-    #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
+    /// Topics and partitions: orders, orders:0,2-4, ^pattern, or with * for any text [default: all that are or were copies]
+    #[arg(value_name = "TOPIC", value_parser = parse_topics)]
     topics: Vec<String>,
 
-    /// Leave out these topics, in which * matches any text
-    #[arg(long, value_name = "TOPIC", value_parser = parse_pattern, value_delimiter = ',')]
+    /// Leave out these topics: orders, ^pattern, or with * for any text
+    #[arg(long, value_name = "TOPIC", value_parser = parse_excluded, value_delimiter = ',')]
     exclude: Vec<String>,
 
     /// Show each partition
@@ -85,6 +86,13 @@ pub(super) struct PartitionStatus {
 }
 
 impl TopicStatus {
+    fn sum_lags(&mut self) {
+        let in_source = || self.partitions.iter().filter(|partition| partition.source_end_offset.is_some());
+        let lags_ms: Option<Vec<i64>> = in_source().map(|partition| partition.lag_ms).collect();
+        self.lag_ms = lags_ms.and_then(|all| all.into_iter().max());
+        self.lag = in_source().filter_map(|partition| partition.lag).reduce(i64::saturating_add);
+    }
+
     /// The limit in words, if the lag is above it or unknown.
     fn exceeded(&self, limit: Limit) -> Option<String> {
         match limit {
@@ -97,6 +105,66 @@ impl TopicStatus {
 }
 
 pub(super) type AllBounds = BTreeMap<TopicPartition, Result<Bounds, String>>;
+
+fn parse_topics(text: &str) -> Result<String, String> {
+    TopicSelector::unless_plain(text)?.map_or_else(|| parse_pattern(text), |_| Ok(text.to_owned()))
+}
+
+fn parse_excluded(text: &str) -> Result<String, String> {
+    if text.starts_with('^') { parse_topics(text) } else { parse_pattern(text) }
+}
+
+fn selector_of(text: &str) -> Option<TopicSelector> {
+    TopicSelector::unless_plain(text).ok().flatten()
+}
+
+/// The arguments as names and `*`, which is all that a [`Selection`] has.
+async fn selection(args: &Args, target: &Cluster, source: Option<&Cluster>) -> anyhow::Result<Selection> {
+    let split = |texts: &[String]| {
+        let (patterns, names): (Vec<_>, Vec<_>) = texts.iter().partition(|text| text.starts_with('^'));
+        let names =
+            names.into_iter().map(|text| selector_of(text).map_or_else(|| text.clone(), |it| it.to_string()));
+        (Vec::from_iter(patterns.into_iter().filter_map(|text| selector_of(text))), Vec::from_iter(names))
+    };
+    let ((wanted, topics), (unwanted, exclude)) = (split(&args.topics), split(&args.exclude));
+    let mut selection = Selection { topics, exclude };
+    if wanted.is_empty() && unwanted.is_empty() {
+        return Ok(selection);
+    }
+    let mut existing = Vec::new();
+    for cluster in source.into_iter().chain([target]) {
+        existing.extend(selector::topics_of_cluster(cluster).await?);
+    }
+    selector::resolve(&wanted, &existing)?;
+    // A name would have to be a mirror already, so a pattern becomes `*` without the other topics.
+    for name in existing {
+        let matches = |patterns: &[TopicSelector]| patterns.iter().any(|it| it.has_topic(&name));
+        if matches(&unwanted)
+            || !(wanted.is_empty() || matches(&wanted) || selection.names(&TopicName::new(&name)?))
+        {
+            selection.exclude.push(name);
+        }
+    }
+    if !wanted.is_empty() {
+        selection.topics.push("*".to_owned());
+    }
+    Ok(selection)
+}
+
+/// Narrows a topic to the partitions that `topics` name, if they name any.
+fn keep_partitions(status: &mut TopicStatus, topics: &[String]) -> anyhow::Result<()> {
+    let selectors = topics.iter().filter_map(|text| text.parse::<TopicSelector>().ok());
+    let own = Vec::from_iter(selectors.filter(|it| it.has_topic(&status.topic)));
+    let numbers = Vec::from_iter(status.partitions.iter().map(|it| it.partition));
+    if let Some(missing) = own.iter().find_map(|it| it.named()?.missing_among(&numbers)) {
+        anyhow::bail!(missing);
+    }
+    status.partitions.retain(|it| selector::selects(&own, &status.topic, it.partition));
+    if status.partitions.len() < numbers.len() && status.error.is_none() {
+        status.sum_lags();
+    }
+    Ok(())
+}
 
 /// The target and the source.
 async fn connect(args: &Args, output: &mut Output) -> anyhow::Result<(Cluster, Option<Cluster>)> {
@@ -115,9 +183,10 @@ async fn connect(args: &Args, output: &mut Output) -> anyhow::Result<(Cluster, O
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let (target, source) = connect(args, output).await?;
-        let selection = Selection { topics: args.topics.clone(), exclude: args.exclude.clone() };
+        let selection = selection(args, &target, source.as_ref()).await?;
         let topics = copies(&target, source.as_ref(), &selection).await?;
-        let statuses = statuses(&target, source.as_ref(), &topics).await?;
+        let mut statuses = statuses(&target, source.as_ref(), &topics).await?;
+        statuses.iter_mut().try_for_each(|status| keep_partitions(status, &args.topics))?;
         if args.json {
             statuses.iter().try_for_each(|status| output.json(status))?;
         } else {
@@ -331,10 +400,7 @@ async fn add_lags(source: &Cluster, available: AllBounds, statuses: &mut [TopicS
         }
     }
     for status in statuses.iter_mut().filter(|status| status.error.is_none()) {
-        let in_source = || status.partitions.iter().filter(|partition| partition.source_end_offset.is_some());
-        let lags_ms: Option<Vec<i64>> = in_source().map(|partition| partition.lag_ms).collect();
-        status.lag_ms = lags_ms.and_then(|all| all.into_iter().max());
-        status.lag = in_source().filter_map(|partition| partition.lag).reduce(i64::saturating_add);
+        status.sum_lags();
     }
 }
 

@@ -33,6 +33,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Conditions;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
+use klamm_cli_base::times::parse_local;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::ClientConfig;
 use klamm_storage::Disk;
@@ -90,8 +91,8 @@ Examples:
     klamm produce --json orders
   klamm dump-segment --cluster-metadata-decoder --files /var/lib/klamm/__cluster_metadata-0/00000000000000000000.log")]
 pub struct Args {
-    /// Files, directories, or - for standard input; with -d, also topics and paths inside that directory [default: the
-    /// whole directory]
+    /// Files, directories, or - for standard input; with -d, also paths inside that directory, and topics: orders,
+    /// orders:0,2-4, ^pattern [default: the whole directory]
     #[arg(value_name = "PATH|TOPIC")]
     paths: Vec<PathBuf>,
 
@@ -149,6 +150,20 @@ pub struct Args {
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     to: Option<String>,
 
+    /// Show only this range, as in 'klamm consume': N, N:M, @TIME, @TIME:@TIME
+    #[arg(short, long, value_name = "RANGE", allow_hyphen_values = true,
+          conflicts_with_all = ["from", "to", "since", "until", "position", "next_intact", "summary"])]
+    offset: Vec<String>,
+
+    /// Show only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true,
+          conflicts_with_all = ["from", "position", "next_intact", "summary"])]
+    since: Option<String>,
+
+    /// Show only records before this local time
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with_all = ["to", "hex", "next_intact", "summary"])]
+    until: Option<String>,
+
     /// With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see 'klamm consume'
     #[arg(long = "where", value_name = "CONDITION", conflicts_with = "summary")]
     conditions: Vec<String>,
@@ -167,6 +182,30 @@ pub struct Args {
 
     #[command(flatten)]
     kafka: KafkaOptions,
+}
+
+impl Args {
+    fn range(&self) -> anyhow::Result<Range> {
+        let now_ms = SystemClock::new().now_ms();
+        if !self.offset.is_empty() {
+            return Range::parse(&self.offset, now_ms).map_err(|error| usage(format!("'--offset': {error}")));
+        }
+        let bound = |text: &Option<String>| {
+            text.as_deref().map(|text| Bound::parse(text, now_ms)).transpose().map_err(usage)
+        };
+        let time = |flag: &str, text: &Option<String>| {
+            let parsed = text.as_deref().map(|text| parse_local(text, now_ms)).transpose();
+            parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
+        };
+        let (since_ms, until_ms) = (time("since", &self.since)?, time("until", &self.until)?);
+        if since_ms.zip(until_ms).is_some_and(|(since_ms, until_ms)| until_ms < since_ms) {
+            return Err(usage("'--until' is before '--since', so no record would be selected"));
+        }
+        Ok(Range {
+            from: bound(&self.from)?.or(since_ms.map(Bound::TimeMs)),
+            to: bound(&self.to)?.or(until_ms.map(Bound::TimeMs)),
+        })
+    }
 }
 
 /// The options of kafka-dump-log.
@@ -267,13 +306,9 @@ impl KafkaOptions {
 /// returned as an error.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
-    let now_ms = SystemClock::new().now_ms();
-    let bound = |text: &Option<String>| {
-        text.as_deref().map(|text| Bound::parse(text, now_ms)).transpose().map_err(usage)
-    };
-    let range = Range { from: bound(&args.from)?, to: bound(&args.to)? };
+    let range = args.range()?;
     let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
-    let (disk, paths) = paths::resolve(args.dir.as_slice(), &names, output);
+    let (disk, paths) = paths::resolve(args.dir.as_slice(), &names, false, output)?;
     if paths.is_empty() {
         return Err(usage("nothing to dump: give files or directories, or a log directory with '-d DIR'"));
     }

@@ -1,6 +1,7 @@
-//! The range of `--from` and `--to`, by offset or by time. The end is exclusive.
+//! The range of records to show, by offset or by time. The end is exclusive.
 
 use klamm_cli_base::partitions::split_position;
+use klamm_cli_base::range::{self, End, Start};
 use klamm_cli_base::times::parse_utc;
 use klamm_record::BatchHeader;
 use klamm_types::Offset;
@@ -41,6 +42,27 @@ pub(super) struct Range {
 }
 
 impl Range {
+    /// Parses `-o`. A single file does not tell where its log begins and ends, so no offset can be relative to those.
+    pub(super) fn parse(given: &[String], now_ms: i64) -> Result<Self, String> {
+        const RELATIVE: &str = "files have no relative offsets; write N, N:M, @TIME or @TIME:@TIME";
+        let offset_of =
+            |text: &String| split_position(text).map_or(text.as_str(), |(_, offset)| offset).to_owned();
+        let parsed = range::Range::parse_all(&Vec::from_iter(given.iter().map(offset_of)), now_ms)?;
+        let from = match parsed.start {
+            Start::AfterBeginning(0) => None,
+            Start::Offset(offset) => Some(Bound::Offset(Offset(offset))),
+            Start::TimeMs(time_ms) => Some(Bound::TimeMs(time_ms)),
+            Start::AfterBeginning(_) | Start::BeforeEnd(_) => return Err(RELATIVE.to_owned()),
+        };
+        let to = match parsed.end {
+            None | Some(End::Back(0)) => None,
+            Some(End::Offset(offset)) => Some(Bound::Offset(Offset(offset))),
+            Some(End::TimeMs(time_ms)) => Some(Bound::TimeMs(time_ms)),
+            Some(End::Back(_)) => return Err(RELATIVE.to_owned()),
+        };
+        Ok(Self { from, to })
+    }
+
     pub(super) fn has_record(&self, offset: Offset, timestamp_ms: i64) -> bool {
         self.from.is_none_or(|from| from.is_at_or_before(offset, timestamp_ms))
             && !self.to.is_some_and(|to| to.is_at_or_before(offset, timestamp_ms))

@@ -26,8 +26,8 @@ use klamm_cli_base::args::{ClientProperties, Connection};
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::selector::TopicSelector;
 use klamm_storage::{Disk, RealDisk};
-use klamm_types::TopicName;
 
 pub use crate::verify::pass::{Checked, Pass};
 
@@ -87,7 +87,7 @@ Examples:
   klamm verify -b @standby --against @production --overlap
   klamm verify -d /backup/kafka --against kafka1:9092 orders=orders-restored")]
 pub struct Args {
-    /// Log directories, partition directories, or files in them; with -b or -d, topics [default: all]
+    /// Log directories, partition directories, or files in them; with -b or -d, topics: orders, orders:0,2-4, ^pattern [default: all]
     #[arg(value_name = "PATH|TOPIC")]
     paths: Vec<PathBuf>,
 
@@ -159,7 +159,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         output.info(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
         return compare(args, &bootstrap, output);
     }
-    let (disk, paths) = paths::resolve(&args.dir, &args.paths, output);
+    let (disk, paths) = paths::resolve(&args.dir, &args.paths, args.repair, output)?;
     if paths.is_empty() {
         return Err(usage(
             "nothing to check: give paths, a log directory with '-d DIR', or a cluster with '-b HOST:PORT'",
@@ -192,10 +192,11 @@ pub fn repair(disk: &Arc<dyn Disk>, path: &Path, output: &mut Output) -> anyhow:
     repair::run(disk, &[path.to_owned()], 1, report::ReportOptions { json: false, quiet: true }, output)
 }
 
-/// The cluster in `KLAMM_BOOTSTRAP`, if all arguments are valid topic names and none is an existing path.
+/// The cluster in `KLAMM_BOOTSTRAP`, if all arguments can select topics and none is an existing path.
 fn implied_cluster(args: &Args) -> Option<String> {
-    let is_topic =
-        |path: &PathBuf| !path.exists() && path.to_str().is_some_and(|name| TopicName::new(name).is_ok());
+    let is_topic = |path: &PathBuf| {
+        !path.exists() && path.to_str().is_some_and(|name| name.parse::<TopicSelector>().is_ok())
+    };
     let are_topics = !args.paths.is_empty() && args.paths.iter().all(is_topic);
     bootstrap_of_environment().filter(|_| !args.repair && args.dir.is_empty() && are_topics)
 }
@@ -224,7 +225,11 @@ fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Resul
     };
     let options = against::Options {
         sides: [one, other],
-        topics: &args.paths.iter().map(|topic| topic.display().to_string()).collect::<Vec<_>>(),
+        topics: &args
+            .paths
+            .iter()
+            .map(|topic| against::Requested::parse(&topic.to_string_lossy()))
+            .collect::<Result<Vec<_>, _>>()?,
         overlap: args.overlap,
         by_records: args.records,
         all: args.all,
@@ -238,10 +243,11 @@ fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Resul
 
 /// Compares the replicas in a cluster.
 fn compare(args: &Args, bootstrap: &str, output: &mut Output) -> anyhow::Result<Exit> {
-    let topics: Vec<String> = args.paths.iter().map(|topic| topic.display().to_string()).collect();
-    for topic in &topics {
-        TopicName::new(topic).map_err(|error| usage(format!("{topic:?}: '-b' takes topics: {error}")))?;
-    }
+    let parse = |topic: &PathBuf| {
+        let topic = topic.to_string_lossy();
+        topic.parse().map_err(|error| usage(format!("{topic:?}: '-b' takes topics: {error}")))
+    };
+    let topics = args.paths.iter().map(parse).collect::<anyhow::Result<Vec<TopicSelector>>>()?;
     let options = replicas::CompareOptions {
         bootstrap,
         topics: &topics,

@@ -4,7 +4,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_bucket::{Location, ReadDisk};
+use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_log_reader::verify::is_log_directory;
 use klamm_storage::{DirKind, PartitionDir};
 use klamm_types::Order as _;
@@ -14,13 +17,14 @@ fn directory_of_environment() -> Option<PathBuf> {
 }
 
 /// Without `names`, returns the directories of `-d` or `KLAMM_DIR`. Otherwise each name is looked up in them as a
-/// partition directory, a file, or a topic, which expands to all its partitions. A path that exists as given takes
+/// partition directory, a file, or a [`TopicSelector`], unless the command `repairs`. A path that exists as given takes
 /// precedence over `KLAMM_DIR`, but not over `-d`. Also returns the disk that has them.
 pub(crate) fn resolve(
     flagged: &[PathBuf],
     names: &[PathBuf],
+    repairs: bool,
     output: &Output,
-) -> (Arc<ReadDisk>, Vec<PathBuf>) {
+) -> anyhow::Result<(Arc<ReadDisk>, Vec<PathBuf>)> {
     let directories = match flagged {
         [] => Vec::from_iter(directory_of_environment()),
         _ => flagged.to_vec(),
@@ -39,8 +43,24 @@ pub(crate) fn resolve(
             || disk.at(name).is_bucket()
             || name.as_os_str() == "-"
             || (flagged.is_empty() && name.exists());
-        let inside = directories.iter().filter(|_| !is_own).flat_map(|dir| in_directory(&disk.at(dir), name));
-        let inside: Vec<PathBuf> = inside.collect();
+        let locations = if is_own { Vec::new() } else { with_tiers(&disk, &directories) };
+        let inside = Vec::from_iter(locations.iter().flat_map(|location| named_in(location, name)));
+        let text = name.to_string_lossy();
+        if inside.is_empty()
+            && !locations.is_empty()
+            && !name.exists()
+            && !text.contains('/')
+            && let Some(selector) = TopicSelector::unless_plain(&text).map_err(usage)?
+        {
+            anyhow::ensure!(
+                !repairs,
+                "{text}: '--repair' takes paths and the names of topics, such as orders-0 or orders"
+            );
+            let mut selected = selected_in(&locations, &selector)?;
+            selected.retain(|path| !paths.contains(path));
+            paths.extend(selected);
+            continue;
+        }
         match flagged.first() {
             _ if !inside.is_empty() => paths.extend(inside),
             // Use the joined path, so that the error shows where it was expected.
@@ -54,26 +74,56 @@ pub(crate) fn resolve(
         paths.retain(|path| !directories.contains(path));
         paths.splice(..0, directories);
     }
-    (disk, paths)
+    Ok((disk, paths))
 }
 
 /// A tier beside a backup is a directory of its own.
-fn in_directory(directory: &Location, name: &Path) -> Vec<PathBuf> {
-    let tier = directory.tier().filter(|_| !directory.shows_tier()).map(|tier| directory.at(&tier.path));
-    [directory].into_iter().chain(&tier).flat_map(|directory| named_in(directory, name)).collect()
+fn with_tiers(disk: &Arc<ReadDisk>, directories: &[PathBuf]) -> Vec<Location> {
+    let mut locations = Vec::new();
+    for directory in directories.iter().map(|dir| disk.at(dir)) {
+        locations.push(directory.clone());
+        if !directory.shows_tier() {
+            locations.extend(directory.tier().map(|tier| directory.at(&tier.path)));
+        }
+    }
+    locations
 }
 
 fn named_in(location: &Location, name: &Path) -> Vec<PathBuf> {
-    let directory = location.path();
     if location.join(name).exists() {
-        return vec![directory.join(name)];
+        return vec![location.path().join(name)];
     }
+    let dirs = partition_dirs(location).into_iter();
+    dirs.filter(|dir| name.as_os_str() == dir.partition.topic.as_str()).map(|dir| dir.path).collect()
+}
+
+/// Fails if nothing is selected, or a named partition is in none of the `locations`.
+fn selected_in(locations: &[Location], selector: &TopicSelector) -> anyhow::Result<Vec<PathBuf>> {
+    let mut dirs = Vec::from_iter(locations.iter().flat_map(partition_dirs));
+    dirs.retain(|dir| selector.has_topic(dir.partition.topic.as_str()));
+    if let Some(named) = selector.named() {
+        let topic = named.topic.as_str();
+        anyhow::ensure!(!dirs.is_empty(), no_such_topic(topic));
+        let mut numbers = named.ranges.iter().flat_map(|(first, last)| *first..=*last);
+        if let Some(missing) =
+            numbers.find(|number| !dirs.iter().any(|dir| dir.partition.partition == *number))
+        {
+            anyhow::bail!("topic {topic} has no partition {missing} in the log directory");
+        }
+        dirs.retain(|dir| named.names(topic, dir.partition.partition));
+    }
+    anyhow::ensure!(!dirs.is_empty(), selector::no_match(selector));
+    Ok(dirs.into_iter().map(|dir| dir.path).collect())
+}
+
+fn partition_dirs(location: &Location) -> Vec<PartitionDir> {
+    let directory = location.path();
     let entries = location.disk().list(directory).unwrap_or_default();
     let dirs = entries.iter().filter(|entry| entry.is_dir);
     let mut dirs: Vec<PartitionDir> = dirs
         .filter_map(|entry| PartitionDir::parse(&directory.join(&entry.name)))
-        .filter(|dir| dir.kind == DirKind::Current && name.as_os_str() == dir.partition.topic.as_str())
+        .filter(|dir| dir.kind == DirKind::Current)
         .collect();
-    dirs.order_by_key(|dir| dir.partition.partition);
-    dirs.into_iter().map(|dir| dir.path).collect()
+    dirs.order_by(|one, other| one.partition.cmp(&other.partition));
+    dirs
 }

@@ -26,8 +26,9 @@ use clap::Subcommand;
 use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, Target, Timeout};
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::embedded::Embedded;
-use klamm_cli_base::exit::Exit;
+use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::selector::whole_topic;
 use klamm_types::ByteSize;
 use report::Report;
 
@@ -63,7 +64,8 @@ enum Bench {
 /// Arguments shared by all benchmarks.
 #[derive(Debug, Clone, clap::Args)]
 struct CommonArgs {
-    /// Existing topics; connections are distributed over all their partitions
+    /// Existing topics; connections are distributed over all their partitions. consume and connect also take
+    /// orders:0,2-4 and ^pattern
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
 
@@ -121,6 +123,11 @@ impl CommonArgs {
 }
 
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+    if !matches!(args.bench, Bench::Consume(_) | Bench::Connect(_)) {
+        for topic in &args.bench.shared().topics {
+            whole_topic(topic, "this benchmark uses whole topics").map_err(usage)?;
+        }
+    }
     let shared = args.bench.shared();
     let json = shared.json;
     let report = match shared.connection().target()? {

@@ -1,12 +1,14 @@
 //! Benchmark setup: finds the partitions, their leaders and their offsets.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::partition_hint;
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::{Address, Bootstrap, BrokerError};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::list_offsets_request::{
@@ -46,12 +48,14 @@ impl PartitionLeader {
     }
 }
 
-/// All partitions of `topics`, sorted. Fails if a topic does not exist or a partition has no leader.
+/// The partitions that `topics` select, sorted. Fails if a topic does not exist or a partition has no leader.
 pub fn targets(
     connection: &Connection,
     topics: &[String],
     output: &mut Output,
 ) -> anyhow::Result<Vec<PartitionLeader>> {
+    let selectors =
+        topics.iter().map(|text| text.parse()).collect::<Result<Vec<TopicSelector>, _>>().map_err(usage)?;
     let bootstrap = match connection.target()? {
         Target::Cluster(bootstrap) => bootstrap,
         Target::Dir(_) => {
@@ -65,13 +69,16 @@ pub fn targets(
     let client = connection.client_config(output)?.client;
     let security = Security { tls: client.tls, login: client.login };
     let mut wire = connect_to_any(&addresses, &security, connection.timeout.time)?;
+    let mut existing = Vec::new();
+    if selector::has_pattern(&selectors) {
+        let all = wire.call(&MetadataRequest { topics: None, ..Default::default() })?;
+        existing.extend(all.topics.iter().filter_map(|topic| topic.name.as_deref().map(str::to_owned)));
+    }
+    let named = selector::resolve(&selectors, &existing)?;
+    let names = BTreeSet::from_iter(named.iter().map(|it| it.topic.as_str()));
+    let requested = |name: &str| MetadataRequestTopic { name: Some(name.into()), ..Default::default() };
     let response = wire.call(&MetadataRequest {
-        topics: Some(
-            topics
-                .iter()
-                .map(|name| MetadataRequestTopic { name: Some(name.as_str().into()), ..Default::default() })
-                .collect(),
-        ),
+        topics: Some(names.into_iter().map(requested).collect()),
         allow_auto_topic_creation: false,
         ..Default::default()
     })?;
@@ -84,6 +91,13 @@ pub fn targets(
     for topic in &response.topics {
         targets.extend(leaders_of(topic, &brokers, &security)?);
     }
+    for named in &named {
+        let own = targets.iter().filter(|it| it.topic == named.topic.as_str());
+        if let Some(missing) = named.missing_among(&Vec::from_iter(own.map(|it| it.partition))) {
+            bail!(missing);
+        }
+    }
+    targets.retain(|it| selector::selects(&selectors, &it.topic, it.partition));
     targets.order_by(|a, b| (&a.topic, a.partition).cmp(&(&b.topic, b.partition)));
     if targets.is_empty() { bail!("the topics have no partitions") } else { Ok(targets) }
 }
@@ -95,7 +109,11 @@ fn leaders_of(
 ) -> anyhow::Result<Vec<PartitionLeader>> {
     let name = topic.name.as_deref().unwrap_or_default();
     if ErrorCode::from_wire(topic.error_code) == ErrorCode::UnknownTopicOrPartition {
-        bail!("topic {name} does not exist: {} creates it", suggest!("topics create {} -p 1", name));
+        bail!(
+            "topic {name} does not exist{}; {} creates it",
+            partition_hint(name),
+            suggest!("topics create {} -p 1", name)
+        );
     }
     BrokerError::check(topic.error_code, || format!("topic {name}"), None)?;
     let target = |partition: &MetadataResponsePartition| {

@@ -11,7 +11,9 @@ use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::Output;
-use klamm_client::{Bootstrap, ClientOptions, Cluster};
+use klamm_cli_base::partitions::{Partitions, partition_hint};
+use klamm_cli_base::selector::no_match;
+use klamm_client::{Bootstrap, ClientOptions, Cluster, ClusterMetadata};
 use regex::Regex;
 use scrapes::Scrapes;
 use snapshot::Snapshot;
@@ -46,13 +48,13 @@ pub struct Args {
 /// The topics and groups to export.
 #[derive(Debug, Clone, Default, clap::Args)]
 struct Chosen {
-    /// Only topics whose name matches this pattern
+    /// Only topics whose name matches this pattern, or partitions: orders:0,2-4
     #[arg(long, value_name = "PATTERN")]
-    topics: Option<Regex>,
+    topics: Option<TopicFilter>,
 
-    /// Exclude topics whose name matches this pattern
+    /// Exclude topics whose name matches this pattern, or partitions: orders:0,2-4
     #[arg(long, value_name = "PATTERN")]
-    exclude_topics: Option<Regex>,
+    exclude_topics: Option<TopicFilter>,
 
     /// Only groups whose name matches this pattern
     #[arg(long, value_name = "PATTERN")]
@@ -67,18 +69,59 @@ struct Chosen {
     topic_config: Vec<String>,
 }
 
-impl Chosen {
-    fn has_topic(&self, name: &str) -> bool {
-        passes(name, self.topics.as_ref(), self.exclude_topics.as_ref())
-    }
+#[derive(Debug, Clone)]
+enum TopicFilter {
+    /// As in kafka_exporter, it needs no `^`, and matches internal topics too.
+    Pattern(Regex),
+    Partitions(Partitions),
+}
 
-    fn has_group(&self, name: &str) -> bool {
-        passes(name, self.groups.as_ref(), self.exclude_groups.as_ref())
+impl std::str::FromStr for TopicFilter {
+    type Err = regex::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text.parse::<Partitions>() {
+            Ok(named) if !named.is_whole() => Ok(Self::Partitions(named)),
+            _ => Regex::new(text).map(Self::Pattern),
+        }
     }
 }
 
-fn passes(name: &str, only: Option<&Regex>, without: Option<&Regex>) -> bool {
-    only.is_none_or(|only| only.is_match(name)) && !without.is_some_and(|without| without.is_match(name))
+impl TopicFilter {
+    fn matches(&self, topic: &str, partition: i32) -> bool {
+        match self {
+            Self::Pattern(pattern) => pattern.is_match(topic),
+            Self::Partitions(named) => named.names(topic, partition),
+        }
+    }
+}
+
+impl Chosen {
+    fn has_partition(&self, topic: &str, partition: i32) -> bool {
+        let matches = |filter: &TopicFilter| filter.matches(topic, partition);
+        self.topics.as_ref().is_none_or(matches) && !self.exclude_topics.as_ref().is_some_and(matches)
+    }
+
+    /// The warning if `--topics` asks for something that the cluster does not have.
+    fn missing_in(&self, metadata: &ClusterMetadata) -> Option<String> {
+        match self.topics.as_ref()? {
+            TopicFilter::Pattern(pattern) if metadata.topics.keys().any(|name| pattern.is_match(name)) => {
+                None
+            }
+            TopicFilter::Pattern(pattern) => Some(no_match(pattern) + &partition_hint(pattern.as_str())),
+            TopicFilter::Partitions(named) => match metadata.topics.get(named.topic.as_str()) {
+                Some(topic) => {
+                    named.missing_among(&Vec::from_iter(topic.partitions.iter().map(|it| it.partition)))
+                }
+                None => Some(no_match(&named.topic)),
+            },
+        }
+    }
+
+    fn has_group(&self, name: &str) -> bool {
+        let matches = |pattern: &Regex| pattern.is_match(name);
+        self.groups.as_ref().is_none_or(matches) && !self.exclude_groups.as_ref().is_some_and(matches)
+    }
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
@@ -90,6 +133,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         None => block_on(0, async {
             let cluster = Cluster::connect(bootstrap, options).await?;
             let snapshot = Snapshot::of(&cluster, &args.chosen).await?;
+            if let Some(warning) = args.chosen.missing_in(&snapshot.cluster) {
+                output.warn(warning);
+            }
             snapshot.troubles.iter().for_each(|trouble| output.error(trouble));
             let page = page::text(&snapshot).into_bytes();
             // The exposition format has no escapes for control characters, so a parser needs them unchanged.
@@ -129,10 +175,10 @@ mod tests {
 
     #[test]
     fn a_name_passes_if_it_is_included_and_not_excluded() {
-        let pattern = |text| Regex::new(text).ok();
+        let pattern = |text: &str| text.parse().ok();
         let chosen = Chosen { topics: pattern("^or"), exclude_topics: pattern("s$"), ..Default::default() };
         let names = ["order", "orders", "for", "x"];
-        assert_eq!(names.map(|name| chosen.has_topic(name)), [true, false, false, false]);
+        assert_eq!(names.map(|name| chosen.has_partition(name, 0)), [true, false, false, false]);
         assert_eq!(names.map(|name| chosen.has_group(name)), [true; 4]);
     }
 }

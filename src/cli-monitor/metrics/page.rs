@@ -56,7 +56,10 @@ pub(super) fn text(snapshot: &Snapshot) -> String {
 
 fn put_topics(page: &mut Exposition, snapshot: &Snapshot) {
     let mut counts = page.metric(&exporter::TOPIC_PARTITIONS);
-    snapshot.topics.iter().for_each(|topic| counts.add([&topic.name], topic.partitions.len()));
+    for topic in &snapshot.topics {
+        let whole = snapshot.cluster.topics.get(&topic.name).unwrap_or(topic);
+        counts.add([&topic.name], whole.partitions.len());
+    }
     let bounds = |topic: &str, partition: &PartitionMetadata| {
         let partition = TopicPartition::new(TopicName::new(topic).ok()?, partition.partition);
         snapshot.bounds.get(&partition).copied()

@@ -44,6 +44,10 @@ impl Scrapes {
     async fn scrape(&self) -> Page {
         match self.snapshot().await {
             Ok(snapshot) => {
+                static WARNED: std::sync::Once = std::sync::Once::new();
+                if let Some(warning) = self.chosen.missing_in(&snapshot.cluster) {
+                    WARNED.call_once(|| tracing::warn!("{warning}"));
+                }
                 self.log(&snapshot.troubles);
                 Page { status: 200, content_type: CONTENT_TYPE, text: page::text(&snapshot) }
             }

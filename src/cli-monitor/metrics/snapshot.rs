@@ -21,7 +21,7 @@ use super::Chosen;
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
     pub(super) cluster: Arc<ClusterMetadata>,
-    /// The selected topics.
+    /// The selected topics, with their selected partitions.
     pub(super) topics: Vec<Arc<TopicMetadata>>,
     /// Start and end offsets.
     pub(super) bounds: BTreeMap<TopicPartition, (i64, i64)>,
@@ -37,8 +37,14 @@ pub(super) struct Snapshot {
 impl Snapshot {
     pub(super) async fn of(cluster: &Cluster, chosen: &Chosen) -> Result<Self, ClientError> {
         let metadata = cluster.metadata(Topics::All).await?;
-        let topics = metadata.topics.values().filter(|topic| chosen.has_topic(&topic.name));
-        let topics = topics.filter(|topic| topic.error == ErrorCode::None).cloned().collect();
+        let mut topics = Vec::new();
+        for mut topic in metadata.topics.values().filter(|topic| topic.error == ErrorCode::None).cloned() {
+            let TopicMetadata { name, partitions, .. } = Arc::make_mut(&mut topic);
+            partitions.retain(|it| chosen.has_partition(name, it.partition));
+            if !partitions.is_empty() {
+                topics.push(topic);
+            }
+        }
         let mut snapshot = Self { cluster: Arc::clone(&metadata), topics, ..Default::default() };
         let unresponsive = snapshot.query_coordinators(cluster, chosen).await;
         snapshot.query_leaders(cluster, &unresponsive).await;

@@ -17,11 +17,13 @@ use klamm_cli_base::args::Connection;
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::partitions::partition_hint;
+use klamm_cli_base::selector::{TopicSelector, no_match};
 use klamm_cli_base::times::parse_utc;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_record::BatchError;
-use klamm_types::{Clock as _, SystemClock, TopicName};
+use klamm_types::{Clock as _, SystemClock};
 use serde_json::json;
 
 use crate::audit_tally::{Count, Side, VERSION};
@@ -60,12 +62,12 @@ Examples:
   klamm audit audit -d data
   klamm audit audit --topic orders --from -1h --json")]
 pub struct Args {
-    /// The topic that contains the audit counts
+    /// The topic that contains the audit counts, or a ^pattern
     topic: String,
 
-    /// Show only counts for this topic; may be repeated
-    #[arg(long = "topic", value_name = "TOPIC")]
-    topics: Vec<String>,
+    /// Show only counts for this topic or ^pattern; may be repeated
+    #[arg(long = "topic", value_name = "TOPIC", value_parser = parse_topics)]
+    topics: Vec<TopicSelector>,
 
     /// Show only counts of consumers with this name; may be repeated
     #[arg(long = "consumer", value_name = "NAME")]
@@ -98,6 +100,10 @@ pub struct Args {
     connection: Connection,
 }
 
+fn parse_topics(text: &str) -> Result<TopicSelector, String> {
+    TopicSelector::of_whole_topics(text, "an audit compares whole topics")
+}
+
 struct RowFilter<'a> {
     args: &'a Args,
     from: i64,
@@ -107,7 +113,7 @@ struct RowFilter<'a> {
 impl RowFilter<'_> {
     fn holds(&self, row: &Row) -> bool {
         let Args { topics, consumers, .. } = self.args;
-        (topics.is_empty() || topics.contains(&row.topic))
+        (topics.is_empty() || topics.iter().any(|it| it.has_topic(&row.topic)))
             && (consumers.is_empty() || row.consumer.as_ref().is_none_or(|name| consumers.contains(name)))
             && (self.from..self.until).contains(&row.bucket)
     }
@@ -115,7 +121,7 @@ impl RowFilter<'_> {
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
-    let topic = TopicName::new(&args.topic).map_err(|error| usage(error.to_string()))?;
+    let topic = parse_topics(&args.topic).map_err(usage)?;
     let now_ms = SystemClock::new().now_ms();
     let time = |flag: &str, text: &Option<String>, otherwise: i64| match text {
         Some(text) => parse_utc(text, now_ms).map_err(|error| usage(format!("'--{flag}': {error}"))),
@@ -136,14 +142,21 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             ));
         }
         let filter = RowFilter { args, from, until };
-        let rows: Vec<Row> =
-            ledger.rows(now_ms, grace_ms).into_iter().filter(|row| filter.holds(row)).collect();
+        let mut rows = ledger.rows(now_ms, grace_ms);
+        for unused in args.topics.iter().filter(|it| !rows.iter().any(|row| it.has_topic(&row.topic))) {
+            output.warn(format_args!(
+                "{} in the audit counts{}",
+                no_match(unused),
+                partition_hint(&unused.to_string())
+            ));
+        }
+        rows.retain(|row| filter.holds(row));
         show(&rows, args, output)
     })
 }
 
 /// Reads the audit topic up to its current end.
-async fn read(connection: &Connection, topic: &TopicName, output: &mut Output) -> anyhow::Result<Ledger> {
+async fn read(connection: &Connection, topic: &TopicSelector, output: &mut Output) -> anyhow::Result<Ledger> {
     let mut consumer = read_to_end(connection, topic, output).await?;
     let mut ledger = Ledger::default();
     let mut invalid = 0u64;

@@ -1,6 +1,7 @@
 //! Input other than a topic of a sound cluster or log directory: partition directories, segment files, and
 //! `--skip-damaged`.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -8,7 +9,10 @@ use klamm_bucket::{Location, ReadDisk};
 use klamm_cli_base::args::Target;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::selector;
 use klamm_directory::{Directory, is_log_path};
+use klamm_log_reader::DirectoryReader;
+use klamm_storage::DirKind;
 use klamm_storage::log_files::parse_file_name;
 use klamm_types::{METADATA_TOPIC, TopicName, suggest};
 
@@ -87,7 +91,11 @@ fn open_files(
     Ok(Some(directory))
 }
 
-fn open_topics(args: &Args, dir: Option<&Location>, output: &Output) -> anyhow::Result<Option<Directory>> {
+fn open_topics(
+    args: &mut Args,
+    dir: Option<&Location>,
+    output: &Output,
+) -> anyhow::Result<Option<Directory>> {
     match dir {
         Some(dir) if args.topics.is_empty() => Err(usage(format!(
             "name a topic; {} lists them",
@@ -95,10 +103,23 @@ fn open_topics(args: &Args, dir: Option<&Location>, output: &Output) -> anyhow::
         ))),
         Some(dir) if args.skip_damaged => {
             let (requested, _) = topics::parse_with_position(&args.topics, args.partitions.as_deref())?;
-            if let Some(pattern) = requested.pattern_texts.first() {
-                return Err(usage(format!("{pattern}: '--skip-damaged' needs the names of the topics")));
+            let mut names: BTreeSet<TopicName> = requested.named.keys().cloned().collect();
+            if requested.has_pattern() {
+                // The metadata log may be among what is damaged.
+                let dirs = DirectoryReader::open(dir.disk(), dir.path())?.dirs()?;
+                let current = dirs.iter().filter(|it| it.kind == DirKind::Current);
+                let mut existing = Vec::from_iter(current.map(|it| it.partition.topic.to_string()));
+                let listed = Directory::open(dir, Output::discard().findings())
+                    .and_then(|it| selector::topics_of_directory(&it));
+                existing.extend(listed.unwrap_or_default());
+                let matching = BTreeSet::from_iter(
+                    selector::resolve(&requested.patterns, &existing)?.into_iter().map(|it| it.topic),
+                );
+                args.topics.retain(|topic| !topic.starts_with('^'));
+                args.topics.extend(matching.iter().map(ToString::to_string));
+                names.extend(matching);
             }
-            let names: Vec<TopicName> = requested.named.keys().cloned().collect();
+            let names = Vec::from_iter(names);
             Directory::for_salvage(dir, &names, |partition| requested.includes(partition), output.findings())
                 .map(Some)
         }

@@ -15,10 +15,11 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::partitions::{Partitions, parse_ranges};
+use klamm_cli_base::partitions::parse_ranges;
 use klamm_cli_base::render::PatternFlags;
 use klamm_cli_base::render::{LogRecord, View};
 use klamm_cli_base::schemas::RegistryArgs;
+use klamm_cli_base::selector::TopicSelector;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::Partitioner;
 use klamm_types::{TopicName, TopicPartition};
@@ -56,7 +57,7 @@ Examples:
   klamm get users alice --all-partitions --json
   klamm get counters 000000000000002a --key-encoding hex -d /var/lib/kafka")]
 pub struct Args {
-    /// The topic, or the partitions to search: users:0,2-4
+    /// The topic, or the partitions to search: users:0,2-4. With a ^pattern, each topic is searched by itself
     #[arg(value_name = "TOPIC")]
     topic: String,
 
@@ -119,7 +120,7 @@ pub(crate) enum KeyEncoding {
 
 /// What to look for, and where.
 struct Search {
-    topic: TopicName,
+    topics: TopicSelector,
     key: Vec<u8>,
     /// Inclusive ranges; none means all.
     ranges: Vec<(i32, i32)>,
@@ -143,36 +144,45 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let mut sink = setup.sink(output.is_terminal())?;
     sink.renderer.selection.key = (!args.table).then(|| search.key.clone());
-    let mut absence = None;
+    let mut absences = Vec::new();
     let exit = setup.run(sink, output, |mut config, sink, output| {
         args.connection.timeout.limit_reading(&mut config.client);
         Reader::run(&args.connection, None, config, sink, output, |reader| {
-            absence = get(args, &search, setup.is_for_people, reader)?;
+            for topic in reader.runtime.block_on(reader.source.topics_of(&search.topics))? {
+                if reader.is_done() {
+                    break;
+                }
+                match get(args, &search, &topic, setup.is_for_people, reader)? {
+                    Some(absence) => absences.push(absence),
+                    None => absences.clear(),
+                }
+            }
             Ok(())
         })
     })?;
     // If records could not be read, the key may be among them.
-    match (with_findings(exit, output), absence) {
-        (Exit::Done, Some(absence)) => {
-            output.info(absence);
+    match with_findings(exit, output) {
+        Exit::Done if !absences.is_empty() => {
+            absences.iter().for_each(|absence| output.info(absence));
             Ok(Exit::Condition)
         }
-        (exit, _) => Ok(exit),
+        exit => Ok(exit),
     }
 }
 
-/// Prints the key's records. If there are none, returns the explanation.
+/// Prints the key's records in `topic`. If no topic has had any so far, returns the explanation.
 fn get(
     args: &Args,
     search: &Search,
+    topic: &TopicName,
     is_for_people: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<Option<String>> {
-    let (partitions, hint) = partitions(search, reader)?;
+    let (partitions, hint) = partitions(search, topic, reader)?;
     let spans = reader.stable_spans(partitions, &Range::default())?;
     if is_for_people && (args.all || args.table) {
         let ends = spans.iter().map(|span| (&span.partition, span.latest));
-        reader.sink.renderer.set_view(View::new(ends, false, ColorChoice::Auto));
+        reader.sink.renderer.set_view(View::new(ends, search.topics.named().is_none(), ColorChoice::Auto));
     }
     let Some(key) = args.key.as_ref().map(|key| key.display()) else {
         return table::print(&spans, reader).map(|()| None);
@@ -189,11 +199,11 @@ fn get(
 }
 
 fn search(args: &Args) -> anyhow::Result<Search> {
-    let Partitions { topic, ranges } = args.topic.parse().map_err(usage)?;
-    let own = Some(ranges).filter(|ranges| !ranges.is_empty());
+    let topics: TopicSelector = args.topic.parse().map_err(usage)?;
+    let own = topics.named().filter(|named| !named.is_whole()).map(|named| named.ranges.clone());
     if own.is_some() && (args.partitions.is_some() || args.all_partitions || args.partitioner.is_some()) {
         return Err(usage(format!(
-            "{} already selects the partitions to search: use {topic} alone",
+            "{} already selects the partitions to search: use {topics} alone",
             args.topic
         )));
     }
@@ -204,7 +214,7 @@ fn search(args: &Args) -> anyhow::Result<Search> {
         None => Some(args.connection.client_config(&mut Output::discard())?.producer.partitioner),
     };
     let key = key_of(args.key.as_deref().unwrap_or_default(), args.key_encoding)?;
-    Ok(Search { topic, key, ranges: ranges.unwrap_or_default(), partitioner })
+    Ok(Search { topics, key, ranges: ranges.unwrap_or_default(), partitioner })
 }
 
 pub(crate) fn key_of(text: &OsStr, encoding: KeyEncoding) -> anyhow::Result<Vec<u8>> {
@@ -225,8 +235,12 @@ fn decode_key(text: &[u8], encoding: KeyEncoding) -> Option<Vec<u8>> {
 }
 
 /// The partitions to search, and how to describe them if the key is not there.
-fn partitions(search: &Search, reader: &Reader<'_>) -> anyhow::Result<(Vec<TopicPartition>, String)> {
-    let Search { topic, key, ranges, partitioner } = search;
+fn partitions(
+    search: &Search,
+    topic: &TopicName,
+    reader: &Reader<'_>,
+) -> anyhow::Result<(Vec<TopicPartition>, String)> {
+    let Search { key, ranges, partitioner, .. } = search;
     let mut found = reader.partitions(std::slice::from_ref(topic), ranges)?;
     // Without the metadata log, the number of partitions is unknown.
     let is_count_known =

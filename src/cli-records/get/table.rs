@@ -64,8 +64,9 @@ pub(super) fn print(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<(
     };
     let assignments = spans.iter().filter_map(assignment).collect();
     reader.sink.renderer.selection.offsets = Some(offsets);
+    let before = reader.sink.printed + reader.sink.skipped;
     follow::print(reader, assignments, follow::Options::TO_END)?;
-    let missing = expected.saturating_sub(reader.sink.printed + reader.sink.skipped);
+    let missing = expected.saturating_sub(reader.sink.printed + reader.sink.skipped - before);
     anyhow::ensure!(
         missing == 0 || reader.is_done(),
         "the table lacks {}: retention or compaction has deleted their records while it was printed; run it again",

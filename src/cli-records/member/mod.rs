@@ -9,7 +9,9 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::denial;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::embedded::Embedded;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, warn_directly};
+use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::selector::no_match;
 use klamm_client::{
     ClientConfig, Cluster, Consumer, ConsumerEvent, Group, GroupOptions, MembershipError, Subscription,
 };
@@ -71,8 +73,17 @@ impl GroupSession {
         for topic in &subscription.topics {
             let found = self.cluster.topic(topic, false).await;
             found.map_err(|error| {
+                if error.code() == Some(ErrorCode::UnknownTopicOrPartition) {
+                    return anyhow::anyhow!(no_such_topic(topic));
+                }
                 denial::explain(error, self.cluster.options(), "read", &format!("topic:{topic}"))
             })?;
+        }
+        if let Some(pattern) = &subscription.pattern
+            && let Ok(partitions) = partitions_of(&self.cluster, subscription).await
+            && !partitions.iter().any(|it| pattern.is_match(it.topic.as_str()))
+        {
+            warn_directly(no_match("the pattern"));
         }
         Ok(())
     }

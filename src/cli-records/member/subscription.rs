@@ -1,23 +1,24 @@
 //! Builds a group member's subscription from the command line.
 
 use klamm_cli_base::exit::usage;
+use klamm_cli_base::selector::TopicSelector;
 use klamm_client::{ClientError, Cluster, Subscription, Topics};
 use klamm_types::{TopicName, TopicPartition};
 use regex::Regex;
 
 /// An argument that begins with `^` is a pattern, as in librdkafka.
 pub(crate) fn subscription(topics: &[String], excludes_internal: bool) -> anyhow::Result<Subscription> {
-    let (patterns, names): (Vec<&String>, Vec<&String>) =
-        topics.iter().partition(|topic| topic.starts_with('^'));
     let mut subscription = Subscription { excludes_internal, ..Default::default() };
-    for name in names {
-        let name = TopicName::new(name).map_err(|error| usage(error.to_string()))?;
-        subscription.topics.insert(name.as_str().into());
+    let mut patterns = Vec::new();
+    for text in topics {
+        match TopicSelector::of_whole_topics(text, "a group reads whole topics").map_err(usage)? {
+            TopicSelector::Named(named) => {
+                subscription.topics.insert(named.topic.as_str().into());
+            }
+            TopicSelector::Pattern(pattern) => patterns.push(pattern),
+        }
     }
     if !patterns.is_empty() {
-        for pattern in &patterns {
-            Regex::new(pattern).map_err(|error| usage(format!("{pattern:?}: {error}")))?;
-        }
         let alternatives: Vec<String> = patterns.iter().map(|pattern| format!("(?:{pattern})")).collect();
         let pattern = Regex::new(&alternatives.join("|")).map_err(|error| usage(error.to_string()))?;
         subscription.pattern = Some(pattern);

@@ -4,14 +4,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_cli_base::selector::TopicSelector;
 use klamm_client::{Cluster, Topics};
 use klamm_directory::follow::Watch;
 use klamm_directory::{Directory, has_segments};
 use klamm_log_reader::DirectoryReader;
 use klamm_protocol::ErrorCode;
 use klamm_storage::DirKind;
-use klamm_types::{Clock, METADATA_TOPIC, TopicName, TopicPartition, Uuid, task};
-use regex::Regex;
+use klamm_types::{Clock, TopicName, TopicPartition, Uuid, task};
 use tokio::sync::{Notify, watch};
 
 use super::source::{Source, is_among};
@@ -29,16 +29,18 @@ pub(crate) type Ranges = Vec<(i32, i32)>;
 pub(crate) struct Requested {
     /// A topic can be named several times.
     pub(crate) named: BTreeMap<TopicName, Vec<Ranges>>,
-    pub(crate) pattern: Option<Regex>,
-    /// As they were given.
-    pub(crate) pattern_texts: Vec<String>,
-    /// The partitions of the topics that match the pattern.
+    pub(crate) patterns: Vec<TopicSelector>,
+    /// The partitions of the topics that match a pattern.
     pub(crate) pattern_ranges: Ranges,
 }
 
 impl Requested {
+    pub(crate) fn has_pattern(&self) -> bool {
+        !self.patterns.is_empty()
+    }
+
     pub(crate) fn may_have_several_topics(&self) -> bool {
-        self.pattern.is_some() || self.named.len() > 1
+        self.has_pattern() || self.named.len() > 1
     }
 
     pub(crate) fn names(&self) -> Vec<&str> {
@@ -52,8 +54,7 @@ impl Requested {
 
     /// Internal topics must be named.
     pub(crate) fn matches(&self, topic: &TopicName) -> bool {
-        let is_internal = topic.is_internal() || topic.as_str() == METADATA_TOPIC;
-        !is_internal && self.pattern.as_ref().is_some_and(|pattern| pattern.is_match(topic.as_str()))
+        self.patterns.iter().any(|pattern| pattern.has_topic(topic.as_str()))
     }
 }
 
@@ -114,11 +115,8 @@ async fn in_cluster(
     sender: watch::Sender<Listing>,
 ) {
     let names = requested.names();
-    let which = if requested.pattern.is_some() {
-        Topics::All
-    } else {
-        Topics::Named { names: &names, create: false }
-    };
+    let which =
+        if requested.has_pattern() { Topics::All } else { Topics::Named { names: &names, create: false } };
     let mut pause = interval;
     loop {
         tokio::select! {

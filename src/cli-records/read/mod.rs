@@ -32,7 +32,6 @@ pub(crate) mod interrupt;
 pub(crate) mod merge;
 pub(crate) mod notices;
 mod pipeline;
-pub(crate) mod range;
 pub(crate) mod reader;
 pub(crate) mod reverse;
 pub(crate) mod search_flags;
@@ -41,3 +40,5 @@ pub(crate) mod source;
 pub(crate) mod times;
 pub(crate) mod topics;
 pub(crate) mod writer;
+
+pub(crate) use klamm_cli_base::range;

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use anyhow::bail;
 use klamm_cli_base::exit::usage;
-use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, split_position};
+use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, partition_hint, split_position};
+use klamm_cli_base::selector::{TopicSelector, no_match};
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
 use klamm_storage::log_files::parse_file_name;
@@ -14,22 +15,22 @@ use klamm_types::{TopicName, TopicPartition};
 use super::discovery::{Ranges, Requested};
 use super::reader::Reader;
 use super::source::Source;
-use crate::member::subscription;
 
 /// For a command that takes no position.
 pub(crate) fn parse(arguments: &[String], partitions: Option<&str>) -> anyhow::Result<Requested> {
     let ranges = partitions.map(parse_ranges).transpose();
     let ranges = ranges.map_err(|error| usage(format!("'--partitions': {error}")))?.unwrap_or_default();
-    let (pattern_texts, names): (Vec<String>, Vec<String>) =
-        arguments.iter().cloned().partition(|argument| argument.starts_with('^'));
     let mut named = BTreeMap::<TopicName, Vec<Ranges>>::new();
-    for argument in &names {
-        let Partitions { topic, ranges: own } =
-            argument.parse().map_err(|error: String| invalid(argument, &error))?;
-        named.entry(topic).or_default().push(if own.is_empty() { ranges.clone() } else { own });
+    let mut patterns = Vec::new();
+    for argument in arguments {
+        match argument.parse().map_err(|error: String| invalid(argument, &error))? {
+            TopicSelector::Named(Partitions { topic, ranges: own }) => {
+                named.entry(topic).or_default().push(if own.is_empty() { ranges.clone() } else { own });
+            }
+            pattern @ TopicSelector::Pattern(_) => patterns.push(pattern),
+        }
     }
-    let pattern = subscription(&pattern_texts, true)?.pattern;
-    Ok(Requested { named, pattern, pattern_texts, pattern_ranges: ranges })
+    Ok(Requested { named, patterns, pattern_ranges: ranges })
 }
 
 /// Also takes a position, as `orders:0@3000` or `orders 0@3000`, and returns its offset.
@@ -73,6 +74,7 @@ fn invalid(argument: &str, error: &str) -> anyhow::Error {
     let path = Path::new(name);
     let is_segment = path.file_name().is_some_and(|name| parse_file_name(&name.to_string_lossy()).is_some());
     let hint = match name {
+        name if name.starts_with('^') => "",
         name if TopicName::new(name).is_ok() => return usage(format!("{argument}: {error}")),
         name if split_position(name).is_some() => "; a position follows its topic, as in orders:0@3000",
         name if name.contains(['$', '*', '+', '?', '|', '(', '[']) => {
@@ -100,7 +102,8 @@ pub(crate) fn existing(
         if ends {
             bail!(reader.runtime.block_on(reader.source.no_such_topic(missing)));
         }
-        let near = reader.runtime.block_on(reader.source.did_you_mean(missing));
+        let near =
+            partition_hint(missing.as_str()) + &reader.runtime.block_on(reader.source.did_you_mean(missing));
         reader.output.warn(format_args!("topic {missing} does not exist; waiting for it{near}"));
     }
     let found = partitions_of(&topics, requested, ends, reader)?;
@@ -114,7 +117,7 @@ pub(crate) fn required(
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<Vec<TopicPartition>> {
     let mut topics: BTreeSet<TopicName> = requested.named.keys().cloned().collect();
-    if requested.pattern.is_some() {
+    if requested.has_pattern() {
         topics.extend(reader.runtime.block_on(existing_topics(requested, &reader.source))?);
     }
     partitions_of(&topics, requested, ends, reader)
@@ -126,11 +129,10 @@ fn partitions_of(
     ends: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<Vec<TopicPartition>> {
-    if requested.pattern.is_some() && !topics.iter().any(|topic| requested.matches(topic)) {
-        let waiting = if ends { "" } else { "; waiting for one" };
-        reader
-            .output
-            .warn(format_args!("no topic matches {}{waiting}", requested.pattern_texts.join(" or ")));
+    for pattern in &requested.patterns {
+        if !topics.iter().any(|topic| pattern.has_topic(topic.as_str())) {
+            reader.output.warn(no_match(pattern) + if ends { "" } else { "; waiting for one" });
+        }
     }
     let mut found = BTreeSet::new();
     for topic in topics {
@@ -143,7 +145,7 @@ fn partitions_of(
     let has_partitions = !found.is_empty();
     found.retain(|partition| requested.includes(partition));
     if has_partitions && found.is_empty() {
-        let patterns = requested.pattern_texts.join(" or ");
+        let patterns = Vec::from_iter(requested.patterns.iter().map(ToString::to_string)).join(" or ");
         reader
             .output
             .warn(format_args!("no topic that matches {patterns} has a partition of '--partitions'"));
@@ -157,7 +159,7 @@ async fn existing_topics(requested: &Requested, source: &Source) -> anyhow::Resu
         Source::Cluster { cluster, .. } => {
             let names = requested.names();
             let named = (!names.is_empty()).then_some(Topics::Named { names: &names, create: false });
-            for which in named.into_iter().chain(requested.pattern.is_some().then_some(Topics::All)) {
+            for which in named.into_iter().chain(requested.has_pattern().then_some(Topics::All)) {
                 let metadata = cluster.metadata(which).await?;
                 // Other errors are explained when the partitions are looked up.
                 let known =
@@ -168,7 +170,7 @@ async fn existing_topics(requested: &Requested, source: &Source) -> anyhow::Resu
         Source::Directory { directory, .. } => {
             let exists = |topic: &&TopicName| directory.partitions_of(topic.as_str()).is_some();
             topics.extend(requested.named.keys().filter(exists).cloned());
-            if requested.pattern.is_some() {
+            if requested.has_pattern() {
                 topics.extend(directory.topics()?.iter().filter_map(|view| TopicName::new(&view.topic).ok()));
             }
         }

@@ -21,6 +21,7 @@ use klamm_cli_base::exit::{Exit, Signals, usage};
 use klamm_cli_base::format::JSON;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
+use klamm_cli_base::selector::whole_topic;
 use klamm_client::{ClientConfig, Cluster, Group};
 use klamm_directory::groups::report_unread_damage_of;
 use klamm_types::TopicName;
@@ -171,7 +172,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 
 fn check(args: &Args) -> anyhow::Result<()> {
     for topic in std::iter::once(&args.topic).chain(&args.dead_letters) {
-        TopicName::new(topic).map_err(|error| usage(error.to_string()))?;
+        whole_topic(topic, "a share group uses whole topics").map_err(usage)?;
     }
     if args.group.is_empty() {
         return Err(usage("'--group' is empty"));

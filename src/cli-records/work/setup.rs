@@ -7,6 +7,7 @@ use anyhow::{Context as _, bail};
 use klamm_cli_base::configs::required::{create_topic_with, has_topic, set_for_group};
 use klamm_cli_base::groups::describe;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::partition_hint;
 use klamm_cli_base::topics::single_replica_warning;
 use klamm_cli_base::transactions::hidden;
 use klamm_client::admin::{ConfigResource, Configs};
@@ -47,8 +48,9 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
         Err(_) => bail!("the cluster does not support share groups: they require klamm, or Apache Kafka 4.2 or later"),
     }
     if !has_topic(cluster, topic).await? {
+        let hint = partition_hint(topic);
         bail!(
-            "topic {topic} does not exist; create it with {} or {}",
+            "topic {topic} does not exist{hint}; create it with {} or {}",
             suggest!("produce {}", topic),
             suggest!("topics create {}", topic)
         );
@@ -75,12 +77,12 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     let has_dead_letters = args.dead_letters.is_some() || settings.as_ref().is_some_and(copies);
     let deliveries_max = settings.and_then(|own| own.value("share.delivery.count.limit")?.parse().ok());
     let ends = if args.exit { ends(cluster, topic).await? } else { BTreeMap::new() };
-    warn_of_hidden(args, group, &Vec::from_iter(ends.keys().cloned()), output).await;
+    warn_of_hidden(group, &Vec::from_iter(ends.keys().cloned()), output).await;
     Ok(Queue { group: group.clone(), deliveries_max, has_dead_letters, ends })
 }
 
 /// `-e` waits for the jobs behind an open transaction, which takes until its timeout if its writer has died.
-async fn warn_of_hidden(args: &Args, group: &Group, partitions: &[TopicPartition], output: &mut Output) {
+async fn warn_of_hidden(group: &Group, partitions: &[TopicPartition], output: &mut Output) {
     let cluster = group.cluster();
     let hidden = hidden::now(cluster, partitions, IsolationLevel::ReadCommitted).await;
     if hidden.is_empty() {

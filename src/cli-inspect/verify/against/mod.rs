@@ -19,9 +19,10 @@ use std::time::Duration;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_types::TopicName;
 use report::Report;
-use side::Side;
+use side::{Side, Store};
 
 /// The default number of partitions compared concurrently. Each buffers about 2 MiB.
 const DEFAULT_CONCURRENCY: usize = 8;
@@ -29,8 +30,7 @@ const DEFAULT_CONCURRENCY: usize = 8;
 #[derive(Debug)]
 pub(super) struct Options<'a> {
     pub(super) sides: [Connection; 2],
-    /// `TOPIC`, or `TOPIC=NAME` if the other side has it under another name.
-    pub(super) topics: &'a [String],
+    pub(super) topics: &'a [Requested],
     /// Whether to ignore offsets that only one side has at its start or end.
     pub(super) overlap: bool,
     /// Whether to compare committed records, whatever their offsets and batches.
@@ -43,12 +43,42 @@ pub(super) struct Options<'a> {
     pub(super) quiet: bool,
 }
 
+impl Options<'_> {
+    /// `topic` is the name on the first side.
+    fn selects(&self, topic: &TopicName, partition: i32) -> bool {
+        self.topics.is_empty()
+            || self.topics.iter().any(|it| it.selector.has_partition(topic.as_str(), partition))
+    }
+}
+
+/// An argument, which ends in `=NAME` if the other side has the topic under another name.
+#[derive(Debug)]
+pub(super) struct Requested {
+    selector: TopicSelector,
+    other_name: Option<TopicName>,
+}
+
+impl Requested {
+    pub(super) fn parse(text: &str) -> anyhow::Result<Self> {
+        let invalid = |error: String| usage(format!("{text:?}: '--against' takes topics: {error}"));
+        let Some((one, other)) = text.split_once('=') else {
+            return Ok(Self { selector: text.parse().map_err(invalid)?, other_name: None });
+        };
+        let other = selector::whole_topic(other, "only a name follows '='").map_err(invalid)?;
+        Ok(Self { selector: TopicSelector::Named(one.parse().map_err(invalid)?), other_name: Some(other) })
+    }
+}
+
 pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<Exit> {
-    let named: Vec<[TopicName; 2]> =
-        options.topics.iter().map(|text| parse_names(text)).collect::<Result<_, _>>()?;
+    if options.all
+        && options.topics.iter().any(|it| it.selector.named().is_some_and(|named| !named.is_whole()))
+    {
+        return Err(usage("'--all' compares whole topics, so partitions cannot be selected"));
+    }
     block_on(2, async {
         let [one, other] = &options.sides;
         let sides = [Side::open(one, output).await?, Side::open(other, output).await?];
+        let named = names(options.topics, &sides).await?;
         if sides[0].is_same(&sides[1]) && (named.is_empty() || named.iter().any(|[one, other]| one == other))
         {
             return Err(usage(format!("'--against': {} and {} are the same", sides[0].name, sides[1].name)));
@@ -87,10 +117,22 @@ pub(super) fn run(options: &Options<'_>, output: &mut Output) -> anyhow::Result<
     })
 }
 
-fn parse_names(text: &str) -> anyhow::Result<[TopicName; 2]> {
-    let (one, other) = text.split_once('=').unwrap_or((text, text));
-    let name = |name| {
-        TopicName::new(name).map_err(|error| usage(format!("{text:?}: '--against' takes topics: {error}")))
-    };
-    Ok([name(one)?, name(other)?])
+/// The names of each requested topic on both sides. A pattern matches the topics of either.
+async fn names(requested: &[Requested], sides: &[Side; 2]) -> anyhow::Result<Vec<[TopicName; 2]>> {
+    let mut existing = Vec::new();
+    if requested.iter().any(|it| it.selector.named().is_none()) {
+        for side in sides {
+            existing.extend(match &side.store {
+                Store::Cluster(cluster) => selector::topics_of_cluster(cluster).await?,
+                Store::Directory(directory) => selector::topics_of_directory(directory)?,
+            });
+        }
+    }
+    let mut names = Vec::new();
+    for Requested { selector, other_name } in requested {
+        for named in selector::resolve(std::slice::from_ref(selector), &existing)? {
+            names.push([named.topic.clone(), other_name.clone().unwrap_or(named.topic)]);
+        }
+    }
+    Ok(names)
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::bail;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::partition_hint;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{TopicName, TopicPartition};
 
@@ -53,7 +54,13 @@ pub(super) async fn pair(
     for names in &requested {
         let found = [topics[0].get(&names[0]), topics[1].get(&names[1])];
         let Some(has) = found.iter().position(Option::is_some) else {
-            bail!("topic {} does not exist in {} or in {}", names[0], sides[0].name, sides[1].name);
+            bail!(
+                "topic {} does not exist in {} or in {}{}",
+                names[0],
+                sides[0].name,
+                sides[1].name,
+                partition_hint(names[0].as_str())
+            );
         };
         // Restores and mirrors copy the positions of shippers by key, into a topic that belongs to their target.
         let is_same_topic = found[0].zip(found[1]).is_some_and(|(one, other)| one.id == other.id);
@@ -69,7 +76,15 @@ pub(super) async fn pair(
             report.topic_only_in(has, &names[has], is_difference, output)?;
             continue;
         };
-        if one.partitions != other.partitions && !options.overlap {
+        let (common, all) = (one.partitions.min(other.partitions), one.partitions.max(other.partitions));
+        let own = options.topics.iter().filter_map(|it| it.selector.named());
+        if let Some(missing) =
+            own.filter(|it| it.topic == names[0]).find_map(|it| it.missing_among(&Vec::from_iter(0..all)))
+        {
+            bail!(missing);
+        }
+        let is_selected = |number: &i32| options.selects(&names[0], *number);
+        if (common..all).any(|number| is_selected(&number)) && !options.overlap {
             report.partition_counts(&names[0], [one.partitions, other.partitions], output)?;
         }
         pairing.topics.push(names.clone());
@@ -77,7 +92,7 @@ pub(super) async fn pair(
             pairing.produced.push((names.clone(), one.is_compacted || other.is_compacted));
             continue;
         }
-        pairs.extend((0..one.partitions.min(other.partitions)).map(|number| Pair {
+        pairs.extend((0..common).filter(is_selected).map(|number| Pair {
             partitions: [0, 1].map(|side| partition_ref(&topics, side, &names[side], number)),
             ranges: [0..0, 0..0],
             is_compacted: one.is_compacted || other.is_compacted,

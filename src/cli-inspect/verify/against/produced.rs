@@ -60,7 +60,8 @@ pub(super) async fn compare(
         let partitions: Vec<_> =
             stored.partitions().map(|(partition, _)| in_cluster(partition.partition)).collect();
         let ranges = sides[1 - stored_side].ranges(&partitions).await;
-        let work: Vec<_> = ranges.into_iter().zip(stored.logs.iter().cloned()).collect();
+        let mut work: Vec<_> = ranges.into_iter().zip(stored.logs.iter().cloned()).collect();
+        work.retain(|((partition, _), _)| options.selects(&names[0], partition.partition));
         let mut all = Vec::new();
         for some in work.chunks(options.concurrency.unwrap_or(CONCURRENCY)) {
             let compared = concurrently(some.iter().cloned(), |((partition, offsets), log)| {

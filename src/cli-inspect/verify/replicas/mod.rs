@@ -11,6 +11,7 @@ mod snapshot;
 use klamm_cli_base::args::{ClientProperties, Connection};
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::selector::TopicSelector;
 use klamm_client::Cluster;
 use klamm_types::TopicPartition;
 use partition::{Compared, Partition, Task};
@@ -22,7 +23,7 @@ const DEFAULT_CONCURRENCY: usize = 8;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct CompareOptions<'a> {
     pub(super) bootstrap: &'a str,
-    pub(super) topics: &'a [String],
+    pub(super) topics: &'a [TopicSelector],
     pub(super) properties: &'a ClientProperties,
     pub(super) timeout: std::time::Duration,
     pub(super) concurrency: Option<usize>,

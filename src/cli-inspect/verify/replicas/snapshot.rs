@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST};
 use klamm_client::{Cluster, IsolationLevel, PartitionMetadata, TopicMetadata, Topics};
 use klamm_protocol::ErrorCode;
@@ -27,13 +28,14 @@ pub(super) struct Snapshot {
     pub(super) is_incomplete: bool,
 }
 
-/// Describes the named topics, or all topics if `names` is empty.
+/// Describes the selected partitions, or all if there are no `selectors`.
 pub(super) async fn take(
     cluster: &Cluster,
-    names: &[String],
+    selectors: &[TopicSelector],
     output: &mut Output,
 ) -> anyhow::Result<Snapshot> {
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let named = selector::resolve_in_cluster(cluster, selectors).await?;
+    let names: Vec<&str> = named.iter().map(|it| it.topic.as_str()).collect();
     let requested =
         if names.is_empty() { Topics::All } else { Topics::Named { names: &names, create: false } };
     let metadata = cluster.metadata(requested).await?;
@@ -53,7 +55,17 @@ pub(super) async fn take(
         }
     }
     let compacted = compacted(cluster, &topics, output).await?;
-    let partitions = partitions(&topics);
+    for named in named.iter().filter(|it| !it.is_whole()) {
+        let Some(topic) = topics.iter().find(|topic| topic.name == named.topic.as_str()) else { continue };
+        if let Some(missing) =
+            named.missing_among(&Vec::from_iter(topic.partitions.iter().map(|it| it.partition)))
+        {
+            output.error(missing);
+            snapshot.is_incomplete = true;
+        }
+    }
+    let mut partitions = partitions(&topics);
+    partitions.retain(|(it, ..)| selector::selects(selectors, it.topic.as_str(), it.partition));
     let ends = offsets(cluster, &partitions, LATEST).await;
     let starts = Starts::query(cluster, &partitions).await;
     // Query these last: log start offsets only advance, so a stale value could falsely suggest remote storage.

@@ -12,7 +12,8 @@ use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::output::takes_hints;
-use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::partitions::{Partitions, no_such_topic};
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_cli_base::topics::{did_you_mean, names_in};
 use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::admin::{EARLIEST, LATEST};
@@ -92,22 +93,21 @@ pub(crate) fn is_among(ranges: &[(i32, i32)], partition: i32) -> bool {
     ranges.is_empty() || ranges.iter().any(|(first, last)| (*first..=*last).contains(&partition))
 }
 
-/// Starts reading `topic` up to its current end, including uncommitted records.
+/// Starts reading `topics` up to their current ends, including uncommitted records.
 pub(crate) async fn read_to_end(
     connection: &Connection,
-    topic: &TopicName,
+    topics: &TopicSelector,
     output: &mut Output,
 ) -> anyhow::Result<Consumer> {
     let isolation = IsolationLevel::ReadUncommitted;
     let source = match connection.target()? {
         Target::Cluster(_) => {
             let cluster = connection.cluster(output).await?;
-            cluster.topic(topic.as_str(), false).await?;
             Source::Cluster { cluster, options: ConsumerOptions { isolation, ..Default::default() } }
         }
         Target::Dir(dir) => Source::directory(open_directory(&dir, output)?, isolation, SystemClock::new()),
     };
-    let partitions = source.partitions(std::slice::from_ref(topic), &[]).await?;
+    let partitions = source.partitions(&source.topics_of(topics).await?, &[]).await?;
     let spans = source.spans(partitions, &Range::default()).await?;
     source.start(spans.iter().map(|span| span.assignment(span.earliest, Some(span.latest))).collect())
 }
@@ -176,6 +176,16 @@ impl Source {
         other_times.get(partition).map_or(end, |offsets| offsets.skip_back(Offset(end)).0)
     }
 
+    /// Fails if a pattern matches no topic.
+    pub(crate) async fn topics_of(&self, selector: &TopicSelector) -> anyhow::Result<Vec<TopicName>> {
+        let selectors = std::slice::from_ref(selector);
+        let resolved = match self {
+            Self::Cluster { cluster, .. } => selector::resolve_in_cluster(cluster, selectors).await?,
+            Self::Directory { directory, .. } => selector::resolve_in_directory(directory, selectors)?,
+        };
+        Ok(resolved.into_iter().map(|named| named.topic).collect())
+    }
+
     pub(crate) async fn no_such_topic(&self, topic: &TopicName) -> String {
         no_such_topic(topic.as_str()) + &self.did_you_mean(topic).await
     }
@@ -200,7 +210,7 @@ impl Source {
     ) -> anyhow::Result<Vec<TopicPartition>> {
         let mut requested = Vec::new();
         for topic in topics {
-            let existing = match self {
+            let existing: Vec<i32> = match self {
                 Self::Cluster { cluster, .. } => {
                     let metadata = cluster.topic(topic.as_str(), false).await;
                     if metadata
@@ -224,11 +234,9 @@ impl Source {
                     }
                 }
             };
-            let count = existing.len();
-            let beyond = existing.iter().max().map_or(0, |most| most + 1);
-            if let Some((first, _)) = ranges.iter().find(|(_, last)| *last >= beyond) {
-                let missing = (*first).max(beyond);
-                anyhow::bail!("topic {topic} has no partition {missing}: it has {count}");
+            let named = Partitions { topic: topic.clone(), ranges: ranges.to_vec() };
+            if let Some(missing) = named.missing_among(&existing) {
+                anyhow::bail!(missing);
             }
             let selected = existing.into_iter().filter(|partition| is_among(ranges, *partition));
             requested.extend(selected.map(|partition| TopicPartition::new(topic.clone(), partition)));

@@ -8,12 +8,13 @@
 //! Timestamps can be out of order, so a record older than an END time can be anywhere in the log. The log is therefore
 //! read to its end and filtered by timestamp ([`Range::window`]).
 
-use klamm_cli_base::times::{parse_utc, try_utc};
-use klamm_cli_base::zones;
 use klamm_types::UnitError;
 
+use crate::times::{parse_utc, try_utc};
+use crate::zones;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Start {
+pub enum Start {
     /// This many offsets after the log start offset.
     AfterBeginning(i64),
     /// This many offsets before the end.
@@ -25,7 +26,7 @@ pub(crate) enum Start {
 
 /// The exclusive end of the range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub enum End {
     /// This many offsets before the end.
     Back(i64),
     Offset(i64),
@@ -34,10 +35,10 @@ pub(crate) enum End {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Range {
-    pub(crate) start: Start,
+pub struct Range {
+    pub start: Start,
     /// `None` follows the log.
-    pub(crate) end: Option<End>,
+    pub end: Option<End>,
 }
 
 impl Default for Range {
@@ -50,12 +51,12 @@ const EXPECTED: &str = "expected beginning, end, N, -N, N:M, @TIME or @TIME:@TIM
 
 impl Range {
     /// From `start` on, without an end.
-    pub(crate) fn beginning_at(start: Start) -> Self {
+    pub fn beginning_at(start: Start) -> Self {
         Self { start, end: None }
     }
 
     /// Parses all `-o` flags together.
-    pub(crate) fn parse_all(given: &[String], now_ms: i64) -> Result<Self, String> {
+    pub fn parse_all(given: &[String], now_ms: i64) -> Result<Self, String> {
         match given {
             [] => Ok(Self::default()),
             [one] if !one.starts_with("s@") && !one.starts_with("e@") => Self::parse(one, now_ms),
@@ -134,7 +135,7 @@ impl Range {
 
     /// Resolves the range for a partition that contains `earliest..latest`. `first_at` finds the first offset at or
     /// after a time. The end is capped at `latest`.
-    pub(crate) fn resolve<E>(
+    pub fn resolve<E>(
         &self,
         earliest: i64,
         latest: i64,
@@ -157,17 +158,17 @@ impl Range {
     }
 
     /// False if the range ends before the record at `offset`, whatever the log contains.
-    pub(super) fn may_reach(&self, offset: i64) -> bool {
+    pub fn may_reach(&self, offset: i64) -> bool {
         !matches!(self.end, Some(End::Offset(end)) if end <= offset)
     }
 
     /// The timestamp to look up for the start, if any.
-    pub(crate) fn time(&self) -> Option<i64> {
+    pub fn time(&self) -> Option<i64> {
         if let Start::TimeMs(time) = self.start { Some(time) } else { None }
     }
 
     /// The timestamps to filter by, if the end is a time.
-    pub(crate) fn window(&self) -> Option<std::ops::Range<i64>> {
+    pub fn window(&self) -> Option<std::ops::Range<i64>> {
         let Some(End::TimeMs(until)) = self.end else { return None };
         Some(self.time().unwrap_or(i64::MIN)..until)
     }
