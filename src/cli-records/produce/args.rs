@@ -27,6 +27,12 @@ const DELIVERY: &str = "Delivery";
 const LINE_FORMATS: [&str; 4] = ["delimiter", "key_delimiter", "format", "record_start"];
 
 /// Send records from standard input or files to a topic.
+///
+/// Appends each line of the input to the topic as one record, in a cluster, or with -d in a log directory, which needs no broker.
+/// A missing directory is created, and so is a missing topic if the broker allows it. Flags read keys, JSON, CSV and binary data.
+///
+/// The exit code is 0 only if every record was acknowledged, and with -d, synced to disk. --resume and --follow ship log files:
+/// they store how far each file was sent, so that each line arrives once, through rotation and restarts.
 #[derive(Debug, clap::Args)]
 #[command(group(ArgGroup::new("shipping").multiple(true)), group(ArgGroup::new("transactional").multiple(true)))]
 #[command(after_help = "\
@@ -59,7 +65,7 @@ Examples:
   echo 42 | klamm produce reminders --delay 10m                   # for 'klamm work'
   journalctl -f | klamm produce logs -d /var/lib/klamm")]
 pub struct Args {
-    /// The topic; if omitted or '-', each record names its own (--json, or %t in -f)
+    /// The topic, or one partition as TOPIC:N; if omitted or '-', each record names its own (--json, or %t in -f)
     pub(super) topic: Option<String>,
 
     /// Files to send, in order; '-' is standard input
@@ -129,7 +135,7 @@ pub struct Args {
     #[arg(long, help_heading = INPUT)]
     pub(super) decompress: bool,
 
-    /// Treat an empty key or value as null
+    /// Treat an empty key or value as null. A record with a key and a null value is a tombstone
     #[arg(short = 'Z', long, hide_short_help = true, help_heading = INPUT)]
     pub(super) null: bool,
 

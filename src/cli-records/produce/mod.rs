@@ -38,13 +38,14 @@ use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::input::{Delimited, InputFormat, Joined, Splitter};
 use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::Partitions;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Encoder, EncodingOptions};
 use klamm_cli_base::times::parse_utc;
 use klamm_client::{Acks, ClientConfig, Cluster, InvalidRecords, InvalidTimestamp, ProducerOptions};
 use klamm_record::Codec;
 use klamm_storage::disk::RunningWriter;
-use klamm_types::{Clock, SystemClock, TopicName};
+use klamm_types::{Clock, SystemClock};
 use parser::{CsvOptions, Structure, Syntax, Types};
 use regex::bytes::Regex;
 use sender::{
@@ -171,7 +172,7 @@ async fn connect(
 /// Whether a flag is checked against the topic, or writes to one, also without input.
 fn always_needs_broker(args: &Args) -> bool {
     let named = [&args.audit.audit, &args.schema, &args.key_schema, &args.at];
-    named.iter().any(|it| it.is_some()) || args.partition.is_some() || args.delay.is_some()
+    named.iter().any(|it| it.is_some()) || matches!(partition(args), Ok(Some(_))) || args.delay.is_some()
 }
 
 fn encoders(
@@ -282,7 +283,22 @@ fn shipping_timeout(args: &Args) -> Duration {
 }
 
 fn topic(args: &Args) -> Option<&str> {
-    args.topic.as_deref().filter(|&topic| topic != "-")
+    args.topic.as_deref().filter(|&topic| topic != "-")?.split(':').next()
+}
+
+/// The partition of `-p N` or `TOPIC:N`. Fails if the topic's argument is invalid.
+fn partition(args: &Args) -> anyhow::Result<Option<i32>> {
+    let Some(text) = &args.topic else { return Ok(args.partition) };
+    match text.parse::<Partitions>().map_err(usage)?.ranges[..] {
+        [] => Ok(args.partition),
+        _ if args.partition.is_some() || args.keep_partition || args.partitioner.is_some() => {
+            Err(usage(format!(
+                "{text} already selects the partition: omit '-p', '--keep-partition' and '--partitioner'"
+            )))
+        }
+        [(first, last)] if first == last => Ok(Some(first)),
+        _ => Err(usage(format!("{text}: records go to one partition or to the whole topic"))),
+    }
 }
 
 fn syntax(args: &Args) -> anyhow::Result<Syntax> {
@@ -334,9 +350,6 @@ fn shipping(args: &Args, syntax: &Syntax) -> anyhow::Result<Option<Shipping>> {
 /// Without the schemas, the linger and the transaction, which depend on the client's configuration.
 fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
     let topic = topic(args);
-    if let Some(topic) = topic {
-        TopicName::new(topic).map_err(|error| usage(error.to_string()))?;
-    }
     let names_topics = args.reads_json() || args.format.as_ref().is_some_and(|format| format.contains("%t"));
     if topic.is_none() && !names_topics {
         return Err(usage("no topic given: name one, or take each record's topic from --json or %t in -f"));
@@ -405,7 +418,7 @@ fn fixed(args: &Args, has_topic: bool) -> anyhow::Result<Fixed> {
             .filter(|key| !(args.null && key.is_empty()))
             .map(|key| key.clone().into_bytes()),
         has_key: args.key.is_some(),
-        partition: args.partition,
+        partition: partition(args)?,
         headers: args.headers.iter().map(|text| header(text)).collect::<anyhow::Result<_>>()?,
         file_header: args.file_header.clone(),
         timestamp_ms,

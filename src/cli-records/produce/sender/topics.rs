@@ -6,9 +6,11 @@ use anyhow::anyhow;
 use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial::explain;
 use klamm_cli_base::output::{Output, hint, takes_hints};
+use klamm_cli_base::partitions::partition_hint;
 use klamm_cli_base::topics::{did_you_mean, names_in, single_replica_warning};
 use klamm_client::denial::is_denial;
-use klamm_client::{Producer, TopicHandle, Topics};
+use klamm_client::{Cluster, Producer, TopicHandle, Topics};
+use klamm_types::TopicPartition;
 
 use super::delay::{Due, prepare_topic};
 use crate::produce::error::SendError;
@@ -36,7 +38,9 @@ pub(super) fn open(
         prepared.map_err(|error| error.downcast().map_or_else(SendError::Permanent, not_created))?;
     }
     let topic = runtime.block_on(producer.open_topic(name)).map_err(not_created)?;
-    if !exists && takes_hints() {
+    if !exists && runtime.block_on(is_partition(cluster, name)) {
+        output.warn(format_args!("created topic {name}{}", partition_hint(name)));
+    } else if !exists && takes_hints() {
         let similar = runtime.block_on(names_in(cluster));
         hint(format_args!("created topic {name}{}", did_you_mean(name, &similar)));
     }
@@ -47,6 +51,15 @@ pub(super) fn open(
         output.warn(warning);
     }
     Ok(topic)
+}
+
+/// Whether messages call a partition of an existing topic by this name.
+async fn is_partition(cluster: &Cluster, name: &str) -> bool {
+    let Some(TopicPartition { topic, partition }) = TopicPartition::from_dir_name(name) else { return false };
+    let metadata = cluster.metadata(Topics::Named { names: &[topic.as_str()], create: false }).await;
+    metadata.is_ok_and(|it| {
+        it.topics.get(topic.as_str()).is_some_and(|topic| topic.partition(partition).is_some())
+    })
 }
 
 /// With `--wait`, returns once a broker answers about the topic. After a signal, it waits only for `patience`.

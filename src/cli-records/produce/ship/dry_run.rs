@@ -107,7 +107,7 @@ async fn load(
     };
     let rules = rules_of(&source, &shipping.topic).await;
     if let Some(count) = partition_count(&source, &shipping.topic).await {
-        check_partition(&shipping.topic, args.partition, count)?;
+        check_partition(&shipping.topic, crate::produce::partition(args)?, count)?;
         if rules.is_none() {
             warn_directly(format_args!(
                 "the configuration of topic {} cannot be read, so the real run may reject more lines",
