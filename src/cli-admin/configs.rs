@@ -11,7 +11,8 @@ use klamm_cli_base::denial::explain;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::partitions::no_such_topic;
+use klamm_cli_base::partitions::{Partitions, no_such_topic};
+use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::Cluster;
 use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource};
 use klamm_config::suggest;
@@ -49,9 +50,9 @@ Examples:
   klamm configs get topic:orders -d /var/lib/klamm")]
 struct GetArgs {
     /// topic:NAME, broker:ID, broker (all brokers), group:NAME, client:NAME, user:NAME,
-    /// user:NAME/client:NAME, ip:ADDRESS, client-metrics:NAME or broker-logger:ID
-    #[arg(value_name = "ENTITY")]
-    entity: Entity,
+    /// user:NAME/client:NAME, ip:ADDRESS, client-metrics:NAME or broker-logger:ID; topic:^PATTERN for several topics
+    #[arg(value_name = "ENTITY", value_parser = parse_entities)]
+    entity: Entities,
 
     /// Keys to show [default: those that are set]
     #[arg(value_name = "KEY")]
@@ -67,6 +68,36 @@ struct GetArgs {
 
     #[command(flatten)]
     connection: Connection,
+}
+
+#[derive(Debug, Clone)]
+enum Entities {
+    One(Entity),
+    Topics(TopicSelector),
+}
+
+fn parse_entities(text: &str) -> Result<Entities, String> {
+    match text.strip_prefix("topic:") {
+        Some(pattern) if pattern.starts_with('^') => pattern.parse().map(Entities::Topics),
+        _ => text.parse().map(Entities::One),
+    }
+}
+
+impl Entities {
+    fn selectors(&self) -> &[TopicSelector] {
+        if let Self::Topics(pattern) = self { std::slice::from_ref(pattern) } else { &[] }
+    }
+
+    /// `topics` are those of [`Self::selectors`].
+    fn list(&self, topics: &[Partitions]) -> anyhow::Result<Vec<Entity>> {
+        match self {
+            Self::One(entity) => Ok(vec![entity.clone()]),
+            Self::Topics(_) => topics
+                .iter()
+                .map(|it| format!("topic:{}", it.topic).parse().map_err(anyhow::Error::msg))
+                .collect(),
+        }
+    }
 }
 
 /// Set configuration values without restarting brokers.
@@ -87,6 +118,10 @@ struct SetArgs {
     /// units: 7d, 1GiB
     #[arg(required = true, value_name = "KEY=VALUE", value_parser = parse_change)]
     changes: Vec<ConfigChange>,
+
+    /// Also remove this key, in the same change; may be repeated
+    #[arg(long, value_name = "KEY")]
+    unset: Vec<String>,
 
     #[command(flatten)]
     options: ChangeOptions,
@@ -130,7 +165,10 @@ struct UnsetArgs {
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.action {
         Action::Get(args) => get(&args, output),
-        Action::Set(SetArgs { entity, changes, options }) => change(&entity, &changes, &options, output),
+        Action::Set(SetArgs { entity, mut changes, unset, options }) => {
+            changes.extend(unset.iter().map(|key| ConfigChange::delete(key)));
+            change(&entity, &changes, &options, output)
+        }
         Action::Unset(UnsetArgs { entity, keys, options }) => {
             let removals = keys.iter().map(|key| ConfigChange::delete(key));
             change(&entity, &removals.collect::<Vec<_>>(), &options, output)
@@ -139,29 +177,39 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    let selectors = args.entity.selectors();
+    let mut failed = false;
     match args.connection.target()? {
         Target::Dir(dir) => {
-            let configs = klamm_cli_base::configs::configs_in(&open_directory(&dir, output)?, &args.entity)?;
-            print(args, configs, output)
+            let directory = open_directory(&dir, output)?;
+            for entity in args.entity.list(&selector::resolve_in_directory(&directory, selectors)?)? {
+                let configs = klamm_cli_base::configs::configs_in(&directory, &entity)?;
+                failed |= print(args, &entity, configs, output)? != Exit::Done;
+            }
+            Ok(Exit::failed_if(failed))
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
-            let configs = match args.entity.api() {
-                ConfigApi::Quotas(quota_entity) => views_of_quotas(cluster.quotas_of(quota_entity).await?),
-                ConfigApi::Configs(_) => describe(&cluster, args).await?,
-            };
-            print(args, configs, output)
+            for entity in args.entity.list(&selector::resolve_in_cluster(&cluster, selectors).await?)? {
+                let configs = match entity.api() {
+                    ConfigApi::Quotas(quota_entity) => {
+                        views_of_quotas(cluster.quotas_of(quota_entity).await?)
+                    }
+                    ConfigApi::Configs(_) => describe(&cluster, &entity, args).await?,
+                };
+                failed |= print(args, &entity, configs, output)? != Exit::Done;
+            }
+            Ok(Exit::failed_if(failed))
         }),
     }
 }
 
-async fn describe(cluster: &Cluster, args: &GetArgs) -> anyhow::Result<Vec<ConfigView>> {
-    let ConfigApi::Configs(resource_type) = args.entity.api() else { return Ok(Vec::new()) };
-    let resource =
-        ConfigResource::new(resource_type, args.entity.name().unwrap_or_default()).only(&args.keys);
-    let about = args.entity.to_string();
+async fn describe(cluster: &Cluster, entity: &Entity, args: &GetArgs) -> anyhow::Result<Vec<ConfigView>> {
+    let ConfigApi::Configs(resource_type) = entity.api() else { return Ok(Vec::new()) };
+    let resource = ConfigResource::new(resource_type, entity.name().unwrap_or_default()).only(&args.keys);
+    let about = entity.to_string();
     let mut views = Vec::new();
-    for configs in cluster.describe_configs_with(args.entity.broker(), &[resource], args.json).await? {
+    for configs in cluster.describe_configs_with(entity.broker(), &[resource], args.json).await? {
         anyhow::ensure!(!configs.is_missing(), no_such_topic(&configs.name));
         configs
             .check(&about)
@@ -208,7 +256,12 @@ fn source_label(source: &'static str) -> &'static str {
     }
 }
 
-fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> anyhow::Result<Exit> {
+fn print(
+    args: &GetArgs,
+    entity: &Entity,
+    mut configs: Vec<ConfigView>,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
     let mut failed = false;
     if args.keys.is_empty() {
         configs.retain(|config| args.all || config.source != "DEFAULT_CONFIG");
@@ -218,7 +271,6 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
             if !configs.iter().any(|config| config.key == *key) {
                 failed = true;
                 let known = KEYS.iter().map(|known| known.name);
-                let entity = &args.entity;
                 match suggest(key, known) {
                     // Brokers list some keys only if they are set.
                     Some(same) if same == key => {
@@ -232,12 +284,15 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
             }
         }
     }
+    if matches!(args.entity, Entities::Topics(_)) && !args.json {
+        output.line(entity)?;
+    }
     configs.order_by(|a, b| a.key.cmp(&b.key));
     let mut table = Table::new(["KEY", "VALUE", "FROM"]);
     for config in &configs {
         if args.json {
             let mut object = BTreeMap::new();
-            object.insert("entity", serde_json::Value::from(args.entity.to_string()));
+            object.insert("entity", serde_json::Value::from(entity.to_string()));
             let mut object = serde_json::to_value(object)?;
             if let (Some(object), serde_json::Value::Object(fields)) =
                 (object.as_object_mut(), serde_json::to_value(config)?)
@@ -253,7 +308,7 @@ fn print(args: &GetArgs, mut configs: Vec<ConfigView>, output: &mut Output) -> a
     }
     output.table(&table)?;
     if configs.is_empty() && !args.json && !failed {
-        output.info(format_args!("{}: no key is set; --all shows the defaults", args.entity));
+        output.info(format_args!("{entity}: no key is set; --all shows the defaults"));
     }
     Ok(Exit::failed_if(failed))
 }
