@@ -11,6 +11,7 @@ mod named_files;
 mod offsets_csv;
 mod restore;
 mod salvage;
+mod topic_arguments;
 mod transactions;
 mod views;
 
