@@ -118,6 +118,9 @@ pub(crate) struct FilterFlags {
 pub(crate) fn compile_query(flag: &str, text: &str, lines: Option<&LineFormat>) -> anyhow::Result<Query> {
     let is_made_of = |others: &str| text.chars().all(|c| c.is_alphanumeric() || others.contains(c));
     let hint = match text.strip_prefix('.').unwrap_or(text) {
+        "key" | "topic" | "partition" | "offset" | "timestamp" if !text.starts_with('.') => {
+            format!("; the record's own is '${text}', and a field begins with a dot: .{text}")
+        }
         _ if text.starts_with(char::is_alphabetic) && text.is_ascii() && is_made_of("_.") => {
             format!("; a field begins with a dot: .{text}")
         }

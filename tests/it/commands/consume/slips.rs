@@ -88,3 +88,9 @@ fn a_damaged_log_has_no_count() {
     assert!(output.out.is_empty() && output.failed(3).contains("the count is incomplete"));
     assert!(target.run(&["verify"]).failed(3).contains("shut down cleanly"));
 }
+
+#[test]
+fn a_bare_key_leads_to_its_variable() {
+    let dir = tempfile::tempdir().unwrap();
+    assert!(Target::dir(dir.path()).run(&["count", "t", "--by", "key"]).failed(2).contains("'$key'"));
+}
