@@ -4,16 +4,18 @@ use klamm_bucket::Location;
 use klamm_types::{TargetFlags, suggest};
 
 pub fn no_such_topic(name: &str) -> String {
-    let as_partition = match name.rsplit_once('-') {
+    let list = suggest!("topics list");
+    format!("topic {name} does not exist{}; {list} shows the existing topics", partition_hint(name))
+}
+
+/// The end of a message about a missing topic whose name is like that of a partition's directory; otherwise empty.
+pub fn partition_hint(name: &str) -> String {
+    match name.rsplit_once('-') {
         Some((topic, number)) if !topic.is_empty() && number.parse::<u16>().is_ok() => {
             format!("; partition {number} of topic {topic} is written {topic}:{number}")
         }
         _ => String::new(),
-    };
-    format!(
-        "topic {name} does not exist{as_partition}; {} shows the existing topics",
-        suggest!("topics list")
-    )
+    }
 }
 
 /// Explains that an open transaction ends a read at `offset`.
