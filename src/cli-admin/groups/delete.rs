@@ -121,7 +121,7 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 }
             }
             if let Some((view, committed)) = before {
-                print_undo(&view, committed.iter(), &args.connection, output);
+                print_undo(&view, committed.iter(), output);
             }
         }
         Ok(Exit::failed_if(failed))
@@ -141,7 +141,6 @@ async fn committed_of(
 fn print_undo<'a>(
     view: &'a GroupView,
     deleted: impl Iterator<Item = (&'a TopicPartition, &'a Committed)>,
-    connection: &Connection,
     output: &mut Output,
 ) {
     let offsets =
@@ -211,7 +210,7 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
         }
         let deleted =
             selected.iter().filter(|(partition, _)| outcomes.get(*partition) == Some(&ErrorCode::None));
-        print_undo(&view, deleted, &args.connection, output);
+        print_undo(&view, deleted, output);
         Ok(Exit::failed_if(failed))
     })
 }

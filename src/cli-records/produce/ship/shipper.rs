@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
-use anyhow::{anyhow, bail};
+use anyhow::anyhow;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{WhenClosed, warn_directly};
 use klamm_client::denial::is_denial;
