@@ -4,8 +4,8 @@ use std::io::{self, Write as _};
 use std::process::{Command as Process, Stdio};
 
 use anyhow::{Context as _, anyhow};
-use clap::Command;
 use clap::builder::Resettable;
+use clap::{Arg, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 use klamm_cli_base::exit::{Exit, usage};
@@ -46,7 +46,8 @@ pub fn print_page(args: &ManArgs, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let instead = || match name.as_str() {
         SETTINGS => {
-            "cannot display the page with man; 'klamm configs get broker:1 --all' lists the keys".to_owned()
+            "cannot display the page with man; 'klamm configs get broker:ID --all -d DIR' lists the keys"
+                .to_owned()
         }
         name => format!("cannot display the page with man; 'klamm {name} --help' has the same content"),
     };
@@ -86,7 +87,15 @@ fn page(command: &Command) -> io::Result<Vec<u8>> {
     let (notes, examples) = after.split_once("Examples:\n").unwrap_or((&after, ""));
     let mut page = Vec::new();
     // clap_mangen leaves out the descriptions that `-h` does not show.
-    let command = command.clone().mut_args(|arg| arg.hide_short_help(false));
+    let mut command = command.clone().mut_args(|arg| arg.hide_short_help(false));
+    // Flags without a heading come first, where these two would hide the main ones.
+    let is_minor = |arg: &Arg| ["time_zone", "help"].contains(&arg.get_id().as_str());
+    let has_place = |arg: &Arg| arg.is_positional() || arg.is_hide_set() || arg.get_help_heading().is_some();
+    if command.get_opts().any(is_minor) && command.get_arguments().all(|arg| has_place(arg) || is_minor(arg))
+    {
+        command =
+            command.mut_args(|arg| if is_minor(&arg) { arg.help_heading("Other options") } else { arg });
+    }
     Man::new(command.after_help(Resettable::Reset)).render(&mut page)?;
     let mut behind = Roff::new();
     if !notes.is_empty() {

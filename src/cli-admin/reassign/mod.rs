@@ -22,6 +22,10 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 
 /// Move partitions between brokers: plan, run, watch, cancel.
+///
+/// Use it to fill a new broker, to empty one before it is removed, or to change a topic's number of replicas. 'plan' prints an
+/// assignment in the JSON of kafka-reassign-partitions, and changes nothing. 'run' starts the moves and waits for them. Clients
+/// keep reading and writing meanwhile, and an old replica is removed only after the new ones have caught up.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:

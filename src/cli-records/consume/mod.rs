@@ -35,6 +35,13 @@ use crate::read::topics;
 const POSITION_HEADING: &str = "Position";
 
 /// Consume records from topics and print them.
+///
+/// Prints the value of each committed record on a line, from the beginning of each topic, and then waits for more unless -e is
+/// given. It reads from a cluster, from a log directory or a backup with -d, or from segment files. Each partition is printed in
+/// the order of its log.
+///
+/// Flags select records by offset, time, text or a jq condition, and print them as JSON, as CSV or in a format of your own.
+/// Reading removes nothing. With a group (-g) or a cursor file (--cursor), the next run continues after the last printed record.
 #[derive(Debug, clap::Args)]
 #[command(
     override_usage = "klamm consume [OPTIONS] <TOPICS>...",
@@ -47,7 +54,8 @@ const POSITION_HEADING: &str = "Position";
     after_help = "\
 Formats (-f): %s or %v value, %k key, %h headers (%h{…} formats each one with %k and %v), %t topic, %p partition,
 %o offset, %T timestamp, %S %K %H value length, key length and header count, %e %x %y leader epoch, producer id and
-producer epoch, %i record number. JSON fields and encodings go in braces: %s{.price} %k{hex} %s{base64} %v{json}
+producer epoch, %i record number, %L headers in the form of Kafka's console consumer. %N{TEXT} makes null print as TEXT.
+JSON fields and encodings go in braces: %s{.price} %k{hex} %s{base64} %v{json}
 %T{rfc3339} %T{strftime[%F]} %K{big32} %o{hex16}
 
 For --since and --until, TIME is local, as in 'klamm tail'. For -o, TIME is a date (2026-01-01, 20260101), a time today (09:30, 18:00:05) or both (2026-01-01T09:30), in UTC unless an offset
@@ -283,6 +291,7 @@ fn read_options(args: &Args, now_ms: i64, output: &mut Output) -> anyhow::Result
     let times = args.times.parse(output)?;
     let range = match offset.as_ref().map_or(&*args.offset, std::slice::from_ref) {
         [] => Range::beginning_at(times.start()),
+        [format] if format == "json" => return Err(usage("'-o' is the offset here; '--json' prints JSON")),
         given => Range::parse_all(given, now_ms).map_err(|error| usage(format!("'--offset': {error}")))?,
     };
     if !args.offset.is_empty() && range.time().is_some_and(|start_ms| start_ms > now_ms) {
