@@ -107,6 +107,7 @@ impl Shell {
         let code = self.codes.recv_timeout(PATIENCE).ok().map(|code| code.parse().unwrap());
         let output =
             Output { code: code.unwrap_or(-1), stdout: self.read("stdout"), stderr: self.read("stderr") };
+        crate::support::suggestions::assert_valid(&output.stderr);
         self.messages += &output.stderr;
         match code {
             Some(_) => Ok(output),

@@ -4,4 +4,5 @@ mod docs;
 mod help;
 mod installing;
 mod manual;
+mod suggestions;
 mod tidy;

@@ -88,9 +88,9 @@ const TABLES: &[&str] = &["config/table.rs", "protocol/errors.rs", "protocol/mes
 const LINES_MAX: usize = 700;
 const FUNCTION_LINES_MAX: usize = 70;
 
-struct Source {
+pub(super) struct Source {
     /// Path below `src/`, with `/`.
-    path: String,
+    pub(super) path: String,
     text: String,
 }
 
@@ -100,7 +100,7 @@ impl Source {
     }
 
     /// The numbered lines, without comments and without the items that are under `#[cfg(test)]`.
-    fn code(&self) -> Vec<(usize, &str)> {
+    pub(super) fn code(&self) -> Vec<(usize, &str)> {
         let mut code = Vec::new();
         let mut lines = (1..).zip(self.text.lines()).peekable();
         while let Some((number, line)) = lines.next() {
@@ -132,7 +132,7 @@ fn ends_item(line: &str) -> bool {
     !line.trim_start().starts_with("//") && line.ends_with(['}', ';', ','])
 }
 
-fn sources() -> Vec<Source> {
+pub(super) fn sources() -> Vec<Source> {
     sources_below("src")
 }
 
@@ -157,7 +157,7 @@ fn sources_below(directory: &str) -> Vec<Source> {
     found
 }
 
-fn report(findings: &[String]) {
+pub(super) fn report(findings: &[String]) {
     assert!(findings.is_empty(), "{} finding(s):\n{}", findings.len(), findings.join("\n"));
 }
 

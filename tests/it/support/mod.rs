@@ -11,6 +11,8 @@ pub mod random;
 pub mod random_message;
 mod server;
 pub mod stored;
+pub mod suggestions;
+pub mod tree;
 mod wait;
 
 pub use process::{

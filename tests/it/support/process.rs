@@ -5,7 +5,7 @@ use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::fd::AsFd as _;
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Output, Stdio};
+use std::process::{Child, ChildStdout, Command, ExitStatus, Output, Stdio};
 use std::sync::{Arc, Once};
 
 use nix::poll::{PollFd, PollFlags, poll};
@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 use tempfile::NamedTempFile;
 
+use super::suggestions::assert_valid;
 use super::wait::{Deadline, eventually_blocking};
 
 /// The binary under test.
@@ -66,6 +67,15 @@ pub struct CommandOutput {
 }
 
 impl CommandOutput {
+    fn new(status: ExitStatus, out: String, err: String) -> Self {
+        assert_valid(&err);
+        // `check` and `verify` print their remedies as data. Manual pages and scripts have escapes of their own.
+        if !status.success() && !out.starts_with('{') {
+            assert_valid(&out);
+        }
+        Self { code: status.code(), signal: status.signal(), out, err }
+    }
+
     /// Asserts exit code 0, and returns stdout.
     #[track_caller]
     pub fn succeeded(&self) -> String {
@@ -90,7 +100,7 @@ impl CommandOutput {
 impl From<Output> for CommandOutput {
     fn from(Output { status, stdout, stderr }: Output) -> Self {
         let text = |bytes| String::from_utf8(bytes).unwrap();
-        Self { code: status.code(), signal: status.signal(), out: text(stdout), err: text(stderr) }
+        Self::new(status, text(stdout), text(stderr))
     }
 }
 
@@ -208,6 +218,7 @@ impl Process {
             let lines = log.split_inclusive('\n').filter_map(|line| line.strip_suffix('\n'));
             let (index, line) = lines.enumerate().skip(*seen).find(|(_, line)| line.contains(words))?;
             *seen = index + 1;
+            assert_valid(line);
             Some(line.to_owned())
         })
     }
@@ -262,7 +273,7 @@ impl Process {
         let status = self.child.wait().unwrap();
         drop(input);
         let out = String::from_utf8_lossy(&out).into_owned();
-        CommandOutput { code: status.code(), signal: status.signal(), out, err: self.log() }
+        CommandOutput::new(status, out, self.log())
     }
 }
 

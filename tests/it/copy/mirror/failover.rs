@@ -80,6 +80,8 @@ fn failing_back_saves_what_only_the_old_source_has() {
     // The roles are swapped once more, and nothing has to be cut.
     mirror(&standby, &main, "promote --execute").succeeded();
     produce(&main, "t", "d");
+    mirror(&main, &standby, &format!("{fail_back} --dry-run")).succeeded();
+    assert_eq!(records(&standby, "t"), "0=a 1=b 2=c");
     mirror(&main, &standby, &fail_back).succeeded();
     assert_eq!(records(&standby, "t"), "0=a 1=b 2=c 3=d");
     assert_eq!(saved(dir.path(), "t"), "1=stranded");

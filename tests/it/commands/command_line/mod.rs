@@ -1,5 +1,11 @@
 //! How every command behaves in a pipe and at a terminal: closed readers, signals, unreachable brokers.
 
+mod closed_stdout;
+mod durations;
+mod previews;
+mod shell;
+mod suggestions;
+
 use std::io::Read;
 use std::net::TcpListener;
 use std::path::Path;
@@ -12,21 +18,7 @@ use crate::support::{NO_CLIENT_TIMEOUTS, Process, Server, klamm, run};
 
 /// A log with records.
 const FIRST_SEGMENT: &[u8] =
-    include_bytes!("../../../testdata/kafka/clean/segments-0/00000000000000000000.log");
-
-#[test]
-fn a_reader_that_goes_away_ends_a_command_quietly() {
-    let (reader, writer) = std::io::pipe().unwrap();
-    drop(reader);
-    let child = klamm()
-        .args(["topics", "list", "-d", "testdata/kafka/clean"])
-        .stdout(writer)
-        .stderr(Stdio::piped())
-        .spawn()
-        .unwrap();
-    let ended = child.wait_with_output().unwrap();
-    assert_eq!((ended.status.code(), String::from_utf8(ended.stderr).unwrap()), (Some(0), String::new()));
-}
+    include_bytes!("../../../../testdata/kafka/clean/segments-0/00000000000000000000.log");
 
 #[test]
 fn a_full_disk_behind_stdout_is_a_failure() {
