@@ -637,7 +637,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__acls__subcmd__revoke)
-            opts="-b -d -F -X -h --host --denials --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --host --denials --execute --dry-run --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1531,7 +1531,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__elect__subcmd__leaders)
-            opts="-b -F -X -h --unclean --execute --json --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --unclean --execute --dry-run --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1725,7 +1725,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__remove__subcmd__voter)
-            opts="-b -F -X -h --directory --execute --json --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --directory --execute --dry-run --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1767,7 +1767,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__set__subcmd__feature)
-            opts="-b -F -X -h --downgrade --unsafe-downgrade --execute --json --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --downgrade --unsafe-downgrade --execute --dry-run --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1805,7 +1805,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__unregister)
-            opts="-b -F -X -h --execute --json --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --execute --dry-run --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -1955,12 +1955,16 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__configs__subcmd__set)
-            opts="-b -d -F -X -h --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --unset --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
+                --unset)
+                    COMPREPLY=()
+                    return 0
+                    ;;
                 --bootstrap)
                     COMPREPLY=()
                     return 0
@@ -2001,7 +2005,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__configs__subcmd__unset)
-            opts="-b -d -F -X -h --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2363,7 +2367,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-d -f -R -h --files --dir --json --raw --summary --batches --format --hex --whole --next-intact --position --from --to --where --time-zone --raw-input --parse --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -f -o -R -h --files --dir --json --raw --summary --batches --format --hex --whole --next-intact --position --from --to --offset --since --until --where --time-zone --raw-input --parse --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2398,6 +2402,22 @@ _klamm() {
                     return 0
                     ;;
                 --to)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --offset)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                -o)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --since)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --until)
                     COMPREPLY=()
                     return 0
                     ;;
@@ -2445,7 +2465,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__erase)
-            opts="-p -o -R -c -d -F -X -h --partitions --record --offset --time-zone --since --until --key --key-encoding --grep --where --raw-input --parse --tail --count --trimmed --execute --values --json --dir --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --command-config --help"
+            opts="-p -o -R -c -d -F -X -h --partitions --record --offset --time-zone --since --until --key --key-encoding --grep --where --raw-input --parse --fixed-strings --tail --count --trimmed --execute --dry-run --values --json --dir --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2679,7 +2699,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__groups__subcmd__delete)
-            opts="-b -d -F -X -h --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --execute --dry-run --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2725,7 +2745,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__groups__subcmd__delete__subcmd__offsets)
-            opts="-b -d -F -X -h --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --execute --dry-run --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3025,7 +3045,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__groups__subcmd__reset)
-            opts="-b -d -F -X -h --all-topics --share --to --shift-by --from-file --execute --json --csv --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --all-topics --share --to --shift-by --from-file --execute --dry-run --json --csv --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3269,7 +3289,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__mirror__subcmd__promote)
-            opts="-b -F -X -h --exclude --force --wait --save-to --execute --json --from --from-config --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --exclude --force --wait --save-to --execute --dry-run --json --from --from-config --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3327,7 +3347,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__mirror__subcmd__run)
-            opts="-r -b -F -X -h --exclude --once --interval --replication-factor --cut --fail-back --execute --save-to --metrics --acls --no-acls --throttle --json --from-config --bootstrap --timeout --command-config --from --help"
+            opts="-r -b -F -X -h --exclude --once --interval --replication-factor --cut --fail-back --execute --dry-run --save-to --metrics --acls --no-acls --throttle --json --from-config --bootstrap --timeout --command-config --from --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3523,7 +3543,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__offsets__subcmd__trim)
-            opts="-b -d -F -X -h --until --execute --json --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --until --execute --dry-run --json --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3973,7 +3993,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__quotas__subcmd__set)
-            opts="-b -d -F -X -h --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4019,7 +4039,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__quotas__subcmd__unset)
-            opts="-b -d -F -X -h --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4079,7 +4099,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__reassign__subcmd__cancel)
-            opts="-b -F -X -h --all --execute --preserve-throttles --json --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --all --execute --dry-run --if-moving --preserve-throttles --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4117,7 +4137,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__reassign__subcmd__plan)
-            opts="-r -q -b -F -X -h --replication-factor --decommission --brokers --balance --ignore-racks --quiet --bootstrap --timeout --command-config --help"
+            opts="-r -q -b -F -X -h --replication-factor --decommission --brokers --balance --ignore-racks --quiet --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4325,7 +4345,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__restore)
-            opts="-r -c -b -d -F -X -h --exclude --until --earlier-offsets --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --throttle --json --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-r -c -b -d -F -X -h --exclude --until --earlier-offsets --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --dry-run --throttle --json --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4925,7 +4945,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__tier__subcmd__delete)
-            opts="-h --execute --json --help"
+            opts="-h --execute --dry-run --json --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4953,7 +4973,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__tier__subcmd__unlock)
-            opts="-h --execute --help"
+            opts="-h --execute --dry-run --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5035,7 +5055,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__alter)
-            opts="-e -p -b -d -F -X -h --regex --internal --partitions --replica-assignment --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-e -p -b -d -F -X -h --regex --internal --partitions --replica-assignment --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5101,7 +5121,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__create)
-            opts="-p -r -b -d -F -X -h --partitions --replication-factor --replica-assignment --config --if-not-exists --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-p -r -b -d -F -X -h --partitions --replication-factor --replica-assignment --config --if-not-exists --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5171,7 +5191,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__delete)
-            opts="-e -b -d -F -X -h --regex --internal --execute --if-exists --json --bootstrap --dir --timeout --command-config --help"
+            opts="-e -b -d -F -X -h --regex --internal --execute --dry-run --if-exists --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5347,7 +5367,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__abort)
-            opts="-b -d -F -X -h --execute --force --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --execute --dry-run --force --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5601,7 +5621,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__transactions__subcmd__terminate)
-            opts="-b -d -F -X -h --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --execute --dry-run --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5723,7 +5743,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__users__subcmd__delete)
-            opts="-b -d -F -X -h --execute --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --execute --dry-run --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

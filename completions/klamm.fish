@@ -134,7 +134,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decimal-comma -d
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l no-quotes -d 'With --csv, read quotes as text. Many tab-separated files have no quoting'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json-array -d 'Send each element of a JSON array'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decompress -d 'Decompress gzip and zstd input. Uncompressed input is read as it is'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -s Z -l null -d 'Treat an empty key or value as null'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -s Z -l null -d 'Treat an empty key or value as null. A record with a key and a null value is a tombstone'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l resume -d 'Send what the files have gained since the last run. Each line arrives once, also through rotation and kills. A FILE may be a pattern in quotes'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l follow -d 'Like --resume, and keep sending. New files that match a pattern are sent too'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l start-over -d 'Forget the positions in these files. They are then sent from their beginnings, as in a first run'
@@ -152,7 +152,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -s o -l offset -d '
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l tail -d 'Start with the last N records. They are those of all partitions together, in timestamp order' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default, and ! selects the records that do not match. If repeated, all patterns must match' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l context -d 'Also print N records around each match (-B, -A). They are from the same partition, and within the selected times and offsets. A terminal shows > before a match and -- between groups, and --json has the fields match and group_start' -r
@@ -214,7 +214,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -s n -l lines -d 'Star
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default, and ! selects the records that do not match. If repeated, all patterns must match' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s C -l context -d 'Also print N records around each match (-B, -A). They are from the same partition, and within the selected times and offsets. A terminal shows > before a match and -- between groups, and --json has the fields match and group_start' -r
@@ -314,7 +314,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand count" -l distinct -d 'Also 
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
-complete -c klamm -n "__fish_klamm_using_subcommand count" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default, and ! selects the records that do not match. If repeated, all patterns must match' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
@@ -378,6 +378,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s f -l format
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l position -d 'Start at the batch, or the damaged range, that contains this byte of the file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l from -d 'Show only records from this offset or time on; a time of day such as @09:30 means today, in UTC' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l to -d 'Show only records before this offset or time' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s o -l offset -d 'Show only this range, as in \'klamm consume\': N, N:M, @TIME, @TIME:@TIME' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l since -d 'Show only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l until -d 'Show only records before this local time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l where -d 'With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see \'klamm consume\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l time-zone -d 'The zone of times that have none, in lines and in flags. It is a name such as Europe/Berlin, an offset such as +01:00, or local. Local times are then printed in it too; jq\'s localtime follows only TZ' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
@@ -434,7 +437,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand erase" -l key -d 'Only the r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l key-encoding -d 'How KEY is written' -r -f -a "text\t''
 hex\t''
 base64\t''"
-complete -c klamm -n "__fish_klamm_using_subcommand erase" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default. If repeated, all patterns must match' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default, and ! selects the records that do not match. If repeated, all patterns must match' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l tail -d 'Only the last N of the records. They are those of all partitions together, in timestamp order' -r
@@ -445,8 +448,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand erase" -l schemas-user -d 'A
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s R -l raw-input -d 'Give jq expressions each value as a string'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l fixed-strings -d 'Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l trimmed -d 'The records that \'klamm offsets trim\' has left in a file. Every other selection includes them'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l execute -d 'Erase the records; without this, only list them'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l values -d 'Also print each record\'s key and value'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l json -d 'Print one JSON object per line. The last one sums up'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
@@ -455,7 +460,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand erase" -l no-schemas -d 'Pri
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l exclude -d 'Leave out these topics, in which * matches any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l interval -d 'When following, sync and copy groups, settings and new topics this often [default: 10s; 5m for a bucket]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -l keep -d 'Delete records that are older than this and that the source has deleted, and topics that it has not had for this long, as in 90d [default: keep everything]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l keep -d 'Delete records that are older than this and that the source has deleted, and topics that it has not had for this long, as in 90d or 6mo [default: keep everything]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l metrics -d 'When following, serve Prometheus metrics at this address, as in :9309' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l fail-above -d 'With --status, exit with 4 if the last complete run is older than this, as in 26h, or if there is none' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r
@@ -471,7 +476,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand backup" -l status -d 'Copy n
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l release -d 'Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l json -d 'Print the report as JSON; when following, one line for each round'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand audit" -l topic -d 'Show only counts for this topic; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand audit" -l topic -d 'Show only counts for this topic or ^pattern; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l consumer -d 'Show only counts of consumers with this name; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l from -d 'Show only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m' -r
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l until -d 'Show only minutes before this time' -r
@@ -505,6 +510,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-groups -d 'Do
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l acls -d 'With TOPIC, also copy the ACLs that apply to these topics, limited to them'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l no-acls -d 'Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l execute -d 'Restore; without this, only show the plan'
+complete -c klamm -n "__fish_klamm_using_subcommand restore" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -l json -d 'Print the report as JSON; when following, one line for each round'
 complete -c klamm -n "__fish_klamm_using_subcommand restore" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and not __fish_seen_subcommand_from run status promote" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -527,11 +533,12 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l cut -d 'Where the source has lost records, as in an unclean election, save them and cut them from the copy'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l fail-back -d 'Turn topics of the target that were mirrored between these clusters into mirrors; what the target has written since the promotion is saved and cut. Implies --cut'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l execute -d 'With --fail-back, proceed even if that cuts records or undoes a promotion of the target; without this, only show the plan then'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l dry-run -d 'With --fail-back, only show the plan, even if it cuts nothing'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l acls -d 'With TOPIC, also copy the ACLs that apply to these topics, limited to them'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l no-acls -d 'Copy neither ACLs nor quotas [default: all of them without TOPIC, none with TOPIC]'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l json -d 'Print the report as JSON; when following, one line for each round'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l exclude -d 'Leave out these topics, in which * matches any text' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l exclude -d 'Leave out these topics: orders, ^pattern, or with * for any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l fail-above -d 'Exit with 4 if a mirror\'s lag exceeds this number of records or this time (30s, 5m), or a topic of the source has no mirror; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l from -d 'The source\'s bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from status" -l from-config -d 'Read the source\'s client properties from a file; -F and -X apply only to the target' -r -F
@@ -553,6 +560,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l force -d 'Promote even if records, topics or group offsets are missing or transactions are open; with --from, first copy what can be read'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l execute -d 'Promote; without this, only show what would be promoted'
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -l json -d 'Print one JSON object for each topic'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from promote" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand tier; and not __fish_seen_subcommand_from list delete unlock" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -562,9 +570,11 @@ complete -c klamm -n "__fish_klamm_using_subcommand tier; and not __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from list" -l json -d 'Print one JSON object per line for each folder: folder, topic, partition, state, start_offset, end_offset, size_bytes'
 complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from delete" -l execute -d 'Delete them; without this, only show what would be deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per line for each folder, as \'klamm tier list\' does'
 complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from unlock" -l execute -d 'Unlock the folders; without this, only count them'
+complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from unlock" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand tier; and __fish_seen_subcommand_from unlock" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -s h -l help -d 'Print help'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and not __fish_seen_subcommand_from list describe create alter delete" -f -a "list" -d 'List topics, one per line'
@@ -606,7 +616,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l if-not-exists -d 'Do not fail if a topic already exists'
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l validate-only -d 'Only validate the request; do not create the topics'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l validate-only -l dry-run -d 'Only validate the request; do not create the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -l json -d 'Print one JSON object per topic'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from create" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
@@ -618,7 +628,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l internal -d 'Include internal topics, such as __consumer_offsets'
-complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l validate-only -d 'Only validate the request; do not add partitions'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l validate-only -l dry-run -d 'Only validate the request; do not add partitions'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -l json -d 'Print one JSON object per topic'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from alter" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s e -l regex -d 'Topics whose whole name matches this regular expression (RE2 syntax)' -r
@@ -629,6 +639,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l internal -d 'Include internal topics, such as __consumer_offsets'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l execute -d 'Delete the topics; without this, only show what would be deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l if-exists -d 'Do not fail if a topic does not exist'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per topic'
 complete -c klamm -n "__fish_klamm_using_subcommand topics; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -644,12 +655,13 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s a -l all -d 'Include keys that have their default value'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -l json -d 'Print one JSON object per line, with synonyms and documentation'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from get" -s h -l help -d 'Print help (see more with \'--help\')'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l unset -d 'Also remove this key, in the same change; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. Commands that read also take s3://BUCKET/PREFIX [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l validate-only -d 'Only validate the change, and count the records that it would delete; do not apply it'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l validate-only -l dry-run -d 'Only validate the change, and count the records that it would delete; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -657,7 +669,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l validate-only -d 'Only validate the change, and count the records that it would delete; do not apply it'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l validate-only -l dry-run -d 'Only validate the change, and count the records that it would delete; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -s h -l help -d 'Print help'
@@ -676,7 +688,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l validate-only -d 'Only validate the change; do not apply it'
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l validate-only -l dry-run -d 'Only validate the change; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -l json -d 'Print one JSON object for each change: entity, quota, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -684,7 +696,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l validate-only -d 'Only validate the change; do not apply it'
+complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l validate-only -l dry-run -d 'Only validate the change; do not apply it'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -l json -d 'Print one JSON object for each change: entity, quota, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and not __fish_seen_subcommand_from get trim" -s h -l help -d 'Print help'
@@ -707,6 +719,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l execute -d 'Delete the records; without this, only show what would be deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand offsets; and __fish_seen_subcommand_from trim" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and not __fish_seen_subcommand_from list describe members lag reset delete delete-offsets export" -s h -l help -d 'Print help'
@@ -743,7 +756,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l all -d 'All groups'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -l json -d 'Print one JSON object per member'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from members" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l topic -d 'Only these topics and partitions; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l topic -d 'Only these topics and partitions, or a ^pattern; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l fail-above -d 'Exit with 4 if a group\'s lag exceeds this number of records or this time (30s, 5m), or is unknown; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -l watch -d 'Repeat until interrupted or until the lag exceeds --fail-above' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from lag" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -766,6 +779,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l all-topics -d 'All partitions for which the group has committed offsets'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l share -d 'If the group does not exist, create it as a share group, for \'klamm work\''
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l execute -d 'Commit the offsets; without this, only show what would change'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -l csv -d 'Print Kafka\'s CSV format: topic,partition,offset'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from reset" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -775,6 +789,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l execute -d 'Delete the groups; without this, only show what would be deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -783,9 +798,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l execute -d 'Delete the offsets; without this, only show what would be deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -l json -d 'Print one JSON object per line'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from delete-offsets" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l topic -d 'Only these topics and partitions; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l topic -d 'Only these topics and partitions, or a ^pattern; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. Commands that read also take s3://BUCKET/PREFIX [env: KLAMM_DIR]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
@@ -796,8 +812,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subc
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -l json -d 'No effect: JSON is the default'
 complete -c klamm -n "__fish_klamm_using_subcommand groups; and __fish_seen_subcommand_from export" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l listen -d 'Serve the metrics over HTTP until stopped, instead of printing them; without a host, listen on all addresses' -r
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l topics -d 'Only topics whose name matches this pattern' -r
-complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l exclude-topics -d 'Exclude topics whose name matches this pattern' -r
+complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l topics -d 'Only topics whose name matches this pattern, or partitions: orders:0,2-4' -r
+complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l exclude-topics -d 'Exclude topics whose name matches this pattern, or partitions: orders:0,2-4' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l groups -d 'Only groups whose name matches this pattern' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l exclude-groups -d 'Exclude groups whose name matches this pattern' -r
 complete -c klamm -n "__fish_klamm_using_subcommand metrics" -l topic-config -d 'Also export this configuration key for each topic; may be repeated' -r
@@ -845,6 +861,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l execute -d 'Abort the transactions; without this, only show what would be aborted'
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -l json -d 'Print one JSON object per line, with the fields of \'klamm transactions describe\''
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from terminate" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from find-hanging" -l broker -d 'Check only the replicas on this broker, using its own producer state' -r
@@ -862,6 +879,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l execute -d 'Abort the transactions; without this, only show what would be aborted'
+complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l force -d 'Abort even if the coordinator still tracks the transaction; it can then no longer complete it in this partition'
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -l json -d 'Print one JSON object per line, with the fields of \'klamm transactions producers\''
 complete -c klamm -n "__fish_klamm_using_subcommand transactions; and __fish_seen_subcommand_from abort" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -973,6 +991,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subco
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l execute -d 'Delete the users; without this, only show what would be deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -l json -d 'Print one JSON object per line: user, deleted'
 complete -c klamm -n "__fish_klamm_using_subcommand users; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and not __fish_seen_subcommand_from list allow deny revoke can of" -s h -l help -d 'Print help'
@@ -1013,6 +1032,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcom
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l denials -d 'Also remove deny ACLs'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l execute -d 'Remove all matching ACLs, even if the principal, operations or resources are omitted'
+complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l dry-run -d 'Only show the matching ACLs, even if the principal, operations and resources are all given'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -l json -d 'Print one JSON object per line: resource_type, resource_name, pattern_type, principal, permission, operation, host, removed'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from revoke" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand acls; and __fish_seen_subcommand_from can" -l host -d 'Client address [default: an address that no ACL names]' -r
@@ -1049,7 +1069,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l no-wait -d 'Do not wait until the moves are complete'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -l json -d 'Print one JSON object for each partition: topic, partition, broker, directory, moved'
 complete -c klamm -n "__fish_klamm_using_subcommand log-dirs; and __fish_seen_subcommand_from move" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and not __fish_seen_subcommand_from plan run status cancel" -s h -l help -d 'Print help'
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and not __fish_seen_subcommand_from plan run status cancel" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and not __fish_seen_subcommand_from plan run status cancel" -f -a "plan" -d 'Generate a reassignment plan that copies as little data as possible'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and not __fish_seen_subcommand_from plan run status cancel" -f -a "run" -d 'Reassign partitions to other brokers, and wait for completion'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and not __fish_seen_subcommand_from plan run status cancel" -f -a "status" -d 'Show reassignments in progress, how much is left to copy, and what they are waiting for'
@@ -1064,6 +1084,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l balance -d 'Also move replicas that could stay, to balance the brokers'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l ignore-racks -d 'Ignore racks'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s q -l quiet -d 'Print only the JSON, and no summary on stderr'
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l json -d 'No effect: the plan is always JSON'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l throttle -d 'Limit reassignment traffic to this many bytes per second on each broker' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l rollback -d 'First save the current assignment to a file, as reassignment JSON that restores it. An existing file is kept if it covers these partitions, and refused otherwise' -r
@@ -1088,6 +1109,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l all -d 'Cancel all reassignments'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l execute -d 'Cancel the reassignments; without this, only show what would be canceled'
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l dry-run -d 'Only show what would be done, as without --execute'
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l if-moving -d 'Do not fail for partitions that are not being reassigned'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l preserve-throttles -d 'Do not remove throttles'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -l json -d 'Print one JSON object per line: topic, partition, replicas, cancelled'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from cancel" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -1144,6 +1167,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l execute -d 'Remove the voter; without this, only show what would change'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -l json -d 'Print one JSON object: node, directory, voter'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from remove-voter" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from features" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -1159,6 +1183,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l downgrade -d 'Allow downgrades'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l unsafe-downgrade -d 'Allow downgrades that lose metadata'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l execute -d 'Apply the change; without this, the controller only validates it'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -l json -d 'Print one JSON object per line: feature, level, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from set-feature" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -1167,6 +1192,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l unclean -d 'Elect an out-of-sync replica if a partition has no leader; acknowledged records may be lost'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l execute -d 'Run the election; required only with --unclean, which may lose records'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l json -d 'Print one JSON object per line for each partition whose leader changed: topic, partition, elected'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -1174,6 +1200,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l execute -d 'Unregister the broker; without this, only show what would change'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l json -d 'Print one JSON object: broker, replicas, unregistered'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s i -l interval -d 'Refresh interval' -r
@@ -1184,7 +1211,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand top" -s F -l command-config 
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand top" -l json -d 'Print one JSON object per refresh, until interrupted or -c is reached'
 complete -c klamm -n "__fish_klamm_using_subcommand top" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand check" -l topic -d 'Also check a topic: its leaders, and your permission to read or write it; may be repeated' -r
+complete -c klamm -n "__fish_klamm_using_subcommand check" -l topic -d 'Also check a topic: its leaders, and your permission to read or write it; may be repeated, or be a pattern that begins with ^' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l group -d 'Also check a consumer group; the topics must then be readable' -r
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l replace -d 'Check whether the node with this server.properties can be replaced now' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand check" -l with -d 'The program that replaces the node' -r -f -a "klamm\t''
