@@ -2,6 +2,7 @@
 //! whether a node can be replaced.
 
 mod connect;
+mod outages;
 mod replace;
 mod report;
 mod resources;
@@ -11,7 +12,8 @@ use std::path::{Path, PathBuf};
 use klamm_cli_base::args::{Connection, Target, parse_property};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
-use klamm_client::Bootstrap;
+use klamm_client::{Bootstrap, ClusterMetadata};
+use klamm_protocol::messages::metadata_request::MetadataRequest;
 
 pub use self::replace::NodeReview;
 use self::replace::{Replacement, Successor};
@@ -22,7 +24,7 @@ use self::report::Report;
 ///
 /// The steps are those of a client: name resolution, TCP connection, TLS handshake and SASL authentication, then a
 /// connection to each broker's advertised address. Exit 4 if a step fails; its line gives the reason, and the next line
-/// a remedy.
+/// a remedy. A fenced broker or an offline partition gets a warning, which does not change the exit code.
 ///
 /// With --replace, it lists every obstacle to stopping a node now and starting klamm on its directories: in its
 /// settings, key stores and logs, and in the running cluster. Run it on the node's machine, as the broker's user and with
@@ -36,8 +38,8 @@ Examples:
   klamm check --replace /etc/kafka/server.properties -b kafka1:9092
   klamm check --replace /etc/kafka/server.properties --with kafka -b kafka1:9092")]
 pub struct Args {
-    /// Also check a topic: its leaders, and your permission to read or write it; may be repeated
-    #[arg(long, value_name = "TOPIC")]
+    /// Also check a topic: its leaders, and your permission to read or write it; may be repeated, or be a pattern that begins with ^
+    #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
     topic: Vec<String>,
 
     /// Also check a consumer group; the topics must then be readable
@@ -100,12 +102,21 @@ pub fn run(
         let connections = arrivals.iter().map(|it| &it.connection).chain(reached.values());
         connect::check_agreement(&Vec::from_iter(connections), &home.metadata, &options, &mut report).await?;
         let who = options.login.as_ref().and_then(|login| login.user());
-        for topic in &args.topic {
-            resources::topic(&home.connection, topic, args.group.is_some(), who, &reached, &mut report)
-                .await?;
+        let all = home.connection.call(&MetadataRequest { topics: None, ..Default::default() }).await;
+        let all = all.map(|response| ClusterMetadata::new(&response));
+        let names = Vec::from_iter(all.iter().flat_map(|all| all.topics.keys().cloned()));
+        for text in &args.topic {
+            for topic in resources::selected(text, &names, &mut report)? {
+                resources::topic(&home.connection, &topic, args.group.is_some(), who, &reached, &mut report)
+                    .await?;
+            }
         }
         if let Some(group) = &args.group {
             resources::group(&home.connection, group, &reached, &options, &mut report).await?;
+        }
+        match &all {
+            Ok(all) => outages::warnings(&home.connection, all).await.iter().for_each(|it| report.warn(it)),
+            Err(error) => report.warn(&format!("cannot list the topics: {error}")),
         }
         Ok(report.exit())
     })

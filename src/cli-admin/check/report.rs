@@ -80,6 +80,11 @@ impl<'o> Report<'o> {
         Ok(self.output.flush_all()?)
     }
 
+    /// For what is no step, and so goes to stderr.
+    pub(super) fn warn(&mut self, message: &str) {
+        self.output.warn(message);
+    }
+
     pub(super) fn exit(&self) -> Exit {
         if self.has_failed { Exit::Condition } else { Exit::Done }
     }

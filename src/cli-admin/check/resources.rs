@@ -2,9 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use klamm_cli_base::partitions::Partitions;
+use klamm_cli_base::selector::{TopicSelector, resolve};
 use klamm_client::admin::{AuthorizedOperations, describe_topic_at, group_operations_at};
 use klamm_client::denial::grant;
 use klamm_client::{ClientError, ClientOptions, Connection, Retry, TopicMetadata, group_coordinator_at};
+use klamm_directory::suggestions::partition_hint;
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
 use klamm_types::{BrokerId, plural, suggest};
@@ -12,22 +15,43 @@ use klamm_types::{BrokerId, plural, suggest};
 use super::connect::ReachableBrokers;
 use super::report::{Finding, Report};
 
+/// What one `--topic` selects. It is a failed step if that is nothing.
+pub(super) fn selected(
+    text: &str,
+    existing: &[String],
+    report: &mut Report<'_>,
+) -> anyhow::Result<Vec<Partitions>> {
+    let selector = text.parse::<TopicSelector>().map_err(anyhow::Error::msg);
+    selector.and_then(|selector| resolve(&[selector], existing)).or_else(|error| {
+        report.add(&Finding::failed(format!("topic {text}"), error.to_string(), None))?;
+        Ok(Vec::new())
+    })
+}
+
 /// Checks a topic for the user `who`. If the client `consumes` it needs read permission; otherwise write permission is
 /// enough.
 pub(super) async fn topic(
     home: &Connection,
-    name: &str,
+    selected: &Partitions,
     consumes: bool,
     who: Option<&str>,
     reached: &ReachableBrokers,
     report: &mut Report<'_>,
 ) -> anyhow::Result<()> {
+    let name = selected.topic.as_str();
     let step = format!("topic {name}");
-    let topic = match describe_topic_at(home, name).await {
+    let mut topic = match describe_topic_at(home, name).await {
         Ok(Some(topic)) => topic,
         Ok(None) => return report.add(&Finding::failed(step, "missing from the broker's response", None)),
         Err(error) => return report.add(&Finding::failed(step, error.to_string(), None)),
     };
+    let numbers = Vec::from_iter(topic.metadata.partitions.iter().map(|it| it.partition));
+    if topic.metadata.error == ErrorCode::None
+        && let Some(missing) = selected.missing_among(&numbers)
+    {
+        return report.add(&Finding::failed(step, missing, None));
+    }
+    topic.metadata.partitions.retain(|it| selected.names(name, it.partition));
     report.add(&evaluate_leaders(name, who, &topic.metadata, &reached.keys().copied().collect()))?;
     if topic.metadata.error == ErrorCode::None && topic.operations.is_known() {
         report.add(&evaluate_permissions(name, who, topic.operations, consumes))?;
@@ -46,7 +70,7 @@ fn evaluate_leaders(
         ErrorCode::None => {}
         ErrorCode::UnknownTopicOrPartition => {
             let remedy = format!("{} creates it", suggest!("topics create {}", name));
-            return Finding::failed(step, "it does not exist", Some(remedy));
+            return Finding::failed(step, format!("it does not exist{}", partition_hint(name)), Some(remedy));
         }
         ErrorCode::TopicAuthorizationFailed => {
             let why = "not authorized to describe it; it may or may not exist";

@@ -4,8 +4,9 @@ use std::net::TcpListener;
 
 use klamm_config::STANDARD_AUTHORIZER;
 
+use crate::support::nodes::Nodes;
 use crate::support::ports::closed_port;
-use crate::support::{CommandOutput, NO_CLIENT_TIMEOUTS, Process, Server, klamm, run};
+use crate::support::{CommandOutput, NO_CLIENT_TIMEOUTS, Process, Server, eventually_blocking, klamm, run};
 
 /// Checks `address` with these client properties, and more.
 fn check(address: &str, properties: &[&str], more: &[&str]) -> CommandOutput {
@@ -40,9 +41,26 @@ fn a_cluster_that_works_is_all_ok() {
         assert!(found.iter().all(|step| step["ok"] == true && step["remedy"].is_null()), "{found:?}");
         found.iter().map(|step| step["step"].as_str().unwrap().to_owned()).collect::<Vec<_>>()
     };
+    assert_eq!(check(broker.address(), &[], &[]).err, "");
     assert_eq!(steps(&[]), ["port", "versions", "metadata", "broker 1"]);
     assert_eq!(steps(&["--topic", "t", "--group", "g"])[4..], ["topic t", "rights", "group g"]);
     assert_fails_at(&check(broker.address(), &[], &["--topic", "no"]), "topic", "klamm topics create no");
+}
+
+#[test]
+fn a_fenced_broker_and_an_offline_partition_are_named_without_failing() {
+    let mut nodes = Nodes::start();
+    nodes.output_of(&["topics", "create", "t", "--replica-assignment", "1,3"], "");
+    let address = format!("127.0.0.1:{}", nodes.nodes[0].client);
+    nodes.stop(2).succeeded();
+    eventually_blocking("the outage is named", || {
+        let output = check(&address, &[], &[]);
+        let is_named =
+            output.err.contains("broker 3 is fenced") && output.err.contains("1 offline partition: t:1;");
+        (is_named && output.code == Some(0)).then_some(())
+    });
+    check(&address, &[], &["--topic", "t:0"]).succeeded();
+    assert_fails_at(&check(&address, &[], &["--topic", "^t"]), "topic", "without a leader: 1");
 }
 
 #[test]

@@ -1,0 +1,49 @@
+//! Finds brokers that are down and partitions that are offline. Clients can still connect then, so neither is a failed step.
+
+use std::collections::BTreeSet;
+
+use klamm_client::{ClusterMetadata, Connection};
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_types::{BrokerId, plural, suggest};
+
+/// Further partitions are only counted.
+const NAMED_MAX: usize = 10;
+
+/// `metadata` has all topics.
+pub(super) async fn warnings(home: &Connection, metadata: &ClusterMetadata) -> Vec<String> {
+    let mut down = fenced_brokers(home).await;
+    let mut offline = Vec::new();
+    for topic in metadata.topics.values() {
+        for partition in &topic.partitions {
+            down.extend(partition.replicas.iter().filter(|id| !metadata.brokers.contains_key(id)));
+            if partition.leader.is_none() {
+                offline.push(format!("{}:{}", topic.name, partition.partition));
+            }
+        }
+    }
+    let of_broker =
+        |id| format!("broker {id} is fenced or down; {} lists the brokers", suggest!("cluster nodes"));
+    let mut warnings: Vec<String> = down.iter().map(of_broker).collect();
+    if !offline.is_empty() {
+        let count = plural(offline.len(), "offline partition");
+        let more = if offline.len() > NAMED_MAX { ", …" } else { "" };
+        offline.truncate(NAMED_MAX);
+        let names = offline.join(", ");
+        let describe = suggest!("topics describe --offline");
+        warnings.push(format!("{count}: {names}{more}; {describe} shows the replicas"));
+    }
+    warnings
+}
+
+/// Empty for a cluster before Kafka 4.0, where only its replicas tell of such a broker.
+async fn fenced_brokers(home: &Connection) -> BTreeSet<BrokerId> {
+    let request =
+        DescribeClusterRequest { include_fenced_brokers: true, endpoint_type: 1, ..Default::default() };
+    let Ok(response) = home.call(&request).await else { return BTreeSet::new() };
+    response
+        .brokers
+        .iter()
+        .filter(|broker| broker.is_fenced)
+        .map(|broker| BrokerId(broker.broker_id))
+        .collect()
+}
