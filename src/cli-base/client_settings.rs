@@ -1,7 +1,9 @@
 //! Where client settings come from besides flags: properties files and environment variables.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
+use std::sync::{Mutex, PoisonError};
 
 use klamm_config::properties;
 use klamm_observe::printable;
@@ -55,8 +57,12 @@ impl RegistryProperties {
 }
 
 impl Properties {
+    pub fn has(&self, key: &str) -> bool {
+        self.pairs.iter().any(|(known, _)| known == key)
+    }
+
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
-        let text = text_file::read(path).map_err(|error| printable(&in_one_line(&error)).into_owned())?;
+        let text = text_of(path).map_err(|error| printable(&in_one_line(&error)).into_owned())?;
         let (bootstraps, mut pairs) = properties::parse(&text)
             .map_err(|error| format!("{}: {error}", path.display()))?
             .into_iter()
@@ -66,6 +72,20 @@ impl Properties {
         let path = path.is_file().then(|| path.to_owned());
         Ok(Self { path, bootstrap: bootstrap.transpose()?, pairs, registry })
     }
+}
+
+/// A pipe can be read only once, but a command line with the flags of another tool is parsed twice.
+fn text_of(path: &Path) -> anyhow::Result<String> {
+    static PIPED: Mutex<BTreeMap<PathBuf, String>> = Mutex::new(BTreeMap::new());
+    let mut piped = PIPED.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(text) = piped.get(path) {
+        return Ok(text.clone());
+    }
+    let text = text_file::read(path)?;
+    if !path.is_file() {
+        piped.insert(path.to_owned(), text.clone());
+    }
+    Ok(text)
 }
 
 /// An environment variable; an empty one is treated as unset.
