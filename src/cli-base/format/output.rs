@@ -6,6 +6,9 @@
 //! `%a{compression|timestamp-type|transactional-bit|control-bit}`, `%[ %| %]` log start offset, last stable offset and
 //! high watermark, `%i` record number. Braces select an encoding (`%k{hex}`, `%T{rfc3339}`) or a field of a JSON value
 //! in jq syntax (`%s{.price}`).
+//!
+//! Two more give the output of Kafka's console consumer: `%L{SEPARATOR}` is its list of headers, and `%N{TEXT}` sets what
+//! the format prints for null.
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
@@ -13,6 +16,7 @@ use klamm_query::{Query, QueryError};
 use klamm_record::{HeaderRef, TimestampType};
 
 use super::RecordView;
+use super::escape::unescape;
 use super::highlight::Highlighter;
 use super::terminal::{escape_from, escape_json, escape_text};
 use super::verbs::{NumberForm, Piece, TextForm, pieces};
@@ -40,7 +44,7 @@ impl From<String> for FormatError {
 pub struct OutputFormat {
     steps: Vec<Step>,
     /// Printed for a null key or value.
-    null: &'static [u8],
+    null: Vec<u8>,
     /// Whether control characters in records are escaped.
     is_for_terminal: bool,
     pub(crate) highlighter: Highlighter,
@@ -56,6 +60,8 @@ enum Step {
     Time(TimeForm),
     /// kcat's `name=value,name=value`.
     HeaderList,
+    /// Kafka's `name:value`, with this separator.
+    KafkaHeaderList(Vec<u8>),
     Headers(Vec<HeaderStep>),
     Compression,
     TimestampType,
@@ -109,8 +115,14 @@ impl OutputFormat {
     /// With `show_null`, a null key or value prints as `NULL` instead of nothing. The error names the unknown verb or
     /// encoding.
     pub fn compile(format: &str, show_null: bool) -> Result<Self, String> {
-        let steps = pieces(format)?.into_iter().map(Step::new).collect::<Result<_, _>>()?;
-        Ok(Self::of(steps, show_null))
+        let mut compiled = Self::of(Vec::new(), show_null);
+        for piece in pieces(format)? {
+            match piece {
+                Piece::Verb('N', Some(text)) => compiled.null = unescape(text)?,
+                piece => compiled.steps.push(Step::new(piece)?),
+            }
+        }
+        Ok(compiled)
     }
 
     /// Prints the key and `key_delimiter` if one is given, then the value and `delimiter`.
@@ -130,7 +142,7 @@ impl OutputFormat {
     fn of(steps: Vec<Step>, show_null: bool) -> Self {
         Self {
             steps,
-            null: if show_null { b"NULL" } else { b"" },
+            null: if show_null { b"NULL".to_vec() } else { Vec::new() },
             is_for_terminal: false,
             highlighter: Highlighter::default(),
         }
@@ -158,6 +170,7 @@ impl OutputFormat {
             match step {
                 Step::Literal(literal) => count += count_in(literal),
                 Step::Number(Number::ValueLength, _) => return None,
+                Step::KafkaHeaderList(separator) if count_in(separator) > 0 => return None,
                 Step::Headers(steps) if steps.iter().any(has_delimiter) => return None,
                 _ => {}
             }
@@ -201,6 +214,9 @@ impl OutputFormat {
                 Step::Number(number, form) => form.write(number.of(record, iteration), out)?,
                 Step::Time(form) => form.write(record.timestamp_ms, out)?,
                 Step::HeaderList => self.write_header_list(&record.headers, out)?,
+                Step::KafkaHeaderList(separator) => {
+                    self.write_kafka_header_list(&record.headers, separator, out)?
+                }
                 Step::Headers(steps) => {
                     for header in &record.headers {
                         self.write_header(steps, header, out)?;
@@ -230,7 +246,7 @@ impl OutputFormat {
         let start = out.len();
         match bytes {
             Some(bytes) => form.write(bytes, out)?,
-            None => out.extend_from_slice(self.null),
+            None => out.extend_from_slice(&self.null),
         }
         if self.is_for_terminal {
             escape_from(out, start, if form == TextForm::Json { escape_json } else { escape_text });
@@ -246,6 +262,26 @@ impl OutputFormat {
             self.write_text(Some(header.key), TextForm::Raw, out)?;
             out.push(b'=');
             self.write_text(header.value.or(Some(b"NULL")), TextForm::Raw, out)?;
+        }
+        Ok(())
+    }
+
+    fn write_kafka_header_list(
+        &self,
+        headers: &[HeaderRef<'_>],
+        separator: &[u8],
+        out: &mut Vec<u8>,
+    ) -> Result<(), String> {
+        if headers.is_empty() {
+            out.extend_from_slice(b"NO_HEADERS");
+        }
+        for (index, header) in headers.iter().enumerate() {
+            if index > 0 {
+                out.extend_from_slice(separator);
+            }
+            self.write_text(Some(header.key), TextForm::Raw, out)?;
+            out.push(b':');
+            self.write_text(header.value, TextForm::Raw, out)?;
         }
         Ok(())
     }
@@ -288,6 +324,7 @@ impl Step {
                 None => Number::Timestamp,
             },
             'h' => return Self::headers(argument),
+            'L' => return unescape(argument.unwrap_or(",")).map(Self::KafkaHeaderList),
             'a' => return attribute(argument),
             'R' => return Ok(Self::Number(Number::ValueLength, number_form(verb, argument, "big32")?)),
             verb => Number::from_verb(verb).ok_or_else(|| format!("unknown format verb %{verb}"))?,
