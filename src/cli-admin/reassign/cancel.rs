@@ -38,6 +38,10 @@ pub(super) struct Args {
     #[command(flatten)]
     _dry_run: DryRun,
 
+    /// Do not fail for partitions that are not being reassigned
+    #[arg(long)]
+    if_moving: bool,
+
     /// Do not remove throttles
     #[arg(long)]
     preserve_throttles: bool,
@@ -62,7 +66,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         };
         let mut failed = false;
         for requested in &args.partitions {
-            if !in_progress.keys().any(|partition| is_selected(partition, requested)) {
+            if !args.if_moving && !in_progress.keys().any(|partition| is_selected(partition, requested)) {
                 failed = true;
                 output.error(format_args!(
                     "none of the specified partitions of topic {} is being reassigned",
@@ -76,6 +80,8 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         if in_progress.is_empty() {
             if args.all {
                 output.info("nothing is being reassigned");
+            } else if args.if_moving {
+                output.info("none of these partitions is being reassigned");
             }
             return Ok(Exit::failed_if(failed));
         }
