@@ -49,7 +49,7 @@ pub(super) fn check_all(
     let stdin = args.files.is_empty().then(|| PathBuf::from("-"));
     let mut inputs = Vec::new();
     for path in args.files.iter().chain(&stdin) {
-        let source = Source::open(path).map_err(|error| with_order_hint(error, topic))?;
+        let source = Source::open(path).map_err(|error| with_hint(error, topic, path))?;
         if let (Some(file), Some(_)) = (topic, &stdin)
             && file.contains('.')
             && Path::new(file).is_file()
@@ -77,6 +77,19 @@ fn check_head(source: &Source, syntax: &Syntax, decompresses: bool) -> anyhow::R
     }
     let is_decoded = syntax.structure.is_some() && ByteOrderMark::of(&head).is_some();
     if syntax.splitter.reads_text() && !is_decoded { reject_utf16(&source.name, &head) } else { Ok(()) }
+}
+
+/// A missing `path` that does not look like one was probably meant as the record.
+fn with_hint(error: anyhow::Error, topic: Option<&str>, path: &Path) -> anyhow::Error {
+    let text = path.to_string_lossy();
+    let is_like_a_value = text.starts_with('{') || !text.contains(['.', '/']);
+    if is_like_a_value && !path.exists() && !topic.is_some_and(|topic| Path::new(topic).is_file()) {
+        return anyhow!(
+            "{}; the arguments after the topic are files, and values are read from standard input",
+            in_one_line(&error)
+        );
+    }
+    with_order_hint(error, topic)
 }
 
 /// For a file that cannot be opened.
