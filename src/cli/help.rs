@@ -101,7 +101,7 @@ pub(crate) fn with_overview(tree: Command, is_short: bool) -> Command {
 }
 
 /// The lines below `Examples:` in the help of a command.
-fn examples(command: &Command) -> String {
+pub(crate) fn examples(command: &Command) -> String {
     let after = command.get_after_help().map(ToString::to_string).unwrap_or_default();
     after.split_once("Examples:\n").map_or("", |(_, examples)| examples).to_owned()
 }
@@ -183,13 +183,13 @@ fn entry(arg: &Arg) -> String {
     )
 }
 
-fn first_sentence(help: &str) -> &str {
+pub(crate) fn first_sentence(help: &str) -> &str {
     let ends = [". ", "; ", " [default", " [env"].into_iter().filter_map(|end| help.find(end));
     help[..ends.min().unwrap_or(help.len())].trim_end_matches('.')
 }
 
 /// Lines that begin with `start`, and then with `indent` spaces.
-fn wrap(start: &str, text: &str, indent: usize) -> String {
+pub(crate) fn wrap(start: &str, text: &str, indent: usize) -> String {
     let mut lines = String::new();
     let mut line = start.to_owned();
     for word in text.split_whitespace() {

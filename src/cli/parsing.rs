@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::error::{ContextKind, ContextValue, ErrorKind};
+use clap::error::{ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory};
 use klamm_cli_base::UNOPTIMIZED;
 use klamm_cli_base::exit::Exit;
@@ -12,9 +12,18 @@ use klamm_observe::printable;
 
 use crate::{Cli, command, flag_aliases, help, scripts};
 
+/// Parses a command line of klamm, of one of Kafka's scripts, or of kcat.
+pub(crate) fn parse(args: Vec<OsString>, output: &mut Output) -> Result<ArgMatches, clap::Error> {
+    let typed = args.clone();
+    let matches = parse_with_aliases(&scripts::expand_script_name(args))?;
+    for warning in scripts::differences::warnings(&typed, &matches) {
+        output.warn(warning);
+    }
+    Ok(matches)
+}
+
 /// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.
-pub(crate) fn parse(args: Vec<OsString>, _output: &mut Output) -> Result<ArgMatches, clap::Error> {
-    let line = &scripts::expand_script_name(args);
+fn parse_with_aliases(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
     let error = match attempt(Cli::command(), line) {
         Ok(matches) => return Ok(matches),
         Err(error) => error,
@@ -30,8 +39,10 @@ pub(crate) fn parse(args: Vec<OsString>, _output: &mut Output) -> Result<ArgMatc
     let translated = flag_aliases::translate(&tree, line)?;
     let line = translated.as_deref().unwrap_or(line);
     attempt(tree, line).map_err(|error| match error.kind() {
-        ErrorKind::DisplayHelp => help_for(line).unwrap_or(error),
-        _ => error,
+        ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            help_for(line).unwrap_or(error)
+        }
+        _ => flag_aliases::with_tips(&command(), line, error),
     })
 }
 
@@ -48,23 +59,12 @@ fn help_for(line: &[OsString]) -> Option<clap::Error> {
     attempt(tree, line).err()
 }
 
-/// Prints clap's error with control characters escaped and misleading tips removed.
+/// Prints clap's error with control characters escaped.
 pub(crate) fn print_clap(mut error: clap::Error) -> ExitCode {
     let context: Vec<_> = error.context().map(|(kind, value)| (kind, value.clone())).collect();
     for (kind, value) in context {
-        match value {
-            ContextValue::String(text) => {
-                error.insert(kind, ContextValue::String(printable(&text).into_owned()));
-            }
-            // An unknown flag is never meant as a value.
-            ContextValue::StyledStrs(mut tips) if kind == ContextKind::Suggested => {
-                tips.retain(|tip| !tip.to_string().contains("as a value"));
-                error.remove(kind);
-                if !tips.is_empty() {
-                    error.insert(kind, ContextValue::StyledStrs(tips));
-                }
-            }
-            _ => {}
+        if let ContextValue::String(text) = value {
+            error.insert(kind, ContextValue::String(printable(&text).into_owned()));
         }
     }
     // If printing fails, there is nowhere to report that.

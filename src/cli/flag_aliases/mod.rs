@@ -3,8 +3,14 @@
 //!
 //! It is applied only to a command line that failed to parse, so it cannot change the meaning of klamm's own flags.
 
+mod kafka;
+mod synonyms;
 mod table;
 mod tail;
+mod target;
+#[cfg(test)]
+mod tests;
+mod tips;
 
 use std::collections::VecDeque;
 use std::ffi::{OsStr, OsString};
@@ -12,24 +18,43 @@ use std::ffi::{OsStr, OsString};
 use clap::error::ErrorKind;
 use clap::{Arg, Args as _, Command};
 use klamm_cli_base::args::Connection;
+use klamm_observe::printable;
 use klamm_types::Order as _;
-use table::Alias::{Flag, Hint, Ignored, Positional, Prefixed, Subcommand, Suffix, Trailing, ValueMap};
+use synonyms::{READING, SUBCOMMANDS, targets};
+use table::Alias::{
+    Collected, CollectedSwitch, Flag, Hint, Ignored, OtherCommand, OutputFormat, Positional, Prefixed,
+    Subcommand, Suffix, Template, Trailing, ValueMap,
+};
 use table::{FILE, look_up};
 pub(crate) use tail::with_tail_habits;
+use target::with_target;
+pub(crate) use tips::with_tips;
 
 /// Returns the translated command line, or `None` if there is nothing to translate. Fails
 /// if a flag has no equivalent.
 pub fn translate(tree: &Command, line: &[OsString]) -> Result<Option<Vec<OsString>>, clap::Error> {
     let mut rest: VecDeque<OsString> = line.iter().cloned().collect();
     let mut translated: Vec<OsString> = rest.pop_front().into_iter().collect();
-    let mut translator = Translator { command: tree, path: Vec::new(), early: Vec::new(), rest };
+    let mut translator = Translator { tree, line, command: tree, path: Vec::new(), early: Vec::new(), rest };
     translator.find_command()?;
+    let arguments = translator.arguments()?;
     translated.extend(translator.path.iter().map(OsString::from));
-    translated.extend(translator.arguments()?);
+    translated.extend(arguments);
     Ok((translated != line).then_some(translated))
 }
 
+/// The arguments after the subcommand, as far as they are translated.
+#[derive(Default)]
+struct Arguments {
+    /// Values that have become positional, each with its position and, if it is a suffix, its separator.
+    positionals: Vec<(usize, &'static str, OsString)>,
+    words: Vec<OsString>,
+    collected: Vec<kafka::Given>,
+}
+
 struct Translator<'a> {
+    tree: &'a Command,
+    line: &'a [OsString],
     command: &'a Command,
     /// The subcommand names consumed so far.
     path: Vec<String>,
@@ -92,17 +117,48 @@ impl Translator<'_> {
                 _ => {}
             }
         }
-        // The first argument after the connection flags determines the hint.
-        let expected = self.rest.get(early).and_then(|word| word.to_str()).unwrap_or_default();
-        match look_up(&path, split(OsStr::new(expected)).map_or(expected, |(flag, _)| flag)) {
+        self.early.extend(self.rest.drain(..early));
+        if early > 0 || self.guess_command() {
+            return Ok(true);
+        }
+        let expected = self.rest.front().and_then(|word| word.to_str()).unwrap_or_default();
+        let expected = split(OsStr::new(expected)).map_or(expected, |(flag, _)| flag);
+        match look_up(&path, expected) {
             Some(Hint(advice)) => Err(self.hint_error(expected, advice)),
+            Some(OtherCommand(command)) => {
+                self.rest.pop_front();
+                self.select(command);
+                Ok(true)
+            }
             _ => Ok(false),
         }
     }
 
+    /// Accepts a subcommand that is written as a flag, by a synonym, or before its parent, as in `list topics`.
+    fn guess_command(&mut self) -> bool {
+        let word = |at: usize| self.rest.get(at).and_then(|word| word.to_str()).unwrap_or_default();
+        let name = word(0).strip_prefix("--").unwrap_or(word(0));
+        let synonym = |parent: &Command| {
+            let mut names = [name].into_iter().chain(targets(SUBCOMMANDS, name));
+            names.find(|name| parent.find_subcommand(name).is_some())
+        };
+        if self.path.is_empty() {
+            let parent = if let Some(Subcommand(parent)) = look_up("", word(1)) { parent } else { word(1) };
+            let is_reversed = self.command.find_subcommand(parent).and_then(synonym).is_some();
+            if is_reversed {
+                self.rest.swap(0, 1);
+            }
+            return is_reversed;
+        }
+        let meant = synonym(self.command).filter(|meant| *meant == name || READING.contains(meant));
+        let Some(meant) = meant.map(OsString::from) else { return false };
+        self.rest[0] = meant;
+        true
+    }
+
     /// The number of leading arguments that are connection flags or their values.
     fn leading_flags(&self) -> usize {
-        let mut shared = Connection::augment_args(Command::new("klamm"));
+        let mut shared = Connection::augment_args(Command::new("klamm").disable_help_flag(true));
         shared.build();
         let mut count = 0;
         while let Some((flag, value)) = self.rest.get(count).and_then(|word| split(word)) {
@@ -117,74 +173,122 @@ impl Translator<'_> {
     }
 
     /// Translates the arguments after the subcommand. Values that become positional arguments come first.
-    fn arguments(mut self) -> Result<Vec<OsString>, clap::Error> {
+    fn arguments(&mut self) -> Result<Vec<OsString>, clap::Error> {
+        if self.command.is_subcommand_required_set() {
+            // The error is to name the word in the subcommand's place, not a connection flag.
+            return Ok(self.rest.drain(..).chain(self.early.drain(..)).collect());
+        }
         let path = self.path.join(" ");
-        let mut positionals = Vec::new();
-        let mut translated = Vec::new();
+        let mut arguments = Arguments::default();
         self.rest = self.early.drain(..).chain(self.rest.drain(..)).collect();
-        while let Some(word) = self.rest.pop_front() {
-            if word == "--" {
-                translated.push(word);
-                break;
-            }
+        while let Some(word) = self.rest.pop_front().filter(|word| word != "--") {
             let Some((flag, value)) = split(&word) else {
                 if let Some(Flag(alias)) = look_up(&path, FILE) {
-                    translated.push(alias.into());
+                    arguments.words.push(alias.into());
                 }
-                translated.push(word);
+                arguments.words.push(word);
                 continue;
             };
-            if let Some(argument) = find_argument(self.command, flag) {
-                match value {
-                    // Combined short flags.
-                    Some(more) if !takes_value(argument) && !flag.starts_with("--") => {
-                        translated.push(flag.into());
-                        self.rest.push_front(format!("-{more}").into());
-                    }
-                    None if takes_value(argument) => {
-                        translated.push(word);
-                        translated.extend(self.value_of(argument));
-                    }
-                    _ => translated.push(word),
+            match (find_argument(self.command, flag), value) {
+                // Combined short flags.
+                (Some(argument), Some(more)) if !takes_value(argument) && !flag.starts_with("--") => {
+                    arguments.words.push(flag.into());
+                    self.rest.push_front(format!("-{more}").into());
                 }
-                continue;
-            }
-            match look_up(&path, flag) {
-                Some(Flag(alias)) if find_argument(self.command, alias).is_some() => {
-                    let equals = if alias.starts_with("--") { "=" } else { "" };
-                    let word = value.map_or(alias.to_owned(), |value| format!("{alias}{equals}{value}"));
-                    self.rest.push_front(word.into());
+                (Some(argument), None) if takes_value(argument) => {
+                    arguments.words.push(word);
+                    arguments.words.extend(self.value_of(argument));
                 }
-                Some(Positional(position)) => {
-                    positionals.extend(self.value(value).map(|value| (position, "", value)));
-                }
-                Some(Prefixed(position, before)) => {
-                    positionals.extend(self.value(value).map(|value| {
-                        let mut word = OsString::from(before);
-                        word.push(value);
-                        (position, "", word)
-                    }));
-                }
-                Some(Suffix(position, sign)) => {
-                    positionals.extend(self.value(value).map(|value| (position, sign, value)));
-                }
-                Some(ValueMap(meanings, advice)) => {
-                    let value = self.value(value).unwrap_or_default().to_string_lossy().into_owned();
-                    let flags = flags_for(meanings, &value);
-                    let flags = flags.ok_or_else(|| self.hint_error(&format!("{flag} {value}"), advice))?;
-                    translated.extend(flags.split_whitespace().map(OsString::from));
-                }
-                Some(Ignored) => {
-                    if let Some(more) = value.filter(|_| !flag.starts_with("--")) {
-                        self.rest.push_front(format!("-{more}").into());
-                    }
-                }
-                Some(Hint(advice)) => return Err(self.hint_error(flag, advice)),
-                _ => translated.push(word),
+                (None, _) if self.translate_flag(&path, flag, value, &mut arguments)? => {}
+                _ => arguments.words.push(word),
             }
         }
-        translated.extend(self.rest);
-        Ok(join_positionals(positionals).into_iter().chain(translated).collect())
+        let equivalent = kafka::translate(&path, &arguments.collected).map_err(|why| self.error(&why))?;
+        if let Some(command) = equivalent.command {
+            self.select(command);
+        }
+        let mut words = join_positionals(arguments.positionals);
+        words.extend(equivalent.flags.into_iter().map(OsString::from));
+        // A name from a file must not be taken for a flag.
+        let (last, first): (Vec<_>, Vec<_>) =
+            equivalent.positionals.into_iter().partition(|it| it.starts_with('-'));
+        words.extend(first.into_iter().map(OsString::from).chain(arguments.words));
+        self.rest.extend(last.into_iter().map(OsString::from));
+        if !self.rest.is_empty() {
+            self.rest.push_front("--".into());
+        }
+        words.extend(self.rest.drain(..));
+        Ok(words)
+    }
+
+    /// Translates a flag that the command lacks. Returns `false` if the table has nothing for it.
+    fn translate_flag(
+        &mut self,
+        path: &str,
+        flag: &str,
+        attached: Option<&str>,
+        arguments: &mut Arguments,
+    ) -> Result<bool, clap::Error> {
+        let Arguments { positionals, words, collected } = arguments;
+        match look_up(path, flag) {
+            Some(Flag(alias)) if find_argument(self.command, alias).is_some() => {
+                let equals = if alias.starts_with("--") { "=" } else { "" };
+                let word = attached.map_or(alias.to_owned(), |value| format!("{alias}{equals}{value}"));
+                self.rest.push_front(word.into());
+            }
+            Some(Positional(position)) => {
+                positionals.extend(self.value(attached).map(|value| (position, "", value)));
+            }
+            Some(Prefixed(position, before)) => {
+                positionals.extend(self.value(attached).map(|value| {
+                    let mut word = OsString::from(before);
+                    word.push(value);
+                    (position, "", word)
+                }));
+            }
+            Some(Suffix(position, sign)) => {
+                positionals.extend(self.value(attached).map(|value| (position, sign, value)));
+            }
+            Some(Template(template)) => {
+                words.push(template.replace("{}", &self.text(flag, attached)?).into())
+            }
+            Some(ValueMap(meanings, advice)) => {
+                let value = self.value(attached).unwrap_or_default().to_string_lossy().into_owned();
+                let flags = flags_for(meanings, &value);
+                let flags = flags.ok_or_else(|| self.hint_error(&format!("{flag} {value}"), advice))?;
+                words.extend(flags.split_whitespace().map(|flag| flag.replace("{}", &value).into()));
+            }
+            Some(OutputFormat) if find_argument(self.command, "--json").is_some() => {
+                if attached.or_else(|| self.rest.front()?.to_str()) != Some("json") {
+                    return Ok(false);
+                }
+                self.value(attached);
+                words.push("--json".into());
+            }
+            Some(Ignored) => {
+                if let Some(more) = attached.filter(|_| !flag.starts_with("--")) {
+                    self.rest.push_front(format!("-{more}").into());
+                }
+            }
+            Some(Collected) => collected.push((flag.to_owned(), self.text(flag, attached)?)),
+            Some(CollectedSwitch) => collected.push((flag.to_owned(), String::new())),
+            Some(OtherCommand(command)) => self.select(command),
+            Some(Hint(advice)) => return Err(self.hint_error(flag, advice)),
+            _ => return Ok(false),
+        }
+        Ok(true)
+    }
+
+    /// Gives the arguments to another command.
+    fn select(&mut self, path: &str) {
+        self.path = path.split(' ').map(str::to_owned).collect();
+        self.command = descend(self.tree, &self.path).0;
+    }
+
+    /// A value that has to be there.
+    fn text(&mut self, flag: &str, attached: Option<&str>) -> Result<String, clap::Error> {
+        let value = self.value(attached).ok_or_else(|| self.error(&format!("'{flag}' needs a value")))?;
+        value.into_string().map_err(|_| self.error(&format!("the value of '{flag}' is not UTF-8")))
     }
 
     /// The value of a flag: the one attached to it, or else the next argument.
@@ -207,8 +311,26 @@ impl Translator<'_> {
     }
 
     fn hint_error(&self, word: &str, advice: &str) -> clap::Error {
-        self.command.clone().error(ErrorKind::UnknownArgument, format!("'{word}' is not supported: {advice}"))
+        self.error(&format!("'{word}' is not supported: {advice}"))
     }
+
+    fn error(&self, message: &str) -> clap::Error {
+        let message = with_target(self.tree, self.line, message);
+        self.command.clone().error(ErrorKind::UnknownArgument, printable(&message))
+    }
+}
+
+/// The subcommand that the first of `words` name, and the remaining words.
+fn descend<'c, 'w, W: AsRef<OsStr>>(command: &'c Command, words: &'w [W]) -> (&'c Command, &'w [W]) {
+    match words.first().and_then(|name| command.find_subcommand(name)) {
+        Some(below) => descend(below, &words[1..]),
+        None => (command, words),
+    }
+}
+
+/// The names after `klamm` of a command in a built tree.
+fn path_of(command: &Command) -> &str {
+    command.get_bin_name().and_then(|name| name.split_once(' ')).map_or("", |(_, path)| path)
 }
 
 /// Sorts the positional arguments and appends their suffixes, `:` before `=`.
@@ -262,161 +384,4 @@ fn flags_for<'a>(meanings: &[(&str, &'a str)], value: &str) -> Option<&'a str> {
 
 fn takes_value(argument: &Arg) -> bool {
     argument.get_num_args().is_some_and(|count| count.min_values() > 0)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::table::TABLE;
-    use super::*;
-
-    fn alias(line: &str) -> Result<String, String> {
-        let words: Vec<OsString> = line.split(' ').map(OsString::from).collect();
-        let translated = translate(&crate::command(), &words).map_err(|error| error.to_string())?;
-        let translated = translated.unwrap_or(words);
-        Ok(translated.iter().map(|word| word.to_str().unwrap()).collect::<Vec<_>>().join(" "))
-    }
-
-    #[test]
-    fn equivalent_flags_are_translated() {
-        for (theirs, expected) in [
-            // Kafka's scripts.
-            (
-                "klamm consume --bootstrap-server h:1 --topic t --from-beginning --max-messages 3",
-                "klamm consume t --bootstrap h:1 --count 3",
-            ),
-            (
-                "klamm topics --bootstrap-server=h:1 --create --topic t --partitions 3",
-                "klamm topics create t --bootstrap=h:1 --partitions 3",
-            ),
-            (
-                "klamm groups --reset-offsets --topic t --group g --to-earliest --execute",
-                "klamm groups reset g t --to-earliest --execute",
-            ),
-            ("klamm reassign --execute --reassignment-json-file p.json", "klamm reassign run p.json"),
-            ("klamm serve a.properties --override a=b", "klamm serve --config a.properties --set a=b"),
-            ("klamm produce --topic t --producer-property acks=1", "klamm produce t -X acks=1"),
-            (
-                "klamm transactions --bootstrap-server h:1 abort --topic t --partition 2 --start-offset 5",
-                "klamm transactions abort t:2=5 --bootstrap h:1",
-            ),
-            (
-                "klamm transactions describe-producers --partition 2 --topic t",
-                "klamm transactions producers t:2",
-            ),
-            (
-                "klamm acls --bootstrap-server h:1 --add --allow-principal User:a --operation Read --topic t --group g",
-                "klamm acls allow User:a Read topic:t group:g --bootstrap h:1",
-            ),
-            ("klamm acls --list --topic t", "klamm acls list topic:t"),
-            (
-                "klamm cluster elect-leaders --election-type UNCLEAN --topic t --partition 1",
-                "klamm cluster elect-leaders t:1 --unclean",
-            ),
-            (
-                "klamm cluster set-feature --feature a=1 --feature b=2 --dry-run",
-                "klamm cluster set-feature a=1 b=2",
-            ),
-            (
-                "klamm bench produce --topic t --num-records 9 --throughput -1 --record-size 1",
-                "klamm bench produce t --records 9 --record-size 1",
-            ),
-            ("klamm bench consume --group g --topic t --messages 9", "klamm bench consume t --records 9"),
-            // kafka_exporter's.
-            (
-                "klamm metrics --kafka.server=h:1 --topic.filter ^a --web.listen-address=:9308",
-                "klamm metrics --bootstrap=h:1 --topics ^a --listen=:9308",
-            ),
-            // kcat's.
-            ("klamm -b h:1 -t t -C -o -5 -eq", "klamm consume t -b h:1 -o -5 -e"),
-            ("klamm -P -tt -K: -l f.txt", "klamm produce t -K: f.txt"),
-            ("klamm consume -ett -p0", "klamm consume t -e -p0"),
-            ("klamm -L -J -b h:1 -t t", "klamm topics describe t --json -b h:1"),
-            // rpk's, kubectl's, everybody's.
-            ("klamm consume t -n10 --brokers h:1", "klamm consume t --count=10 --bootstrap h:1"),
-            ("klamm -b h:1 --timeout 1s topics list", "klamm topics list -b h:1 --timeout 1s"),
-            ("klamm topics -d data list --json", "klamm topics list -d data --json"),
-            ("klamm --bootstrap-server h:1 topics list", "klamm topics list --bootstrap h:1"),
-            ("klamm help topics create", "klamm topics create --help"),
-            ("klamm version", "klamm --version"),
-        ] {
-            assert_eq!(alias(theirs).as_deref(), Ok(expected), "{theirs}");
-        }
-    }
-
-    #[test]
-    fn native_and_unknown_flags_are_unchanged() {
-        for line in [
-            "klamm consume t -g g -o -5 --grep -t",
-            "klamm produce t -- --topic",
-            "klamm groups lag --topic t:0 --watch",
-            "klamm dump-segment f --key-decoder-class --summary",
-            "klamm log-dirs -p move",
-            "klamm topics frobnicate --create",
-            "klamm consume --frobnicate t",
-            "klamm",
-        ] {
-            assert_eq!(alias(line).as_deref(), Ok(line));
-        }
-    }
-
-    #[test]
-    fn help_is_a_command_of_every_level() {
-        for (typed, selected) in
-            [("klamm help", "klamm --help"), ("klamm topics help", "klamm topics --help")]
-        {
-            assert_eq!(alias(typed).as_deref(), Ok(selected));
-        }
-    }
-
-    #[test]
-    fn flags_without_an_equivalent_produce_a_hint() {
-        for (theirs, named) in [
-            ("klamm -t orders", "klamm consume TOPIC"),
-            ("klamm list", "klamm topics list"),
-            ("klamm topics list -f json", "--json"),
-            ("klamm topics add-partitions t -n 2", "klamm topics alter"),
-            ("klamm consume t --property print.key=true", "-K DELIMITER"),
-            ("klamm configs --alter --entity-type topics", "klamm configs set"),
-            ("klamm configs --describe --entity-type topics", "topic:NAME"),
-            ("klamm offsets get t --time -1", "--at latest"),
-            (
-                "klamm acls --add --allow-principal User:a --consumer --topic t",
-                "acls allow PRINCIPAL consume",
-            ),
-            ("klamm acls --add --deny-principal User:a --topic t", "klamm acls deny PRINCIPAL"),
-            ("klamm cluster --bootstrap-server h:1 version-mapping", "klamm cluster features"),
-            ("klamm cluster disable --feature a", "klamm cluster set-feature FEATURE=0"),
-            ("klamm bench produce --topic t --throughput 9", "klamm bench latency"),
-        ] {
-            let error = alias(theirs).unwrap_err();
-            assert!(error.contains(named) && error.contains("Usage: klamm"), "{theirs}: {error}");
-        }
-    }
-
-    #[test]
-    fn every_alias_target_exists() {
-        let tree = crate::command();
-        let find = |path: &str| {
-            path.split([' ', '*'])
-                .filter(|name| !name.is_empty())
-                .try_fold(&tree, |command, name| command.find_subcommand(name))
-        };
-        for (at, words, alias) in TABLE {
-            let command = find(at).unwrap_or_else(|| panic!("there is no command {at:?}"));
-            let has = |flag: &str| {
-                let below =
-                    command.get_subcommands().flat_map(|below| below.get_subcommands().chain([below]));
-                below.chain([command]).any(|command| find_argument(command, flag).is_some())
-            };
-            match alias {
-                Flag(flag) => assert!(has(flag), "{words}: {flag}"),
-                Subcommand(names) => assert!(find(&format!("{at} {names}")).is_some(), "{words}: {names}"),
-                ValueMap(meanings, _) => {
-                    let mut flags = meanings.iter().flat_map(|(_, flags)| flags.split_whitespace());
-                    assert!(flags.all(has), "{words}: {meanings:?}");
-                }
-                Positional(_) | Prefixed(..) | Suffix(..) | Ignored | Trailing(_) | Hint(_) => {}
-            }
-        }
-    }
 }

@@ -1,6 +1,11 @@
-//! The flags and commands of Kafka's scripts, kcat and rpk, and what klamm has for each.
+//! The flags and commands of Kafka's scripts, kcat, rpk and other tools, and what klamm has for each.
 
-use Alias::{Flag, Hint, Ignored, Positional, Prefixed, Subcommand, Suffix, Trailing, ValueMap};
+use Alias::{
+    Collected, CollectedSwitch, Flag, Hint, Ignored, OtherCommand, OutputFormat, Positional, Prefixed,
+    Subcommand, Suffix, Template, Trailing, ValueMap,
+};
+
+use super::synonyms::PIPE_VALUES;
 
 /// How another tool's flag or command is translated.
 #[derive(Debug, Clone, Copy)]
@@ -15,7 +20,17 @@ pub(super) enum Alias {
     Prefixed(usize, &'static str),
     /// Its value is appended to the positional argument at this index, after this separator.
     Suffix(usize, &'static str),
-    /// Maps each value (`*` for any) to flags. Other values produce the hint.
+    /// Becomes this argument, with its value in place of `{}`.
+    Template(&'static str),
+    /// With the value `json`, it is `--json`.
+    OutputFormat,
+    /// Left to [`super::kafka`], with its value.
+    Collected,
+    /// Like `Collected`, without a value.
+    CollectedSwitch,
+    /// Gives the other arguments to this command.
+    OtherCommand(&'static str),
+    /// Maps each value (`*` for any) to flags, in which `{}` is the value. Other values produce the hint.
     ValueMap(&'static [(&'static str, &'static str)], &'static str),
     /// Requests behavior that is already the default.
     Ignored,
@@ -28,6 +43,19 @@ pub(super) enum Alias {
 /// Matches a positional argument of a command that takes none.
 pub(super) const FILE: &str = "FILE";
 
+const TRIM: Alias = Hint("'klamm offsets trim TOPIC=end' deletes the records of a topic");
+const AFTER_TOPIC: Alias = Hint("write them after the topic: orders:0,2-4");
+const COMPACT: Alias = Hint("'klamm configs set topic:NAME cleanup.policy=compact' turns compaction on");
+const BY_KEY: Alias =
+    Hint("'--grep k:PATTERN' selects records by key, and 'klamm get TOPIC KEY' prints the newest value");
+const BY_HEADER: Alias =
+    Hint("'--grep h:NAME=PATTERN' selects records by a header, and '--json' prints the headers");
+const PRINT_FIELDS: Alias =
+    Hint("'--json' prints all fields of a record, and '-f FORMAT' any of them: '%p %o %T %h %k: %s\\n'");
+const FIELDS: &str = "-O --headers --print-headers --show-headers --timestamps --print-timestamp --show-timestamp --offsets \
+                      --print-offset --print-offsets --show-offset --show-offsets --print-partition --show-partition \
+                      --metadata --meta-only --keys-only";
+
 /// Rows of command path, foreign names and translation. A row also applies to subcommands; `""` is the top level and
 /// `"*"` is every command. The row with the longest path takes precedence.
 pub(super) const TABLE: &[(&str, &str, Alias)] = &[
@@ -39,14 +67,63 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("", "-Q", Hint("'klamm offsets get TOPIC --at TIME' finds offsets by time")),
     ("", "-G", Hint("'klamm consume TOPIC -g GROUP' reads in a group")),
     ("", "-t --topic", Hint("'klamm consume TOPIC' reads a topic, 'klamm produce TOPIC' writes to it")),
-    ("", "start", Hint("'klamm serve' starts a broker")),
-    ("", "format storage", Hint("'klamm serve -d DIR' formats a new directory")),
+    ("", "topic", Subcommand("topics")),
+    ("", "group consumers consumer-group consumer-groups", Subcommand("groups")),
+    ("", "config", Subcommand("configs")),
+    ("", "offset", Subcommand("offsets")),
+    ("", "transaction txn", Subcommand("transactions")),
+    ("", "schema subjects", Subcommand("schemas")),
+    ("", "user", Subcommand("users")),
+    ("", "acl", Subcommand("acls")),
+    ("", "quota", Subcommand("quotas")),
+    ("", "completion", Subcommand("completions")),
+    ("", "dump dump-log", Subcommand("dump-segment")),
+    (
+        "",
+        "broker brokers node nodes",
+        Hint("'klamm cluster nodes' lists the brokers, and 'klamm serve' starts one"),
+    ),
+    ("", "start server run up", Hint("'klamm serve' starts a broker")),
+    ("", "stop down restart", Hint("a broker stops cleanly on Ctrl-C or SIGTERM")),
+    (
+        "",
+        "status info health ping doctor ps metadata",
+        Hint("'klamm cluster nodes' shows the brokers, and 'klamm check' tests the connection"),
+    ),
+    ("", "cat read fetch sub subscribe", Hint("'klamm consume TOPIC -e' prints a topic")),
+    ("", "head peek", Hint("'klamm consume TOPIC -e -c 10' prints the first records")),
+    ("", "log logs follow watch", Hint("'klamm tail TOPIC' prints the last records, and follows")),
+    ("", "grep search find query", Hint("'klamm consume TOPIC -e --grep PATTERN' searches a topic")),
+    (
+        "",
+        "send write put push pub publish import",
+        Hint("'klamm produce TOPIC' sends the lines of its input"),
+    ),
+    (
+        "",
+        "export cp copy",
+        Hint("'klamm consume TOPIC -e --json' prints what 'klamm produce TOPIC --json' reads back"),
+    ),
+    (
+        "",
+        "wc stats du df size",
+        Hint("'klamm topics list -l' shows sizes, and 'klamm count TOPIC' counts records"),
+    ),
+    ("", "show inspect partitions", Hint("use 'klamm topics describe TOPIC' or 'klamm dump-segment PATH'")),
+    ("", "rm remove drop", Hint("'klamm topics delete TOPIC' deletes a topic")),
+    ("", "fsck repair", Hint("'klamm verify' checks logs, and repairs them with '--repair'")),
+    ("", "rebalance balance", Hint("'klamm reassign plan' makes a plan for 'klamm reassign run FILE'")),
+    ("", "perf benchmark", Hint("use 'klamm bench produce TOPIC' or 'klamm bench consume TOPIC'")),
+    ("", "purge truncate delete-records", TRIM),
+    ("", "compact", COMPACT),
+    ("", "-v", Hint("'--version' prints the version")),
+    ("", "format storage init", Hint("'klamm serve -d DIR' formats a new directory")),
     ("", "list ls", Hint("'klamm topics list' lists topics, 'klamm groups list' groups")),
     ("*", "--bootstrap-server --bootstrap-servers --broker-list --brokers", Flag("--bootstrap")),
     ("*", "--consumer.config --producer.config", Flag("--command-config")),
     ("*", "--command-property --consumer-property --producer-property", Flag("-X")),
     ("*", "-m", Flag("--timeout")),
-    ("*", "-f --format", Hint("'--json' prints JSON")),
+    ("*", "-f -o --format --output", OutputFormat),
     ("*", "-J", Flag("--json")),
     ("consume", "-t --topic", Positional(0)),
     ("consume", "-q --from-beginning --follow", Ignored),
@@ -59,21 +136,41 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("offsets trim", "--before --older-than", Flag("--until")),
     ("consume", "--partition", Flag("--partitions")),
     ("consume", "-G", Flag("--group")),
-    ("consume", "--include --whitelist", Hint("'klamm consume ^PATTERN' reads topics by a pattern")),
-    ("consume", "--timeout-ms", Hint("'--idle 10s' stops after 10 seconds without a record")),
-    ("consume", "--isolation-level", Hint("klamm shows committed records, and all with '--uncommitted'")),
-    ("consume", "--output", Hint("use '--json' or '-f FORMAT'")),
+    ("consume", "--include --whitelist", Template("^(?:{})$")),
+    ("consume", "--timeout-ms", Template("--idle={}ms")),
+    ("consume", "--isolation-level", Template("-Xisolation.level={}")),
+    (
+        "consume",
+        "--from",
+        Hint("'-o OFFSET' starts at an offset, or at beginning or end, and '--since TIME' at a time"),
+    ),
+    (
+        "consume",
+        "--to --to-offset --end-offset",
+        Hint("'-o START:END' stops before an offset, and '--until TIME' at a time"),
+    ),
+    (
+        "consume",
+        "--regex",
+        Hint("'klamm consume ^PATTERN' selects topics by a pattern, and '--grep PATTERN' records"),
+    ),
+    ("consume", "-k --key", BY_KEY),
+    ("consume", "-H --header", BY_HEADER),
+    ("consume", FIELDS, PRINT_FIELDS),
     ("consume", "--read-committed", Ignored),
     (
         "consume",
-        "--key-deserializer --value-deserializer",
-        Hint("'-f FORMAT' prints numbers: '%v{big32}\\n'"),
+        "--property --formatter --formatter-property --key-deserializer --value-deserializer",
+        Collected,
     ),
     (
         "consume",
-        "-O -s --property --formatter --formatter-property",
-        Hint("'-K DELIMITER' also prints keys, and '-f FORMAT' prints any field: '%p %o %T %h %k: %s\\n'"),
+        "-s --hex --base64",
+        Hint("'-f %v{hex}' and '-f %v{base64}' encode values, and '--schemas URL' decodes them"),
     ),
+    ("tail", "-k --key", BY_KEY),
+    ("tail", "-H --header", BY_HEADER),
+    ("tail", FIELDS, PRINT_FIELDS),
     ("tail", "-t --topic", Positional(0)),
     ("tail", "-q --quiet --silent --follow --retry", Ignored),
     ("tail", "--tail", Flag("--lines")),
@@ -89,6 +186,7 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("tail", "--verbose", Hint("'--color always' shows time, partition, offset and key in a pipe too")),
     ("count", "-t --topic", Positional(0)),
     ("count", "-e --exit", Ignored),
+    ("count", "-k --key", BY_KEY),
     ("get", "-t --topic", Positional(0)),
     ("get", "-k --key", Positional(1)),
     ("get", "--partition", Flag("--partitions")),
@@ -96,14 +194,34 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("produce", "-P -l -q", Ignored),
     ("produce", "--compression-codec", Flag("--compression")),
     ("produce", "--request-required-acks", Flag("--acks")),
-    ("produce", "--batch-size", Hint("use '-X batch.size=BYTES'")),
+    ("produce", "--batch-size --max-partition-memory-bytes", Template("-Xbatch.size={}")),
+    ("produce", "--max-block-ms", Template("-Xmax.block.ms={}")),
+    ("produce", "--request-timeout-ms", Template("-Xrequest.timeout.ms={}")),
     ("produce", "--sync", Ignored),
     ("produce", "--message-send-max-retries", Hint("'--timeout TIME' sets how long klamm retries")),
+    ("produce", "--property --reader-property", Collected),
     (
         "produce",
-        "--property --reader-property --line-reader",
+        "--line-reader",
         Hint("'-K DELIMITER' separates keys from values, and '-f FORMAT' reads any field: '%k:%v\\n'"),
     ),
+    (
+        "produce",
+        "-r --partitions --replication-factor --replicas",
+        Hint("create the topic first: 'klamm topics create TOPIC -p N -r N'"),
+    ),
+    (
+        "produce",
+        "--create --create-topic --auto-create",
+        Hint("a missing topic is created anyway, if the cluster allows that"),
+    ),
+    (
+        "produce",
+        "--tombstone --delete --null-value",
+        Hint("with '-Z -k KEY', an empty line is a tombstone for that key"),
+    ),
+    ("produce", "-v --value --data --payload", Hint(PIPE_VALUES)),
+    ("produce", "--idempotent", Hint("that is the default")),
     ("work", "-t --topic", Positional(0)),
     ("work", "--max-messages", Flag("--count")),
     ("work", "-P --max-procs", Flag("--jobs")),
@@ -123,9 +241,43 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("topics", "--at-min-isr-partitions", Flag("--at-min-isr")),
     ("topics", "--topics-with-overrides", Hint("'klamm configs get topic:NAME' shows a topic's settings")),
     ("topics", "add-partitions", Hint("use 'klamm topics alter TOPIC --partitions COUNT'")),
-    ("topics", "alter-config", Hint("use 'klamm configs set topic:NAME KEY=VALUE'")),
-    ("topics describe", "-p --print-partitions -a --print-all", Ignored),
-    ("topics alter", "--config --delete-config", Hint("use 'klamm configs set' or 'klamm configs unset'")),
+    (
+        "topics",
+        "config configs alter-config set-config",
+        Hint("use 'klamm configs get topic:NAME' or 'klamm configs set topic:NAME KEY=VALUE'"),
+    ),
+    ("topics", "purge truncate clear empty trim trim-prefix", TRIM),
+    ("topics", "consume", OtherCommand("consume")),
+    ("topics", "produce", OtherCommand("produce")),
+    ("topics", "compact", COMPACT),
+    ("topics delete", "-a -A --all", Hint("'--regex REGEX' selects topics by a pattern")),
+    (
+        "topics",
+        "rename mv copy cp",
+        Hint("copy the records: pipe 'klamm consume TOPIC -e --json' into 'klamm produce TOPIC --json'"),
+    ),
+    (
+        "topics create",
+        "--retention --retention-ms --retention-bytes --ttl --compact --compacted --cleanup-policy",
+        Hint(
+            "use '--config KEY=VALUE', as with retention.ms=7d, retention.bytes=1GiB or cleanup.policy=compact",
+        ),
+    ),
+    (
+        "topics alter",
+        "-r --replication-factor --replicas",
+        Hint("'klamm reassign plan TOPIC -r N' makes a plan for 'klamm reassign run FILE'"),
+    ),
+    (
+        "topics describe",
+        "-p --print-partitions -a --print-all -c --config --configs --print-configs",
+        Ignored,
+    ),
+    (
+        "topics alter",
+        "-c --config --set --add-config --delete-config --retention --retention-ms",
+        Hint("use 'klamm configs set topic:NAME KEY=VALUE' or 'klamm configs unset topic:NAME KEY'"),
+    ),
     ("groups", "--list ls", Subcommand("list")),
     ("groups", "--describe", Subcommand("describe")),
     ("groups", "--delete", Subcommand("delete")),
@@ -136,18 +288,30 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("groups", "--dry-run", Ignored),
     ("groups describe", "--all-groups", Flag("--all")),
     ("groups describe", "--offsets --state", Ignored),
-    ("groups describe", "--members", Hint("'klamm groups members GROUP' shows them")),
+    ("groups describe", "--members", OtherCommand("groups members")),
+    ("groups describe", "--verbose", Ignored),
+    ("groups lag", "--all --all-groups", Hint("without a GROUP, all groups are shown")),
     ("groups reset", "--export", Flag("--csv")),
     ("groups reset", "-t --topic", Positional(1)),
     ("groups delete-offsets", "-t --topic", Positional(1)),
     ("configs", "--describe", Subcommand("get")),
-    ("configs", "--alter", Hint("use 'klamm configs set topic:NAME KEY=VALUE' or 'klamm configs unset'")),
+    ("configs", "--alter", Subcommand("set")),
+    ("configs", "--entity-type --entity-name --add-config --delete-config", Collected),
+    ("configs", "--topic --broker --broker-logger --group --client --client-metrics --user --ip", Collected),
     (
         "configs",
-        "--entity-type --entity-name --topic --entity-default",
-        Hint(
-            "specify the entity first: topic:NAME, broker:ID, broker, group:NAME, client:NAME, user:NAME, ip:ADDRESS",
-        ),
+        "--entity-default --broker-defaults --client-defaults --user-defaults --ip-defaults",
+        CollectedSwitch,
+    ),
+    (
+        "cluster",
+        "config configs",
+        Hint("use 'klamm configs get broker:ID' or 'klamm configs set broker KEY=VALUE'"),
+    ),
+    (
+        "cluster",
+        "decommission drain remove-node remove-broker",
+        Hint("'klamm reassign plan --decommission ID' plans to empty a broker"),
     ),
     ("cluster", "info metadata", Subcommand("nodes")),
     ("cluster", "--describe", Subcommand("quorum")),
@@ -183,31 +347,78 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
         "--election-type",
         ValueMap(&[("preferred", ""), ("unclean", "--unclean")], "'--unclean' elects out-of-sync replicas"),
     ),
-    (
-        "cluster elect-leaders",
-        "--path-to-json-file",
-        Hint("specify the partitions: 'klamm cluster elect-leaders orders:0,2-4 returns'"),
-    ),
+    ("cluster elect-leaders", "--path-to-json-file", Collected),
     ("cluster elect-leaders", "--admin.config", Flag("--command-config")),
     ("offsets", "-t --topic", Positional(0)),
     ("offsets", "--time", Hint("use 'klamm offsets get TOPIC --at TIME'")),
-    ("offsets", "--partitions", Hint("write them after the topic: orders:0,2-4")),
+    ("offsets", "--partitions", AFTER_TOPIC),
     (
         "offsets get",
         "--time",
-        Hint("'--at latest' is Kafka's -1, '--at earliest' -2, '--at max-timestamp' -3"),
+        ValueMap(
+            &[("-1", "--at=latest"), ("-2", "--at=earliest"), ("-3", "--at=max-timestamp"), ("*", "--at={}")],
+            "",
+        ),
     ),
-    ("offsets trim", "--offset-json-file", Hint("use 'klamm offsets trim TOPIC:PARTITIONS=OFFSET'")),
+    ("offsets get", "--partitions", Suffix(0, ":")),
+    ("offsets get", "--topic-partitions", Collected),
+    ("offsets", "-g --group", Hint("'klamm groups describe GROUP' shows committed offsets")),
+    (
+        "offsets",
+        "reset set commit",
+        Hint("'klamm groups reset GROUP TOPIC --to earliest' changes committed offsets"),
+    ),
+    ("offsets trim", "--offset-json-file", Collected),
     ("reassign", "--generate", Subcommand("plan")),
     ("reassign", "--execute", Subcommand("run")),
     ("reassign", "--verify --list", Subcommand("status")),
     ("reassign", "--cancel", Subcommand("cancel")),
-    ("reassign", "--reassignment-json-file", Hint("specify the topics: 'TOPIC[:PARTITIONS]…'")),
+    ("reassign status", "--reassignment-json-file", Positional(0)),
+    ("reassign status", "--preserve-throttles", Ignored),
+    ("reassign cancel", "--reassignment-json-file", Collected),
+    ("reassign run", "--additional", Ignored),
+    ("reassign run", "--execute --wait", Hint("this command applies the plan and waits without that flag")),
+    (
+        "reassign run",
+        "--dry-run",
+        Hint("'klamm reassign plan' and 'klamm reassign status FILE' change nothing"),
+    ),
+    ("reassign plan", "--dry-run", Ignored),
+    ("reassign plan", "--execute", Hint("save the plan, and apply it with 'klamm reassign run FILE'")),
     ("reassign run", "--reassignment-json-file", Positional(0)),
     ("reassign plan", "--broker-list", Flag("--brokers")),
-    ("reassign plan", "--topics-to-move-json-file", Hint("specify the topics: 'TOPIC[:PARTITIONS]…'")),
+    ("reassign plan", "--topics-to-move-json-file", Collected),
+    ("reassign plan", "--disable-rack-aware", Flag("--ignore-racks")),
+    ("dump-segment", "--records --values --payload --print-data", Flag("--print-data-log")),
+    ("serve", "-p --port", Hint("use '--listen HOST:PORT', as in '--listen 127.0.0.1:9093'")),
+    (
+        "serve",
+        "--daemon --detach --background",
+        Hint("a broker stays in the foreground: use '&' or a service manager"),
+    ),
+    (
+        "serve",
+        "-v --verbose --debug --log-level",
+        Hint("set the variable KLAMM_LOG to error, warn, info or debug"),
+    ),
+    (
+        "serve",
+        "--partitions --retention",
+        Hint("use '--set num.partitions=N' or '--set log.retention.ms=DURATION'"),
+    ),
     ("serve", "--override", Flag("--set")),
     ("serve", FILE, Flag("--config")),
+    ("backup", "--dry-run", Hint("'--status' shows how far the backup is behind, and changes nothing")),
+    ("verify", "--dry-run", Hint("without '--repair', nothing is changed")),
+    (
+        "verify",
+        "--deep --full --crc --checksums -r --recursive",
+        Hint("every batch in a directory is checked by default"),
+    ),
+    ("verify", "-p --partition --partitions", AFTER_TOPIC),
+    ("dump-segment", "-p --partition --partitions", AFTER_TOPIC),
+    ("dump-segment", "-n -c --count --limit", Hint("'-o START:END' selects offsets")),
+    ("dump-segment", "--index --timeindex", Hint("give the path of the index file")),
     ("verify", "-t --topic", Positional(0)),
     ("bench", "--topic", Positional(0)),
     ("bench", "--num-records --messages", Flag("--records")),
@@ -262,9 +473,9 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
         ),
     ),
     ("acls", "--list ls", Subcommand("list")),
-    ("acls", "--add create", Subcommand("allow")),
+    ("acls", "--add add create grant", Subcommand("allow")),
     ("acls", "--remove delete", Subcommand("revoke")),
-    ("acls", "--allow-principal --principal", Positional(0)),
+    ("acls", "--allow-principal --principal --user", Positional(0)),
     ("acls", "--deny-principal", Hint("use 'klamm acls deny PRINCIPAL OPERATION RESOURCE'")),
     ("acls", "--operation", Positional(1)),
     ("acls", "--topic", Prefixed(2, "topic:")),
@@ -307,7 +518,8 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
         "--tls.enabled --tls.ca-file --tls.cert-file --tls.key-file",
         Hint("'-F FILE' takes Kafka's client properties: security.protocol, ssl.truststore.location"),
     ),
-    ("log-dirs", "--topic --topic-list", Positional(0)),
+    ("log-dirs", "--topic", Positional(0)),
+    ("log-dirs", "--topic-list", Collected),
     ("log-dirs", "--broker-list", Flag("--broker")),
     ("log-dirs", "--describe", Ignored),
 ];

@@ -12,6 +12,7 @@ mod groups;
 mod inspection;
 mod managed;
 mod open_files;
+mod other_tools;
 mod pipes;
 mod produce;
 mod reading;

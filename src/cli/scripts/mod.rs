@@ -4,6 +4,8 @@
 //! Kafka's scripts apply changes immediately and their callers rely on that, so `--execute` is added where klamm would
 //! default to a dry run.
 
+pub(crate) mod differences;
+
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
 
@@ -82,6 +84,15 @@ pub(super) fn expand_script_name(line: Vec<OsString>) -> Vec<OsString> {
         _ => {}
     }
     let mut words = words.to_vec();
+    // With klamm's arguments in place of Kafka's file, these two are previews.
+    let is_applied = match script.as_str() {
+        "delete-records" => has_flag(&rest, "--offset-json-file"),
+        "reassign-partitions" => has_flag(&rest, "--cancel") && has_flag(&rest, "--reassignment-json-file"),
+        _ => false,
+    };
+    if is_applied && !has_flag(&rest, "--execute") && !has_flag(&rest, "--dry-run") {
+        rest.push("--execute".into());
+    }
     for (theirs, ours) in OVERRIDES {
         if rest.iter().any(|word| word == theirs) {
             words.retain(|word| *word != ours);
@@ -96,10 +107,14 @@ fn script(program: &OsStr) -> Option<String> {
     Some(name.to_owned())
 }
 
+fn has_flag(words: &[OsString], flag: &str) -> bool {
+    words.iter().any(|word| word.to_string_lossy().split('=').next() == Some(flag))
+}
+
 /// Adds the script's default group, and a command that prints each record and acknowledges it as `--reject` or
 /// `--release` specify.
 fn with_printer(mut rest: Vec<OsString>) -> Vec<OsString> {
-    let has = |flag: &str| rest.iter().any(|word| word.to_string_lossy().split('=').next() == Some(flag));
+    let has = |flag: &str| has_flag(&rest, flag);
     let group = (!has("--group")).then_some("--group=console-share-consumer");
     let command: &[&str] = match (has("--reject"), has("--release")) {
         (true, _) => &["--", "sh", "-c", "cat; exit 2"],
@@ -170,6 +185,11 @@ mod tests {
                 "kafka-features downgrade --unsafe --feature a=1",
                 "klamm cluster set-feature --execute --unsafe --feature a=1",
             ),
+            (
+                "kafka-reassign-partitions --cancel --reassignment-json-file f",
+                "klamm reassign --cancel --reassignment-json-file f --execute",
+            ),
+            ("kafka-reassign-partitions --cancel t", "klamm reassign --cancel t"),
             ("kafka-features upgrade --dry-run", "klamm cluster set-feature --dry-run"),
             ("kafka-features version-mapping", "klamm cluster version-mapping"),
             ("kafka-metadata-quorum describe --status", "klamm cluster quorum --status"),
