@@ -125,12 +125,14 @@ impl<'a> Feed<'a> {
 
     /// Fails if stdout was closed, unless the end of `source` is known, so that it can be finished.
     fn check_reader(&mut self, source: &Source) -> anyhow::Result<()> {
+        // A program that has written its last line needs a moment to exit.
+        const WRITER_EXIT_MS: u16 = 500;
         if !self.sender.has_lost_reader() {
             return Ok(());
         }
         ensure!(
-            source.bytes().1 || source.is_closed() || self.sender.cannot_send(),
-            "{}: standard output was closed, so the rest of the input is not sent",
+            source.bytes().1 || self.sender.cannot_send() || source.closes_within(WRITER_EXIT_MS),
+            "{}: standard output was closed, so what follows in the input is not sent",
             self.sender.name(Place::AfterLastRecord)
         );
         self.sender.set_endless(false);

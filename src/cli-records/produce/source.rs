@@ -185,8 +185,12 @@ impl Source {
 
     /// Whether the writer of a pipe has closed it, so that only what the pipe holds is left.
     pub(super) fn is_closed(&self) -> bool {
-        let mut fds = [PollFd::new(self.file.as_fd(), PollFlags::POLLIN)];
-        poll(&mut fds, PollTimeout::ZERO).is_ok()
+        self.closes_within(0)
+    }
+
+    pub(super) fn closes_within(&self, wait_ms: u16) -> bool {
+        let mut fds = [PollFd::new(self.file.as_fd(), PollFlags::empty())];
+        poll(&mut fds, wait_ms).is_ok()
             && fds[0].revents().is_some_and(|events| events.contains(PollFlags::POLLHUP))
     }
 
