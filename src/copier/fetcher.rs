@@ -184,7 +184,7 @@ fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, PartitionError>>, now_m
         let step = match read {
             Ok(_) if one.partial_reads >= PARTIAL_READS_MAX => {
                 Some(Step::Failed(PartitionError::Permanent(format!(
-                    "the source's batch at offset {} is incomplete; check the source's log with 'klamm verify'",
+                    "the source's batch at offset {} is incomplete; check the source's log directory with 'klamm verify DIR'",
                     one.reading.cursor().offset
                 ))))
             }

@@ -73,9 +73,11 @@ impl MirrorState {
         match self {
             Self::Restore => "is being restored; it is writable when 'klamm restore' has finished",
             Self::Stopping => {
-                "is being promoted; if that was interrupted, run 'klamm mirror promote -b HOST:PORT' or 'klamm restore' again"
+                "is being promoted; if that was interrupted, run 'klamm mirror promote TOPIC -b HOST:PORT' or 'klamm restore' again"
             }
-            _ => "is a read-only mirror; write to its source, or run 'klamm mirror promote -b HOST:PORT'",
+            _ => {
+                "is a read-only mirror; write to its source, or run 'klamm mirror promote TOPIC -b HOST:PORT'"
+            }
         }
     }
 }

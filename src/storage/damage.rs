@@ -81,7 +81,7 @@ impl fmt::Display for Damage {
             _ => write!(
                 f,
                 ". Restore the file from a backup, or run {}, which keeps every intact batch",
-                suggest!("verify --repair {}", directory).without_target()
+                suggest!("verify --repair").with_arguments([directory]).without_target()
             ),
         }
     }

@@ -35,7 +35,7 @@ pub struct SegmentUpload {
 
 fn invalid(offset: Offset, why: impl std::fmt::Display) -> BucketError {
     BucketError::Rejected(format!(
-        "the local batch at offset {offset} cannot be uploaded: {why}; check the log with 'klamm verify'"
+        "the local batch at offset {offset} cannot be uploaded: {why}; check the log with 'klamm verify DIR'"
     ))
 }
 

@@ -209,7 +209,7 @@ fn message_of(event: PartitionEvent<'_>) -> (Level, String) {
             Level::Warning,
             format!(
                 "records are missing in the source at offset {offset}. Unless the topic was compacted earlier, they are lost, \
-                 and a transaction whose marker was among them may end differently in the copy; run 'klamm verify' on the \
+                 and a transaction whose marker was among them may end differently in the copy; run 'klamm verify DIR' on the \
                  source's log directory, and copy the topic again after a repair"
             ),
         ),

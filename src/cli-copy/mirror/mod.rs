@@ -213,8 +213,9 @@ async fn unmirrored(
     names.retain(|name| !reversed.contains(name.as_str()));
     let message = |name: &TopicName| {
         format!(
-            "topic {name} of the source has no mirror; copy it with 'klamm mirror run', or leave it out with \
-             '--exclude' or by naming the other topics"
+            "topic {name} of the source has no mirror; copy it with {}, or leave it out with '--exclude' \
+             or by naming the other topics",
+            suggest!("mirror run {} --from {}", name, source.bootstrap())
         )
     };
     Ok(names.iter().map(message).collect())

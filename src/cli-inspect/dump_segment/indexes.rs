@@ -122,7 +122,7 @@ pub(super) fn time_ranges(dump: &mut Dump<'_>, target: &Target, base: Offset) ->
         dump.output.warn(format_args!(
             "{target}: from entry {} on, it is stale or damaged, and not used; {} rebuilds it",
             index.entries.len() + 1,
-            suggest!("verify --repair {}", target.dir().display()).without_target()
+            suggest!("verify --repair").with_arguments([target.dir().display()]).without_target()
         ));
     }
     Ok(())

@@ -16,9 +16,9 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::render::PatternFlags;
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::ZoneFlag;
-use klamm_directory::erase::{FOR_A_CLUSTER, LogErasure, Node};
+use klamm_directory::erase::{LogErasure, Node, for_a_cluster};
 use klamm_storage::StorageError;
-use klamm_types::{TopicPartition, plural, suggest};
+use klamm_types::{TargetFlags, TopicPartition, plural, suggest};
 
 use self::listing::Listing;
 use self::selection::{Records, Selection};
@@ -198,7 +198,8 @@ fn directories(args: &Args) -> anyhow::Result<(Connection, Vec<PathBuf>)> {
             Ok((connection, [first].into_iter().chain(args.dirs.iter().skip(1).cloned()).collect()))
         }
         Target::Cluster(_) => Err(usage(format!(
-            "erase needs '-d DIR', since a broker cannot remove single records; {FOR_A_CLUSTER}"
+            "erase needs '-d DIR', since a broker cannot remove single records; {}",
+            for_a_cluster("TOPIC", &TargetFlags::of_process())
         ))),
     }
 }

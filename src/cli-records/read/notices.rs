@@ -191,10 +191,12 @@ impl Notices {
 
     /// Advice for a corrupt batch that ends before offset `next`.
     fn remedy(&self, topic: &str, partition: i32, next: Option<i64>) -> String {
-        let verify =
-            "run 'klamm verify' on the log directory to find the file and see what a repair would lose";
+        let verify = format!(
+            "{} checks the topic, and on a log directory shows what a repair would lose",
+            suggest!("verify {}", topic)
+        );
         match (next, &self.group) {
-            (None, _) => verify.to_owned(),
+            (None, _) => verify,
             (Some(next), None) => {
                 format!(
                     "{} skips the batch; {verify}",

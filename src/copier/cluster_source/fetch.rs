@@ -13,7 +13,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::fetch::{FetchOptions, FetchPosition, FetchResults, RawBatches};
 use klamm_client::{BrokerError, ClientError, Topics};
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, TopicPartition};
+use klamm_types::{BrokerId, TopicPartition, suggest};
 
 use super::ClusterSource;
 use crate::{Bounds, Cursor, EpochEnd, PartitionError, Read, ReadLimits};
@@ -271,8 +271,9 @@ impl ClusterSource {
                 ))
             }
             ErrorCode::CorruptMessage => PartitionError::Permanent(format!(
-                "the source cannot read its batch at offset {} (CORRUPT_MESSAGE); check its log with 'klamm verify'",
-                cursor.offset
+                "the source cannot read its batch at offset {} (CORRUPT_MESSAGE); check its log with {}",
+                cursor.offset,
+                suggest!("verify").at(&self.cluster.options().target_flags)
             )),
             code => ClientError::from(BrokerError::of_read(code, "the source".to_owned())).into(),
         }

@@ -358,7 +358,7 @@ fn unreadable(offset: i64, error: &BatchError) -> Step {
              as it is; save the old records with 'klamm consume' and delete them from the source, or exclude the topic"
         ),
         error => format!(
-            "the source's batch at offset {offset} is corrupt: {error}; check the source's log with 'klamm verify'"
+            "the source's batch at offset {offset} is corrupt: {error}; check the source's log directory with 'klamm verify DIR'"
         ),
     }))
 }

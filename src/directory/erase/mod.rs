@@ -8,5 +8,5 @@ mod node;
 mod places;
 
 pub use log::{LogErasure, Reason, Selector, has_trimmed_records};
-pub use node::{FOR_A_CLUSTER, Node};
+pub use node::{Node, for_a_cluster};
 pub use places::Places;

@@ -15,7 +15,7 @@ use klamm_storage::disk::{DiskLock, LockError};
 use klamm_storage::log_files::SWAP_SUFFIX;
 use klamm_storage::{DirKind, Disk, PartitionDir, RealDisk};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{METADATA_TOPIC, SCHEMAS_TOPIC, TopicName, TopicPartition, suggest};
+use klamm_types::{METADATA_TOPIC, SCHEMAS_TOPIC, TargetFlags, TopicName, TopicPartition, suggest};
 
 use super::log::LogErasure;
 use crate::findings::Findings;
@@ -23,8 +23,21 @@ use crate::reader::{Directory, require_log_directory};
 use crate::suggestions::no_such_topic;
 
 /// The way for a topic that cannot be erased in place.
-pub const FOR_A_CLUSTER: &str = "to erase in a cluster, stop the topic's clients, and run 'klamm backup COPY TOPIC', \
-    'klamm verify TOPIC --against COPY', 'klamm erase TOPIC -d COPY', 'klamm topics delete TOPIC' and 'klamm restore COPY'";
+pub fn for_a_cluster(topic: &str, cluster: &TargetFlags) -> String {
+    format!(
+        "to erase in a cluster, stop the topic's clients, and run {}, {}, {}, {} and {}",
+        suggest!("backup COPY {}", topic).at(cluster),
+        suggest!("verify {} --against COPY", topic).at(cluster),
+        suggest!("erase {} -d COPY", topic),
+        suggest!("topics delete {}", topic).at(cluster),
+        suggest!("restore COPY").at(cluster)
+    )
+}
+
+/// [`for_a_cluster`] on a directory, whose cluster's address is not known.
+fn for_its_cluster(topic: &TopicName) -> String {
+    for_a_cluster(topic.as_str(), &TargetFlags::default().with("-b", "HOST:PORT"))
+}
 
 pub struct Node {
     pub(super) disk: Arc<dyn Disk>,
@@ -96,12 +109,14 @@ impl Node {
         let is_backup = Marker::read(&*self.disk, self.first.path())?.is_some_and(|it| !it.has_listened);
         ensure!(
             self.first.tiered_topic(name).is_none() && (is_backup || !image.is_tiered(name.as_str())),
-            "topic {name} is tiered, so its records are also in a bucket; {FOR_A_CLUSTER}"
+            "topic {name} is tiered, so its records are also in a bucket; {}",
+            for_its_cluster(name)
         );
         let replicas = topic.partitions.values().map(|it| it.replicas.len()).max().unwrap_or(0);
         ensure!(
             replicas <= 1,
-            "topic {name} has {replicas} replicas, which must stay the same; {FOR_A_CLUSTER}"
+            "topic {name} has {replicas} replicas, which must stay the same; {}",
+            for_its_cluster(name)
         );
         Ok(topic.partitions.keys().copied().collect())
     }
@@ -131,7 +146,7 @@ impl Node {
                 } else {
                     ensure!(
                         current.is_none(),
-                        "{path} is a second log of {partition}; 'klamm verify' compares them"
+                        "{path} is a second log of {partition}; 'klamm verify DIR…' with all directories compares them"
                     );
                     current = directory.reader.log(partition)?.map(|log| log.of_topic(policy, false));
                 }

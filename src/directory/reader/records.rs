@@ -299,11 +299,18 @@ impl PartitionReader {
             let TopicPartition { topic, partition } = &self.assignment.partition;
             let offset = self.position;
             let dir = self.directory.path().display();
+            // Named files need not be in a log directory.
+            let (intact, next) = if self.directory.salvage.is_some() {
+                ("'--skip-damaged'".to_owned(), format!("'-p {partition} -o {offset}'"))
+            } else {
+                (
+                    suggest!("consume {} --skip-damaged -d {}", topic, dir).to_string(),
+                    suggest!("consume {} -p {} -o {} -d {}", topic, partition, offset, dir).to_string(),
+                )
+            };
             return Err(ConsumeError::CorruptSegment(format!(
-                "{}. {} prints every intact batch, and {} continues after this one",
-                self.directory.finding_of(damage),
-                suggest!("consume {} --skip-damaged -d {}", topic, dir),
-                suggest!("consume {} -p {} -o {} -d {}", topic, partition, offset, dir)
+                "{}. {intact} prints every intact batch, and {next} continues after this one",
+                self.directory.finding_of(damage)
             )));
         }
         self.note_damage(damage);

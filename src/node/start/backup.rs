@@ -132,7 +132,7 @@ impl OpenedBackup {
             warn!(
                 "{dir} is a backup: no records are deleted by retention or compaction, and no committed \
                  offsets expire. {} ends that",
-                suggest!("backup --release {}", dir).without_target()
+                suggest!("backup --release").with_arguments([&dir]).without_target()
             );
         } else if !kept_in_doubt.is_empty() && listens {
             warn!(

@@ -109,7 +109,7 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
                 partition = %slot.partition.id(),
                 "cannot load {}: {error}. Stop the node, and run {}",
                 S::WHAT,
-                suggest!("verify --repair {}", slot.partition.directory().display()).without_target()
+                suggest!("verify --repair").with_arguments([slot.partition.directory().display()]).without_target()
             );
             // With NOT_COORDINATOR, clients would look for another coordinator forever.
             slot.failed(ErrorCode::UnknownServerError);

@@ -33,7 +33,7 @@ fn warnings(core: &Core, config: &BrokerConfig, image: &Image) -> BTreeSet<Strin
         warnings.insert(format!(
             "the cluster was started from a backup: no records are deleted by retention or compaction, and \
              no committed offsets expire. {} ends that on all nodes",
-            suggest!("backup --release {}", config.metadata_log_dir.display()).without_target()
+            suggest!("backup --release").with_arguments([config.metadata_log_dir.display()]).without_target()
         ));
     }
     let keys = Vec::from_iter(config.keys_kept_for_cluster());

@@ -93,9 +93,9 @@ fn a_refused_unit_lists_the_valid_ones() {
     let server = Server::start(&[]);
     server.run(&words("topics create t")).succeeded();
     for (line, units) in [
-        ("configs set topic:t retention.ms=6M", "ms, s, m (minutes), h, d and w"),
+        ("configs set topic:t retention.ms=6M", "ms, s, m (minutes), h, d, w, mo"),
         ("configs set broker log.retention.bytes=1d", "KiB, MiB, GiB"),
-        ("topics create u --config retention.ms=1y", "ms, s, m (minutes), h, d and w"),
+        ("topics create u --config retention.ms=1q", "ms, s, m (minutes), h, d, w, mo"),
     ] {
         let message = server.run(&words(line)).failed(1);
         assert!(message.contains(units), "{message}");

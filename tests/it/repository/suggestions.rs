@@ -28,7 +28,11 @@ fn every_suggestion_has_the_flags_of_its_command() {
     for (path, code) in code() {
         for call in code.split("suggest!(").skip(1) {
             let template = call.split('"').nth(1).unwrap().replace("{}", "VALUE");
-            let more = if call.lines().next().unwrap().contains(".with_arguments(") { " MORE" } else { "" };
+            let more = if call.split_once(')').unwrap().1.trim_start().starts_with(".with_arguments(") {
+                " MORE"
+            } else {
+                ""
+            };
             findings
                 .extend(parse(&format!("klamm {template}{more}")).err().map(|why| format!("{path}: {why}")));
             count += 1;
@@ -43,11 +47,12 @@ fn lacks_its_target(line: &str) -> bool {
     let words = shlex::split(line).unwrap();
     let (command, arguments) = split_command(&words);
     // These parse without their arguments, or have nothing to do with the command that names them.
-    let is_a_name =
-        ["verify", "produce", "consume", "registry", "mirror", "run", "delete"].contains(&command.get_name());
+    let is_a_name = ["produce", "consume", "registry", "run"].contains(&command.get_name())
+        || line == "klamm topics delete";
+    let has_target = arguments.iter().any(|word| ["-b", "-d", "DIR", "DIR…"].contains(&word.as_str()));
     flag(command, "bootstrap").is_some()
         && !is_a_name
-        && !line.contains(char::is_uppercase)
+        && !has_target
         && command.clone().no_binary_name(true).try_get_matches_from(arguments).is_ok()
 }
 

@@ -169,7 +169,7 @@ fn a_command_to_undo_repeats_the_client_properties() {
     let path = file.path().to_str().unwrap();
     broker.run(&["topics", "create", "t"]).succeeded();
     let said = broker.run(&["groups", "reset", "g", "t", "--to", "0", "--execute", "-F", path]).err;
-    assert!(said.contains(&format!(" -F {path} g ")), "{said}");
+    assert!(said.contains(&format!(" -F {path}\n")), "{said}");
 }
 
 #[test]

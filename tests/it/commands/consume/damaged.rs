@@ -32,7 +32,7 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
     let output = broker.target.run(&["consume", "t", "-e"]);
     assert_eq!(output.out, "0\n1\n");
     let output = output.failed(1);
-    for words in ["offset 2 is corrupt", "'-p 0 -o 4' skips the batch", "klamm verify"] {
+    for words in ["offset 2 is corrupt", "'klamm consume t -p 0 -o 4 -b ", "klamm verify"] {
         assert!(output.contains(words), "{output}");
     }
     assert_eq!(broker.target.run(&["consume", "t", "-e", "-p", "0", "-o", "4"]).succeeded(), "4\n5\n");

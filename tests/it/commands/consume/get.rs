@@ -113,9 +113,6 @@ fn a_corrupt_batch_hides_only_the_values_before_it() {
         assert!(output.err.contains("older records are damaged"), "{output:?}");
         assert_eq!(output.succeeded(), "newest\n");
         let output = target.run(&["tail", "t", "-e"]).failed(1);
-        assert!(
-            output.contains("'klamm consume -p 0 -o 3'") || output.contains("in 'klamm consume'"),
-            "{output}"
-        );
+        assert!(output.contains("'klamm consume t -p 0 -o 3 -"), "{output}");
     }
 }

@@ -75,7 +75,9 @@ fn a_denial_names_the_user_the_right_and_the_line_that_grants_it() {
                 output.contains(&format!("user anna is not authorized for operation '{right}'")),
                 "{arguments:?}: {output}"
             );
-            broker.run(&suggested(&output, "acls allow")).succeeded();
+            // An administrator runs it with a login of their own.
+            let allow = suggested(&output, "acls allow");
+            broker.run(allow.split(|word| *word == "-b").next().unwrap()).succeeded();
         }
         let output = as_anna(&guarded, arguments);
         assert!(!output.err.contains("is not authorized for operation"), "{arguments:?}: {output:?}");
