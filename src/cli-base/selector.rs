@@ -12,6 +12,8 @@ use regex::Regex;
 
 use crate::partitions::Partitions;
 
+const PATTERN_HINT: &str = "; a pattern is a regular expression that begins with ^, such as '^orders-'";
+
 #[derive(Debug, Clone)]
 pub enum TopicSelector {
     Named(Partitions),
@@ -26,7 +28,8 @@ impl FromStr for TopicSelector {
         if text.starts_with('^') {
             Regex::new(text).map(Self::Pattern).map_err(|error| format!("{text:?}: {error}"))
         } else {
-            text.parse().map(Self::Named)
+            let hint = if is_like_a_pattern(text) { PATTERN_HINT } else { "" };
+            text.parse().map(Self::Named).map_err(|error: String| error + hint)
         }
     }
 }
@@ -84,6 +87,10 @@ pub fn whole_topic(text: &str, why: &str) -> Result<TopicName, String> {
     } else {
         Err(format!("{why}, so partitions cannot be selected; write {}", named.topic))
     }
+}
+
+pub fn is_like_a_pattern(text: &str) -> bool {
+    text.contains(['^', '$', '*', '+', '?', '|', '(', '['])
 }
 
 pub fn no_match(pattern: impl fmt::Display) -> String {

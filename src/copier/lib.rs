@@ -44,7 +44,7 @@ pub use engine::{Stop, copy};
 pub(crate) use error::Context;
 pub use error::{CopyError, PartitionError, ReadError};
 pub use event::{Divergence, Event, MissedTombstones, Observer, PartitionEvent, PartitionStatus, Status};
-pub use notice::{Notice, ReopenedTransactions};
+pub use notice::{Notice, ReopenedTransactions, whole_topic_hint};
 pub use options::Options;
 pub use report::{Gap, PartitionReport, Report};
 pub use selection::Selection;

@@ -167,3 +167,13 @@ impl fmt::Display for ReopenedTransactions {
         write!(f, "{transactions} from offset {} on, whose commit is cut", self.first_offset)
     }
 }
+
+/// The end of a message about a missing topic whose name is like that of a partition's directory; otherwise empty.
+pub fn whole_topic_hint(name: &str) -> String {
+    match TopicPartition::from_dir_name(name) {
+        Some(TopicPartition { topic, partition }) => {
+            format!("; the partition {topic}:{partition} is copied only with all of topic {topic}")
+        }
+        None => String::new(),
+    }
+}

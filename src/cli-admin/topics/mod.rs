@@ -183,7 +183,13 @@ impl Selected {
                 ));
                 continue;
             }
-            let near = if takes_hints() { did_you_mean(topic, &self.others) } else { String::new() };
+            let near = if selector::is_like_a_pattern(topic) {
+                "; '-e REGEX' selects topics by a pattern".to_owned()
+            } else if takes_hints() {
+                did_you_mean(topic, &self.others)
+            } else {
+                String::new()
+            };
             output.error(no_such_topic(topic) + &near);
         }
         for denial in &self.hidden {

@@ -6,7 +6,7 @@ use std::path::Path;
 use anyhow::bail;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, partition_hint, split_position};
-use klamm_cli_base::selector::{TopicSelector, no_match};
+use klamm_cli_base::selector::{TopicSelector, is_like_a_pattern, no_match};
 use klamm_client::Topics;
 use klamm_protocol::ErrorCode;
 use klamm_storage::log_files::parse_file_name;
@@ -74,12 +74,9 @@ fn invalid(argument: &str, error: &str) -> anyhow::Error {
     let path = Path::new(name);
     let is_segment = path.file_name().is_some_and(|name| parse_file_name(&name.to_string_lossy()).is_some());
     let hint = match name {
-        name if name.starts_with('^') => "",
+        name if is_like_a_pattern(name) => "",
         name if TopicName::new(name).is_ok() => return usage(format!("{argument}: {error}")),
         name if split_position(name).is_some() => "; a position follows its topic, as in orders:0@3000",
-        name if name.contains(['$', '*', '+', '?', '|', '(', '[']) => {
-            "; a pattern is a regular expression that begins with ^, such as '^orders-'"
-        }
         name if name.contains(',') => "; separate topics with a space",
         _ if path.is_dir() || (is_segment && path.exists()) => {
             "; name a topic and '-d DIR', or read that path with 'klamm consume'"

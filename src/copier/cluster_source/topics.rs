@@ -13,7 +13,7 @@ use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition, suggest};
 
-use crate::{Bounds, Selection, SkippedItem, SkippedKind, Topic, kafka_default};
+use crate::{Bounds, Selection, SkippedItem, SkippedKind, Topic, kafka_default, whole_topic_hint};
 
 const FROM_BROKER: [ConfigSource; 3] = [
     ConfigSource::DynamicBrokerConfig,
@@ -53,7 +53,8 @@ pub(super) async fn select(
                     not_authorized_message(cluster.options(), "describe", &format!("topic:{}", topic.name))
                 }
                 _ => format!(
-                    "the source does not have it; {} shows the existing topics",
+                    "the source does not have it{}; {} shows the existing topics",
+                    whole_topic_hint(&topic.name),
                     suggest!("topics list").at(&cluster.options().target_flags)
                 ),
             };

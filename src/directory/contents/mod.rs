@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 
 use anyhow::bail;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
-use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, Selection};
+use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, Selection, whole_topic_hint};
 use klamm_log_reader::backup::{Backup, Run};
 use klamm_storage::StorageError;
 use klamm_storage::backup::Stage;
@@ -124,7 +124,8 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
     if let Some(missing) = choice.selection.topics.iter().find(|pattern| !is_there(pattern)) {
         let dir = dir.display();
         bail!(
-            "{dir} has no topic {missing} to restore; {} lists its topics",
+            "{dir} has no topic {missing} to restore{}; {} lists its topics",
+            whole_topic_hint(missing),
             suggest!("topics list -d {}", dir)
         );
     }
