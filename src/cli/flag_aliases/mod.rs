@@ -49,7 +49,23 @@ struct Arguments {
     /// Values that have become positional, each with its position and, if it is a suffix, its separator.
     positionals: Vec<(usize, &'static str, OsString)>,
     words: Vec<OsString>,
+    /// The indexes of the `words` that were positional already.
+    typed: Vec<usize>,
     collected: Vec<kafka::Given>,
+}
+
+impl Arguments {
+    /// Gives the positions before a translated flag's to the arguments that were typed without a flag, as in `get TOPIC --key KEY`.
+    fn fill_earlier_positions(&mut self) {
+        let is_taken = |position: &usize| {
+            self.positionals.iter().any(|(own, sign, _)| own == position && sign.is_empty())
+        };
+        let end = self.positionals.iter().map(|(position, ..)| position + 1).max().unwrap_or(0);
+        let free = Vec::from_iter((0..end).filter(|position| !is_taken(position)));
+        for (removed, (position, index)) in free.into_iter().zip(&self.typed).enumerate() {
+            self.positionals.push((position, "", self.words.remove(index - removed)));
+        }
+    }
 }
 
 struct Translator<'a> {
@@ -186,6 +202,7 @@ impl Translator<'_> {
                 if let Some(Flag(alias)) = look_up(&path, FILE) {
                     arguments.words.push(alias.into());
                 }
+                arguments.typed.push(arguments.words.len());
                 arguments.words.push(word);
                 continue;
             };
@@ -207,6 +224,7 @@ impl Translator<'_> {
         if let Some(command) = equivalent.command {
             self.select(command);
         }
+        arguments.fill_earlier_positions();
         let mut words = join_positionals(arguments.positionals);
         words.extend(equivalent.flags.into_iter().map(OsString::from));
         // A name from a file must not be taken for a flag.
@@ -229,7 +247,7 @@ impl Translator<'_> {
         attached: Option<&str>,
         arguments: &mut Arguments,
     ) -> Result<bool, clap::Error> {
-        let Arguments { positionals, words, collected } = arguments;
+        let Arguments { positionals, words, collected, .. } = arguments;
         match look_up(path, flag) {
             Some(Flag(alias)) if find_argument(self.command, alias).is_some() => {
                 let equals = if alias.starts_with("--") { "=" } else { "" };
