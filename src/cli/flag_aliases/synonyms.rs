@@ -129,7 +129,7 @@ pub(super) const POSITIONALS: &[(&str, &str)] = &[
     ("-i --file --input --plan --schema --segment", "FILE FILES PATH"),
     ("--name", "GROUP TOPIC USER SUBJECT"),
     ("--user --username --client --client-id", "USER PRINCIPAL ENTITY"),
-    ("--to --from -o --out --output --target --dest --destination --source --backup", "DIR"),
+    ("--from --source --backup", "DIR"),
     ("--from --source --input", "SRC"),
     ("--to --target --dest --destination --output", "DST"),
     ("--exec --cmd --run", "COMMAND"),

@@ -254,7 +254,7 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     (
         "topics",
         "rename mv copy cp",
-        Hint("copy the records: pipe 'klamm consume TOPIC -e --json' into 'klamm produce TOPIC --json'"),
+        Hint("copy the records: pipe 'klamm consume OLD -e --json' into 'klamm produce NEW --json'"),
     ),
     (
         "topics create",
@@ -408,7 +408,18 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ),
     ("serve", "--override", Flag("--set")),
     ("serve", FILE, Flag("--config")),
-    ("backup", "--dry-run", Hint("'--status' shows how far the backup is behind, and changes nothing")),
+    ("backup", "--dry-run", Hint("'--status' shows the earlier runs, and changes nothing")),
+    (
+        "backup",
+        "-o --to --out --output --target --dest --destination",
+        Hint("the backup comes first, and any topics after it: 'klamm backup BACKUP TOPIC'"),
+    ),
+    (
+        "restore",
+        "-o --to --out --output --target --dest --destination",
+        Hint("the target is '-d DIR' or '-b HOST:PORT', and '--until TIME' restores up to a time"),
+    ),
+    ("mirror", "--to", Hint("the target is '-b': 'klamm mirror run --from SOURCE -b TARGET'")),
     ("verify", "--dry-run", Hint("without '--repair', nothing is changed")),
     (
         "verify",
@@ -526,11 +537,23 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
 
 /// The most specific row for `word` under the command at `path`.
 pub(super) fn look_up(path: &str, word: &str) -> Option<Alias> {
-    let applies = |at: &str| match path.strip_prefix(at) {
+    let rows = TABLE
+        .iter()
+        .filter(|(at, words, _)| applies(at, path) && words.split(' ').any(|known| known == word));
+    rows.max_by_key(|(at, ..)| at.len()).map(|(.., alias)| *alias)
+}
+
+/// The long flags of other tools that the command at `path` translates.
+pub(super) fn translated_flags(path: &str) -> impl Iterator<Item = &'static str> {
+    let rows = TABLE
+        .iter()
+        .filter(move |(at, _, alias)| applies(at, path) && !matches!(alias, Hint(_) | OutputFormat));
+    rows.flat_map(|(_, words, _)| words.split(' ')).filter(|word| word.starts_with("--"))
+}
+
+fn applies(at: &str, path: &str) -> bool {
+    match path.strip_prefix(at) {
         Some(rest) => rest.is_empty() || (!at.is_empty() && rest.starts_with(' ')),
         None => at == "*",
-    };
-    let rows =
-        TABLE.iter().filter(|(at, words, _)| applies(at) && words.split(' ').any(|known| known == word));
-    rows.max_by_key(|(at, ..)| at.len()).map(|(.., alias)| *alias)
+    }
 }

@@ -9,6 +9,7 @@ use clap::{Arg, Command};
 use klamm_observe::printable;
 
 use super::synonyms::{FALSE_FRIENDS, FLAGS, POSITIONALS, SUBCOMMANDS, targets};
+use super::table::translated_flags;
 use super::target::with_target;
 use super::{descend, find_argument, path_of, split};
 use crate::help::{examples, first_sentence, wrap};
@@ -55,6 +56,9 @@ pub(crate) fn with_tips(tree: &Command, line: &[OsString], mut error: clap::Erro
 fn for_flags(tree: &Command, command: &Command, first: &str, rest: &[OsString]) -> Vec<String> {
     let mut tips = for_flag(command, first);
     if tips.is_empty() {
+        tips.extend(for_mistyped_alias(command, first));
+    }
+    if tips.is_empty() {
         tips.extend(elsewhere(tree, command, first));
         if tips.is_empty() {
             tips.extend(for_parts(command, first));
@@ -96,6 +100,17 @@ fn for_flag(command: &Command, flag: &str) -> Vec<String> {
     meant.into_iter().take(CANDIDATES_MAX).map(tip).collect()
 }
 
+/// For a slip in a hidden flag, or in one of another tool.
+fn for_mistyped_alias(command: &Command, flag: &str) -> Option<String> {
+    let typed = flag.strip_prefix("--")?;
+    let own = command
+        .get_arguments()
+        .flat_map(|arg| arg.get_all_aliases().into_iter().flatten().chain(arg.get_long()));
+    let mut known = own.chain(translated_flags(path_of(command)).map(|flag| &flag[2..]));
+    let meant = known.find(|known| *known != typed && is_mistyped(typed, known))?;
+    Some(format!("a similar argument exists: '--{meant}'"))
+}
+
 /// The flags that are named by one word of `flag`, as `--exit` is by `--exit-at-end`.
 fn for_parts(command: &Command, flag: &str) -> Vec<String> {
     let parts = Vec::from_iter(flag.split('-').filter(|part| !part.is_empty()));
@@ -128,6 +143,9 @@ fn elsewhere(tree: &Command, command: &Command, flag: &str) -> Vec<String> {
 }
 
 fn for_subcommand(tree: &Command, command: &Command, word: &str) -> Vec<String> {
+    if let Some(tip) = for_mistyped_alias(command, word) {
+        return vec![tip, subcommands(tree, command)];
+    }
     if word.starts_with('-') {
         return vec!["a subcommand has to come before this flag".to_owned(), subcommands(tree, command)];
     }
