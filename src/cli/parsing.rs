@@ -16,9 +16,7 @@ use crate::{Cli, command, flag_aliases, help, scripts};
 pub(crate) fn parse(args: Vec<OsString>, output: &mut Output) -> Result<ArgMatches, clap::Error> {
     let typed = args.clone();
     let matches = parse_with_aliases(&scripts::expand_script_name(args))?;
-    for warning in scripts::differences::warnings(&typed, &matches) {
-        output.warn(warning);
-    }
+    scripts::differences::report(&typed, &matches, output);
     Ok(matches)
 }
 

@@ -7,6 +7,7 @@ use std::ffi::OsString;
 use clap::parser::ValueSource;
 use clap::{ArgMatches, FromArgMatches as _};
 use klamm_cli_base::args::ClientProperties;
+use klamm_cli_base::output::{Output, hint};
 
 use super::script;
 
@@ -43,24 +44,59 @@ impl Line<'_> {
 }
 
 /// `typed` is the command line before any translation.
-pub(crate) fn warnings(typed: &[OsString], matches: &ArgMatches) -> Vec<&'static str> {
+pub(crate) fn report(typed: &[OsString], matches: &ArgMatches, output: &mut Output) {
     let levels = std::iter::successors(matches.subcommand(), |(_, below)| below.subcommand());
-    let Some((command, matches)) = levels.last() else { return Vec::new() };
+    let Some((command, matches)) = levels.last() else { return };
     let line = Line { typed, matches };
-    if let Some(script) = typed.first().and_then(|program| script(program)) {
-        return Vec::from_iter(of_script(&script, command, &line));
-    }
-    match command {
+    let (tool, warnings) = match typed.first().and_then(|program| script(program)) {
+        Some(script) => (script.clone(), Vec::from_iter(of_script(&script, command, &line))),
         // Only kcat selects the command by a flag.
-        _ if line.has_word(command) => Vec::new(),
-        "produce" if line.has_word("-P") => of_kcat_producer(&line),
-        "consume" if line.has_any(&["group"]) && line.has_word("-G") && !line.has_property(OFFSET_RESET) => {
-            vec![
-                "a new group starts at the beginning; with '-X auto.offset.reset=latest' it starts at the end, as in kcat",
-            ]
-        }
-        _ => Vec::new(),
+        None if line.has_word(command) => return,
+        None if command == "produce" => ("kcat".to_owned(), of_kcat_producer(&line)),
+        None if command == "consume" => ("kcat".to_owned(), of_kcat_consumer(&line)),
+        None => return,
+    };
+    warnings.into_iter().for_each(|warning| output.warn(warning));
+    if let Some(note) = depending_on_data(&tool, command, &line) {
+        hint(note);
     }
+}
+
+/// Most results are the same in spite of these differences, so only a terminal is told.
+fn depending_on_data(tool: &str, command: &str, line: &Line<'_>) -> Option<&'static str> {
+    match (tool, command) {
+        ("console-consumer", _)
+            if !line.has_property("isolation.level") && !line.has_any(&["uncommitted"]) =>
+        {
+            Some(
+                "open and aborted transactions are hidden; '--isolation-level read_uncommitted' prints them, as Kafka's script \
+             does. With '--property print.value=true', a null value is printed as null",
+            )
+        }
+        ("topics", "list") if !line.has_any(&["internal"]) && !line.has_word("--exclude-internal") => {
+            Some("internal topics are hidden; '--internal' lists them, as Kafka's script does")
+        }
+        ("kcat", "produce") => {
+            Some("an empty line is a record; 'grep .' leaves such lines out, as kcat does")
+        }
+        _ => None,
+    }
+}
+
+fn of_kcat_consumer(line: &Line<'_>) -> Vec<&'static str> {
+    let mut warnings = Vec::new();
+    if line.has_any(&["group"]) && line.has_word("-G") && !line.has_property(OFFSET_RESET) {
+        warnings.push(
+            "a new group starts at the beginning; with '-X auto.offset.reset=latest' it starts at the end, as in kcat",
+        );
+    }
+    if line.has_word("-J") {
+        warnings.push(
+            "-J prints value and timestamp; -R --jq '{payload: ., ts: $timestamp}' prints them under kcat's names. \
+             '--json' hides this warning",
+        );
+    }
+    warnings
 }
 
 fn of_script(script: &str, command: &str, line: &Line<'_>) -> Option<&'static str> {
