@@ -76,6 +76,7 @@ fn another_meaning_gets_one_warning_whose_flag_ends_it() {
         assert!(found.len() == 1 && found[0].contains(flag), "{line}: {found:?}");
         assert_eq!(warnings(&format!("{line} {}", flag.replace("''", ""))), [""; 0], "{line}");
     }
+    assert!(warnings("kcat -C -t t -e -J")[0].contains("payload"));
     for line in [
         "klamm produce -t t -K: f",
         "klamm consume --topic t -e",

@@ -198,8 +198,8 @@ pub fn rescue(dir: &Path) -> (String, bool) {
     let mut output = on(dir, CONSUME.line, "");
     let is_whole = output.code == Some(0) && output.err.is_empty();
     let mut records = output.out;
-    while let Some((_, advice)) = output.err.split_once(", and 'klamm consume ") {
-        output = on(dir, &format!("{} {}", CONSUME.line, advice.split('\'').next().unwrap()), "");
+    while let Some((_, advice)) = output.err.split_once(", and 'klamm consume t ") {
+        output = on(dir, &format!("{} {}", CONSUME.line, advice.split(" -d ").next().unwrap()), "");
         records += &output.out;
     }
     (records, is_whole)
