@@ -22,7 +22,7 @@ pub fn parse_period(text: &str) -> Result<Period, UnitError> {
             warn_directly(format_args!(
                 "{} is read as minutes, not as months or millions; {UNITS}",
                 text.trim()
-            ))
+            ));
         });
     }
     Ok(period)

@@ -215,7 +215,7 @@ impl OutputFormat {
                 Step::Time(form) => form.write(record.timestamp_ms, out)?,
                 Step::HeaderList => self.write_header_list(&record.headers, out)?,
                 Step::KafkaHeaderList(separator) => {
-                    self.write_kafka_header_list(&record.headers, separator, out)?
+                    self.write_kafka_header_list(&record.headers, separator, out)?;
                 }
                 Step::Headers(steps) => {
                     for header in &record.headers {

@@ -268,7 +268,7 @@ impl Translator<'_> {
                 positionals.extend(self.value(attached).map(|value| (position, sign, value)));
             }
             Some(Template(template)) => {
-                words.push(template.replace("{}", &self.text(flag, attached)?).into())
+                words.push(template.replace("{}", &self.text(flag, attached)?).into());
             }
             Some(ValueMap(meanings, advice)) => {
                 let value = self.value(attached).unwrap_or_default().to_string_lossy().into_owned();

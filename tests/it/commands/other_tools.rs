@@ -36,7 +36,7 @@ fn records_are_deleted_at_once_only_by_the_script_with_a_valid_file() {
     let folder = tempfile::tempdir().unwrap();
     let run = |line: &str| run_as(folder.path(), line, "");
     let write = |entries: &str| {
-        fs::write(folder.path().join("f"), format!(r#"{{"partitions":[{entries}]}}"#)).unwrap()
+        fs::write(folder.path().join("f"), format!(r#"{{"partitions":[{entries}]}}"#)).unwrap();
     };
     run_as(folder.path(), "klamm produce t", "a\nb\n").succeeded();
     let delete = "kafka-delete-records --offset-json-file f";

@@ -103,11 +103,7 @@ impl Replacement<'_> {
                 Err(error) => Err(error.downcast::<ClientError>()?),
             };
             if let Err(error) = examined {
-                findings.push(Finding::failed(
-                    "cluster",
-                    error.to_string(),
-                    Some(remedy_for(&error).to_owned()),
-                ));
+                findings.push(Finding::failed("cluster", error.to_string(), Some(remedy_for(&error))));
             }
             let mut report = Report::new(output, self.is_json);
             findings.iter().try_for_each(|finding| report.add(finding))?;

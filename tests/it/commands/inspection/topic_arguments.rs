@@ -153,7 +153,7 @@ impl Fixture {
         for (argument, rest, targets) in rows {
             let line = format!("{} {rest}", argument.rsplit_once(' ').unwrap().0);
             for target in targets.split(' ') {
-                println!("{line} {target}");
+                eprintln!("{line} {target}");
                 check(&|topic| self.run(&line.replace("{}", topic), target));
             }
         }

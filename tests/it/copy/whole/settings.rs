@@ -223,10 +223,8 @@ fn a_restore_says_how_a_topic_that_was_created_again_gets_its_replicas_back() {
 
     let said = on_cluster(&format!("restore {} t --execute", backup.path().display()), "").failed(0);
     let (plan, apply) = crate::support::suggestions::suggested(&said)[0].split_once(" | ").unwrap();
-    let paste = |line: &str, input: &str| {
-        crate::support::run_with_input(crate::support::klamm().args(line.split(' ').skip(1)), input)
-            .succeeded()
-    };
+    let paste =
+        |line: &str, input: &str| run_with_input(klamm().args(line.split(' ').skip(1)), input).succeeded();
     paste(apply, &paste(plan, ""));
     assert_eq!(on_cluster("reassign plan t -r 3", "").json()[0]["partitions"], json!([]));
 }
