@@ -76,7 +76,7 @@ mod tests {
         ] {
             assert_eq!(text.parse(), Ok(Rate { per_second, counts_bytes }), "{text}");
         }
-        for wrong in ["", "0", "-1", "inf", "NaN", "10k", "0MB", "1/0s", "1/", "1/year", "fast"] {
+        for wrong in ["", "0", "-1", "inf", "NaN", "10k", "0MB", "1/0s", "1/", "1/fortnight", "fast"] {
             assert!(wrong.parse::<Rate>().is_err(), "{wrong}");
         }
     }
