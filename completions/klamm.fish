@@ -378,7 +378,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s f -l format
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l position -d 'Start at the batch, or the damaged range, that contains this byte of the file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l from -d 'Show only records from this offset or time on; a time of day such as @09:30 means today, in UTC' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l to -d 'Show only records before this offset or time' -r
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s o -l offset -d 'Show only this range, as in \'klamm consume\': N, N:M, @TIME, @TIME:@TIME' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s o -l offset -d 'Show only this range. It is written as in \'klamm consume\': N, N:M, @TIME, @TIME:@TIME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l since -d 'Show only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l until -d 'Show only records before this local time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l where -d 'With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see \'klamm consume\'' -r
@@ -396,7 +396,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l summary -d 
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l batches -d 'Print a table of batches that fits 80 columns'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l hex -d 'Print the bytes of one batch, with the name and value of each field, and mark its damage. --from or --position selects the batch [default: the first damaged one, or else the first]'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l whole -d 'With --hex, print all of a damaged batch on a terminal too, and not only its header and the bytes around the damage'
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l next-intact -d 'Print each damaged range of bytes with the next intact batch, at which \'klamm verify --repair\' would continue'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l next-intact -d 'Print each damaged range of bytes with the next intact batch. \'klamm verify --repair\' would continue there'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'

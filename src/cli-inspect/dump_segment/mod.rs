@@ -134,7 +134,7 @@ pub struct Args {
     #[arg(long, requires = "hex", hide_short_help = true)]
     whole: bool,
 
-    /// Print each damaged range of bytes with the next intact batch, at which 'klamm verify --repair' would continue
+    /// Print each damaged range of bytes with the next intact batch. 'klamm verify --repair' would continue there
     #[arg(long, group = "view", conflicts_with_all = RECORD_FLAGS, conflicts_with_all = ["from", "to"])]
     next_intact: bool,
 
@@ -150,7 +150,7 @@ pub struct Args {
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     to: Option<String>,
 
-    /// Show only this range, as in 'klamm consume': N, N:M, @TIME, @TIME:@TIME
+    /// Show only this range. It is written as in 'klamm consume': N, N:M, @TIME, @TIME:@TIME
     #[arg(short, long, value_name = "RANGE", allow_hyphen_values = true,
           conflicts_with_all = ["from", "to", "since", "until", "position", "next_intact", "summary"])]
     offset: Vec<String>,
