@@ -43,6 +43,8 @@ use crate::transactions::verifier::VerifyTransactions;
 
 /// Logs closed concurrently per processor: closing waits for the disk, not for the CPU.
 const CLOSING_THREADS: usize = 8;
+/// The recovery of small logs mostly waits for syncs, so few processors must not limit it.
+const OPENING_THREADS_MIN: usize = 16;
 
 /// What a broker is started with.
 pub struct BrokerOptions {
@@ -107,8 +109,14 @@ impl RunningBroker {
     /// Opens the logs, starts the background tasks and accepts connections.
     pub async fn start(options: BrokerOptions) -> Result<Self, BrokerError> {
         let open = move || {
+            // A short command would spend more on starting threads.
+            let threads = if options.config.is_command() {
+                processors()
+            } else {
+                processors().max(OPENING_THREADS_MIN)
+            };
             // Recovery may log a line for each of thousands of partitions.
-            let core = klamm_observe::with_all_distinct_lines(|| assemble::open_core(&options, processors()));
+            let core = klamm_observe::with_all_distinct_lines(|| assemble::open_core(&options, threads));
             core.map(|core| (core, options))
         };
         let (core, options) = spawn_blocking(open).await??;
