@@ -16,10 +16,12 @@ pub(crate) mod writer;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI32, AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use klamm_config::{MessageTimestampType, TopicConfig};
 use klamm_metadata::PartitionRegistration;
+use klamm_net::backlog::wait_for_disk;
 use klamm_protocol::mirror::MirrorState;
 use klamm_record::{TimestampType, ValidationRules};
 use klamm_storage::{AppendError, Log, LogOptions, ReadError, Region, StorageError};
@@ -248,8 +250,10 @@ impl Partition {
         })
     }
 
+    /// A holder that takes longer than an append may be waiting for the disk. Another thread then takes over the runtime.
     pub(super) fn lock(&self) -> Locked<'_> {
-        Locked::new(self, self.log.lock())
+        let held = self.log.try_lock_for(Duration::from_millis(5));
+        Locked::new(self, held.unwrap_or_else(|| wait_for_disk(|| self.log.lock())))
     }
 
     /// Locks the partition for a request, after checking that it is online and that the request's leader epoch is

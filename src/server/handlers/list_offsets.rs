@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use klamm_metadata::authorization::AuthorizedTopic;
 use klamm_net::Reply;
+use klamm_net::backlog::wait_for_disk;
 use klamm_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use klamm_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
@@ -61,6 +62,20 @@ enum Lookup {
 
 pub fn handle(core: &Core, call: Call) -> Result<Reply, DecodeError> {
     let request: ListOffsetsRequest = call.decode()?;
+    let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
+    if partitions.any(|requested| is_search(requested.timestamp)) {
+        Ok(wait_for_disk(|| respond(core, call, &request)))
+    } else {
+        Ok(respond(core, call, &request))
+    }
+}
+
+/// Whether the lookup reads indexes and batches.
+fn is_search(timestamp: i64) -> bool {
+    timestamp == MAX_TIMESTAMP.0 || timestamp >= 0
+}
+
+fn respond(core: &Core, call: Call, request: &ListOffsetsRequest) -> Reply {
     let reader = Reader {
         version: call.version,
         isolation: if request.isolation_level == 1 { Isolation::Committed } else { Isolation::Uncommitted },
@@ -97,13 +112,13 @@ pub fn handle(core: &Core, call: Call) -> Result<Reply, DecodeError> {
         });
     }
     if remote.is_empty() {
-        return Ok(call.reply(&response));
+        return call.reply(&response);
     }
     let timeout_ms = Some(request.timeout_ms.into()).filter(|ms| *ms > 0);
     let deadline = core.clock.elapsed()
         + duration_of_ms(timeout_ms.unwrap_or(core.config().tier.list_offsets_timeout_ms));
     let clock = Arc::clone(&core.clock);
-    Ok(Reply::Later(Box::pin(async move {
+    Reply::Later(Box::pin(async move {
         loop {
             tokio::select! {
                 done = remote.join_next() => match done {
@@ -116,7 +131,7 @@ pub fn handle(core: &Core, call: Call) -> Result<Reply, DecodeError> {
                 () = clock.wait_until(deadline) => return call.respond(&response),
             }
         }
-    })))
+    }))
 }
 
 fn look_up(
@@ -135,9 +150,7 @@ fn look_up(
         let end = if reader.is_replica { log.log_end_offset() } else { reader.isolation.limit_in(log) };
         let is_remote = match timestamp {
             _ if timestamp == LATEST_TIERED.0 || timestamp == EARLIEST_PENDING_UPLOAD.0 => log.is_tiered(),
-            _ if timestamp == MAX_TIMESTAMP.0 || timestamp >= 0 => {
-                log.log_start_offset() < log.local_log_start_offset()
-            }
+            _ if is_search(timestamp) => log.log_start_offset() < log.local_log_start_offset(),
             _ => false,
         };
         let local = if is_remote { None } else { Some(offset_for(&partition, log, timestamp, end)?) };

@@ -12,3 +12,4 @@ pub mod moves;
 mod power_cuts;
 mod released;
 mod retention;
+mod slow_disks;

@@ -1,4 +1,4 @@
-//! A disk that fails when it is told to.
+//! A disk that fails or stalls when it is told to.
 
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -11,6 +11,8 @@ use klamm_storage::disk::{
 use klamm_storage::{Disk, DiskFile, RealDisk, Region};
 use parking_lot::Mutex;
 
+use crate::support::eventually_blocking;
+
 /// What fails from now on.
 #[derive(Debug, Default)]
 pub struct Faults {
@@ -20,6 +22,9 @@ pub struct Faults {
     pub writes_tried: AtomicUsize,
     /// Only what lies below this path fails; everything does below the empty one.
     pub below: Mutex<PathBuf>,
+    /// Reads of segments wait while this is set.
+    pub holds_reads: AtomicBool,
+    pub reads_held: AtomicUsize,
 }
 
 impl Faults {
@@ -109,6 +114,13 @@ impl ReadFile for HostileFile {
     }
 
     fn read_some_at(&self, buffer: &mut [u8], position: u64) -> io::Result<usize> {
+        let Faults { holds_reads, reads_held, .. } = &*self.faults;
+        if self.path.extension().is_some_and(|it| it == "log")
+            && self.faults.check(holds_reads, &self.path).is_err()
+        {
+            reads_held.fetch_add(1, Ordering::Relaxed);
+            eventually_blocking("the test releases the read", || !holds_reads.load(Ordering::Relaxed));
+        }
         self.inner.read_some_at(buffer, position)
     }
 }
