@@ -13,6 +13,9 @@ pub const ALL: &[(&str, Workload)] = &[
     ("append, flushed now and then", append_flushed_now_and_then),
     ("flushes that overlap appends and rolls", overlapping_flushes),
     ("rolls without a batch between", rolls),
+    ("rolls at the recovery point", rolls_at_the_recovery_point),
+    ("preallocated rolls at the recovery point", rolls_at_the_recovery_point),
+    ("rolls that no flush follows", rolls_without_flushes),
     ("retention", retention),
     ("delete records", delete_records),
     ("truncation", truncation),
@@ -49,7 +52,7 @@ pub fn setup_of(name: &str) -> Setup {
     match name {
         "append, each flushed" => setup.options.flush_messages = 1,
         "several directories" => setup.directories = 3,
-        "preallocated files" => setup.options.preallocate = true,
+        "preallocated files" | "preallocated rolls at the recovery point" => setup.options.preallocate = true,
         _ => {}
     }
     setup
@@ -124,6 +127,39 @@ fn rolls(run: &mut Run) {
     run.append("t-0", 1);
     run.flush("t-0");
     run.checkpoint(Checkpoint::RecoveryPoint);
+}
+
+/// The checkpoint covers a whole segment before its indexes are complete.
+fn rolls_at_the_recovery_point(run: &mut Run) {
+    run.create("t-0");
+    for round in 0..3 {
+        run.append_of("t-0", 1, 7, true);
+        run.append("t-0", 2);
+        run.end("t-0", 7, false);
+        run.append("t-0", 1);
+        run.flush("t-0");
+        run.checkpoint(Checkpoint::RecoveryPoint);
+        run.roll("t-0");
+        if round == 1 {
+            run.kill();
+            run.start();
+        }
+    }
+}
+
+/// The directory has several unsynced segments when others are deleted or truncated.
+fn rolls_without_flushes(run: &mut Run) {
+    run.create("t-0");
+    for round in 0..3 {
+        for _ in 0..7 {
+            run.append("t-0", 5);
+        }
+        match round {
+            0 => run.retain("t-0"),
+            1 => run.truncate("t-0", run.end_of("t-0") - 15),
+            _ => run.flush_requested(),
+        }
+    }
 }
 
 fn retention(run: &mut Run) {
