@@ -3,24 +3,17 @@
 //! `sendfile` blocks on uncached pages even on a non-blocking socket. A blocked runtime thread stalls its own tasks,
 //! and all sockets if the other threads sleep, so it hands its work to another thread first.
 
+use std::fmt;
 use std::fs::File;
 use std::io::IoSliceMut;
+use std::os::fd::AsRawFd as _;
 
+use klamm_workers::{disk_operation, wait_for_disk};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::task::block_in_place;
 
 /// A reader counts as caught up after this many cached ranges in a row. One hit proves nothing, because the kernel
 /// reads ahead.
 const CACHED_RANGES_MIN: u8 = 32;
-
-/// Runs `read`, which may block on the disk, while another thread serves the runtime.
-pub fn wait_for_disk<T>(read: impl FnOnce() -> T) -> T {
-    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
-        Ok(RuntimeFlavor::MultiThread) => block_in_place(read),
-        _ => read(),
-    }
-}
 
 /// Tracks whether a connection is reading from the disk.
 #[derive(Debug, Default)]
@@ -33,6 +26,7 @@ impl Backlog {
     /// Calls `send`, which reads `file` up to position `last`. The start of the range is cached, because the lookup has
     /// read it.
     pub(super) fn send<T>(&mut self, file: &File, last: u64, send: impl FnOnce() -> T) -> T {
+        let send = || read_of(file, send);
         if self.ranges_left == 0 && is_cached(file, last) {
             return send();
         }
@@ -41,6 +35,23 @@ impl Backlog {
             self.ranges_left = left.unwrap_or(CACHED_RANGES_MIN);
             send()
         })
+    }
+}
+
+/// Runs `read`, which reads `file`, as a disk operation.
+pub(super) fn read_of<T>(file: &File, read: impl FnOnce() -> T) -> T {
+    disk_operation("read", &PathOf(file), read)
+}
+
+/// A response knows only the descriptor of its file.
+struct PathOf<'a>(&'a File);
+
+impl fmt::Display for PathOf<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match std::fs::read_link(format!("/proc/self/fd/{}", self.0.as_raw_fd())) {
+            Ok(path) => path.display().fmt(f),
+            Err(_) => f.write_str("a segment"),
+        }
     }
 }
 

@@ -12,6 +12,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use klamm_types::Clock;
+use klamm_workers::Turn;
 use thiserror::Error;
 
 use super::budget::{Budget, Share};
@@ -163,6 +164,7 @@ impl<S: Service> Connection<S> {
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Closed> {
+        let _turn = Turn::begin();
         let begun = self.service.limits_time(&self.session).then(processor_time);
         let served = self.poll_serve(context);
         if let Some(begun) = begun {

@@ -10,7 +10,7 @@
 //!   backpressure.
 //! - Responses can carry file ranges ([`Piece::File`]), which go from the page cache to the socket.
 
-pub mod backlog;
+mod backlog;
 pub mod budget;
 pub mod connection;
 pub mod credential_program;

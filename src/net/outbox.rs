@@ -10,7 +10,7 @@ use std::task::{Context, Poll, ready};
 use bytes::{Buf as _, Bytes};
 
 use super::Piece;
-use super::backlog::Backlog;
+use super::backlog::{Backlog, read_of};
 use super::socket::Socket;
 
 /// How many pieces one gathered write takes.
@@ -149,7 +149,7 @@ impl Outbox {
 
 fn read_range(file: &File, position: u64, len: usize) -> io::Result<Bytes> {
     let mut bytes = vec![0; len];
-    file.read_exact_at(&mut bytes, position)?;
+    read_of(file, || file.read_exact_at(&mut bytes, position))?;
     Ok(bytes.into())
 }
 

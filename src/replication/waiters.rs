@@ -32,7 +32,7 @@ impl Signal {
         if !self.fired.swap(true, Ordering::AcqRel)
             && let Some(waker) = self.waker.lock().take()
         {
-            waker.wake();
+            klamm_workers::wake(waker);
         }
     }
 

@@ -7,7 +7,7 @@ use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
 use klamm_types::Offset;
-use parking_lot::Mutex;
+use klamm_workers::DiskMutex;
 
 use super::disk::Disk;
 use super::error::StorageError;
@@ -30,7 +30,7 @@ struct PendingDeletion {
 /// One queue serves all logs of a log directory.
 #[derive(Debug, Default)]
 pub struct DeletionQueue {
-    pending: Mutex<Vec<PendingDeletion>>,
+    pending: DiskMutex<Vec<PendingDeletion>>,
 }
 
 impl DeletionQueue {

@@ -207,12 +207,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (config, own) = prepare(config, tls, users)?;
     let mut own = Startup { topics, registry, is_for_image, timeout, ..own };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
-    let workers = available_parallelism().map_or(2, usize::from);
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(workers)
-        .thread_name("serve")
-        .enable_all()
-        .build()?;
+    let runtime = klamm_workers::serving_runtime(available_parallelism().map_or(2, usize::from))?;
     let exit = runtime.block_on(serve(config, &mut own, audit, output));
     // After a signal during startup, a thread that is still recovering logs must not delay the exit.
     runtime.shutdown_background();

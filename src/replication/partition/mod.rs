@@ -16,17 +16,15 @@ pub(crate) mod writer;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicI32, AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use klamm_config::{MessageTimestampType, TopicConfig};
 use klamm_metadata::PartitionRegistration;
-use klamm_net::backlog::wait_for_disk;
 use klamm_protocol::mirror::MirrorState;
 use klamm_record::{TimestampType, ValidationRules};
 use klamm_storage::{AppendError, Log, LogOptions, ReadError, Region, StorageError};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicName, TopicPartition, Uuid};
-use parking_lot::Mutex;
+use klamm_workers::DiskMutex;
 use thiserror::Error;
 
 use self::context::ReplicaContext;
@@ -202,7 +200,7 @@ pub struct Partition {
     leader_epoch: AtomicI32,
     state: AtomicU8,
     config: ArcSwap<TopicConfig>,
-    log: Mutex<PartitionState>,
+    log: DiskMutex<PartitionState>,
     /// Consumers waiting for visible bytes, and acknowledgements waiting for the flushed offset.
     waiters: Waiters,
     /// Followers waiting for appended bytes, and acknowledgements waiting for the high watermark.
@@ -212,10 +210,10 @@ pub struct Partition {
     flush_state: FlushState,
     /// Held during a flush, and taken before `log`. Concurrent flushes would write the same leader epoch checkpoint,
     /// and a flush during a directory rename would look like a disk failure.
-    pub(super) flushing: Mutex<()>,
+    pub(super) flushing: DiskMutex<()>,
     directory: ArcSwap<PathBuf>,
     /// The future log of a move between log directories. Taken after `flushing` and before `log`.
-    pub(super) future: Mutex<Option<Box<Log>>>,
+    pub(super) future: DiskMutex<Option<Box<Log>>>,
     traffic: Traffic,
 }
 
@@ -238,22 +236,20 @@ impl Partition {
             leader_epoch: AtomicI32::new(LeaderEpoch::UNKNOWN.0),
             state: AtomicU8::new(ONLINE),
             config: ArcSwap::new(config),
-            log: Mutex::new(PartitionState { log, role, mirror: None, election: None }),
+            log: DiskMutex::new(PartitionState { log, role, mirror: None, election: None }),
             waiters: Waiters::default(),
             replication: Waiters::default(),
             delete_records_waiters: Waiters::default(),
             flush_state: FlushState::default(),
-            flushing: Mutex::new(()),
+            flushing: DiskMutex::new(()),
             directory: ArcSwap::new(directory),
-            future: Mutex::default(),
+            future: DiskMutex::default(),
             traffic: Traffic::default(),
         })
     }
 
-    /// A holder that takes longer than an append may be waiting for the disk. Another thread then takes over the runtime.
     pub(super) fn lock(&self) -> Locked<'_> {
-        let held = self.log.try_lock_for(Duration::from_millis(5));
-        Locked::new(self, held.unwrap_or_else(|| wait_for_disk(|| self.log.lock())))
+        Locked::new(self, self.log.lock())
     }
 
     /// Locks the partition for a request, after checking that it is online and that the request's leader epoch is

@@ -1,9 +1,9 @@
 //! Reads from a partition. A read that must wait for the disk holds neither the partition's lock nor a runtime worker
 //! thread.
 
-use klamm_net::backlog::wait_for_disk;
 use klamm_storage::{Log, ReadError, ReadStart};
 use klamm_types::{LeaderEpoch, Offset};
+use klamm_workers::wait_for_disk;
 
 use super::role::{Locked, Role};
 use super::{Isolation, Partition, PartitionError, ReadOutcome, ReadSpec};

@@ -27,7 +27,8 @@ use klamm_metadata::{BrokerRegistration, Image};
 use klamm_protocol::ErrorCode;
 use klamm_record::{Codec, Compression};
 use klamm_types::{LeaderEpoch, duration_of_ms};
-use parking_lot::{Mutex, RwLock};
+use klamm_workers::DiskMutex;
+use parking_lot::RwLock;
 pub use shard::{Effects, Shard, ShardContext, ShardRequest, Step};
 pub use slot::{Slot, code_of as code_for_clients};
 use tokio::sync::Notify;
@@ -75,7 +76,7 @@ pub struct Coordinators<S: Shard> {
     pub services: Arc<S::Services>,
     slots: RwLock<HashMap<i32, Arc<Slot<S>>>>,
     /// The image that was applied last.
-    followed: Mutex<Option<Arc<Image>>>,
+    followed: DiskMutex<Option<Arc<Image>>>,
     next_token: AtomicU64,
     /// Wakes the timer task when a deadline moves closer.
     wake: Arc<Notify>,
@@ -87,7 +88,7 @@ impl<S: Shard> Coordinators<S> {
             core: Arc::clone(core),
             services,
             slots: RwLock::default(),
-            followed: Mutex::default(),
+            followed: DiskMutex::default(),
             next_token: AtomicU64::default(),
             wake: Arc::default(),
         })

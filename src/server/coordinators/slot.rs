@@ -11,6 +11,7 @@ use klamm_protocol::ErrorCode;
 use klamm_replication::{Accepted, Acks, Durability, Partition, PartitionError, Writer};
 use klamm_storage::AppendError;
 use klamm_types::{LeaderEpoch, Offset, duration_of_ms, task};
+use klamm_workers::DiskMutex;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
 use tracing::error;
@@ -31,7 +32,7 @@ pub struct Slot<S: Shard> {
     pub services: Arc<S::Services>,
     /// Wakes the timer task when a deadline moves closer.
     wake: Arc<Notify>,
-    state: Mutex<State<S>>,
+    state: DiskMutex<State<S>>,
     next_deadline_ms: AtomicI64,
     /// The offset after the last batches that must be flushed.
     flush_end: AtomicI64,
@@ -77,7 +78,7 @@ impl<S: Shard> Slot<S> {
             core: Arc::clone(&coordinators.core),
             services: Arc::clone(&coordinators.services),
             wake: Arc::clone(&coordinators.wake),
-            state: Mutex::new(State::Loading),
+            state: DiskMutex::new(State::Loading),
             next_deadline_ms: AtomicI64::new(NEVER_MS),
             flush_end: AtomicI64::new(0),
             failed_writes: Mutex::default(),

@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use klamm_metadata::authorization::AuthorizedTopic;
 use klamm_net::Reply;
-use klamm_net::backlog::wait_for_disk;
 use klamm_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsRequest};
 use klamm_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
@@ -17,6 +16,7 @@ use klamm_replication::{Isolation, Partition, PartitionError};
 use klamm_security::authorization::Operation;
 use klamm_storage::{Log, TimestampOffset};
 use klamm_types::{Boxed, LeaderEpoch, Offset, duration_of_ms};
+use klamm_workers::wait_for_disk;
 use tokio::task::JoinSet;
 
 use crate::core::Core;

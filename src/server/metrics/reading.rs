@@ -15,6 +15,7 @@ use klamm_protocol::tier::TierStatus;
 use klamm_replication::{Counts, Partition};
 use klamm_storage::disk::DiskSpace;
 use klamm_types::{Order as _, duration_of_ms};
+use klamm_workers::{Stalls, stalls};
 
 use super::MetricsSource;
 use super::process::Process;
@@ -43,6 +44,7 @@ pub struct NodeReading {
     /// The online log directories and their space.
     pub directories: Vec<(String, DiskSpace)>,
     pub offline_directories: usize,
+    pub stalls: Stalls,
     /// Each log directory, and whether it is cordoned.
     pub cordons: Vec<(String, bool)>,
     /// When each listener's certificate expires, in seconds since the Unix epoch.
@@ -141,6 +143,7 @@ impl NodeReading {
                 .map(|it| (name(it.path()), directories.is_cordoned(it)))
                 .collect(),
             certificates: certificates.valid_until(),
+            stalls: stalls(),
             process: Process::now(),
             started,
         }

@@ -1,6 +1,7 @@
 //! Rates and ratios, computed from the current totals and those of about 30 seconds ago.
 
 use std::collections::VecDeque;
+use std::thread::available_parallelism;
 use std::time::Duration;
 
 use klamm_controller::Controller;
@@ -17,7 +18,7 @@ const STEP: Duration = Duration::from_secs(1);
 pub struct Sums {
     /// On the monotonic clock.
     pub at: Duration,
-    /// The total busy time of the runtime's worker threads, and their number.
+    /// The total busy time of the runtime's worker threads, and how many of them can run at once.
     pub busy: Duration,
     pub threads: u32,
     /// Records that this node has appended to the metadata log.
@@ -45,11 +46,12 @@ impl Sums {
     pub fn now(at: Duration, controller: &Controller) -> Self {
         let runtime = Handle::current().metrics();
         let threads = runtime.num_workers();
+        let processors = available_parallelism().map_or(threads, usize::from);
         let (commits, commit_time) = controller.tally().commits();
         Self {
             at,
             busy: (0..threads).map(|thread| runtime.worker_total_busy_duration(thread)).sum(),
-            threads: u32::try_from(threads).unwrap_or(1),
+            threads: u32::try_from(threads.min(processors)).unwrap_or(1),
             appended: controller.tally().appended(),
             end_offset: controller.image().end_offset().0,
             commits,

@@ -295,6 +295,10 @@ static ROWS: &[Row] = &[
         |it, out| out.add([], it.cordons.iter().filter(|(_, is_cordoned)| *is_cordoned).count())),
     node(metric("kafka_log_logmanager_logdirectorycordoned", Kind::Gauge, &["logDirectory"], "1 if the log directory is cordoned, else 0."),
         |it, out| it.cordons.iter().for_each(|(dir, is_cordoned)| out.add([dir], u8::from(*is_cordoned)))),
+    node(counter("klamm_disk_stalls_total", "Disk operations that took over a second."),
+        |it, out| out.add([], it.stalls.count)),
+    node(counter("klamm_disk_stall_seconds_total", "The time of the disk operations that took over a second."),
+        |it, out| out.add([], it.stalls.time.as_secs_f64())),
 
     // The tier
     broker(of_partition("klamm_tier_remote_bytes", "Size of the partition's segments in the tier."),

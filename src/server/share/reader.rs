@@ -10,7 +10,6 @@ use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use klamm_coordinator::share::{Acquired, DelayedRecord, LogBatch, ShareLog};
-use klamm_net::backlog::wait_for_disk;
 use klamm_protocol::{ApiError, ErrorCode};
 use klamm_record::{
     BATCH_HEADER_SIZE, BatchError, BatchHeader, BatchRef, DecompressionLimits, RecordRef, Scratch,
@@ -18,6 +17,7 @@ use klamm_record::{
 use klamm_replication::{Isolation, PartitionError};
 use klamm_storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
 use klamm_types::Offset;
+use klamm_workers::wait_for_disk;
 
 use super::slot::ShareSlot;
 

@@ -1,19 +1,18 @@
 //! A running share partition: its lock, and the requests that wait for records or for a write. Its task is in `keeper`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use klamm_config::DeliverySettings;
 use klamm_coordinator::share::{
     Acknowledgement, AcquireRequest, Acquisition, ShareContext, ShareKey, SharePartition,
 };
-use klamm_net::backlog::wait_for_disk;
 use klamm_protocol::{ApiError, ErrorCode};
 use klamm_replication::waiters::Waiters;
 use klamm_replication::{Partition, PartitionError, Waiter};
 use klamm_storage::{Log, Region};
 use klamm_types::LeaderEpoch;
-use parking_lot::{Mutex, MutexGuard};
+use klamm_workers::DiskMutex;
+use parking_lot::MutexGuard;
 use tokio::sync::{Notify, oneshot};
 
 use super::excerpts::Excerpts;
@@ -29,7 +28,7 @@ pub struct ShareSlot {
     pub(super) key: ShareKey,
     pub(super) partition: Arc<Partition>,
     pub(super) epoch: LeaderEpoch,
-    held: Mutex<SlotState>,
+    held: DiskMutex<SlotState>,
     /// Wakes the share partition's task.
     pub(super) work: Notify,
     /// Woken after every change except an acquisition.
@@ -88,7 +87,7 @@ impl ShareSlot {
             key,
             partition,
             epoch,
-            held: Mutex::default(),
+            held: DiskMutex::default(),
             work: Notify::new(),
             waiters: Waiters::default(),
         }
@@ -124,11 +123,9 @@ impl ShareSlot {
         Ok((acquisition, records))
     }
 
-    /// The lock is held for long only while a backlog is read from disk. Another thread then takes over the runtime.
+    /// The lock is held for long only while a backlog is read from disk.
     pub(super) fn lock(&self) -> MutexGuard<'_, SlotState> {
-        self.held
-            .try_lock_for(Duration::from_micros(200))
-            .unwrap_or_else(|| wait_for_disk(|| self.held.lock()))
+        self.held.lock()
     }
 
     /// An estimate of the bytes available to acquire.

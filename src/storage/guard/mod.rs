@@ -18,6 +18,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use garbage::is_refusal;
 pub(crate) use garbage::rename;
+use klamm_workers::disk_operation;
 pub(crate) use segments::ONE_WRITER;
 use segments::{WatchedSegment, WatchedSegments};
 
@@ -85,7 +86,8 @@ impl DirectoryHealth {
     /// Runs a modifying operation. Any error takes the directory offline.
     fn write_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
-        op().inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
+        disk_operation(what, &path.display(), op)
+            .inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
     }
 
     /// Like [`Self::write_op`], for an operation that may need space and can be repeated.
@@ -96,7 +98,7 @@ impl DirectoryHealth {
     /// Like [`Self::write_op`], but garbage that is still in use leaves the directory online.
     fn removing_op(&self, path: &Path, op: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         self.check()?;
-        match op() {
+        match disk_operation("remove", &path.display(), op) {
             Err(error) if is_refusal(&error) && garbage::is_garbage(path) => Err(error),
             removed => self.write_op("remove", path, || removed),
         }
@@ -105,7 +107,7 @@ impl DirectoryHealth {
     /// Runs a read-only operation. Only EIO takes the directory offline.
     fn read_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
         self.check()?;
-        op().inspect_err(|error| {
+        disk_operation(what, &path.display(), op).inspect_err(|error| {
             if error.raw_os_error() == Some(nix::libc::EIO) {
                 self.fail(&format!("{what} {}: {error}", path.display()));
             }

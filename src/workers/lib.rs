@@ -1,0 +1,19 @@
+//! The threads that serve requests, and how they wait for the disk without delaying other requests.
+//!
+//! | The wait | What keeps the other tasks running |
+//! |---|---|
+//! | Is expected, as in a read that has missed the page cache | [`wait_for_disk`] hands the worker to another thread |
+//! | Is for a lock whose holder may use the disk | [`DiskMutex`] does the same after a millisecond |
+//! | Cannot be foreseen, as in a write | [`disk_operation`] keeps spare workers free, and the watchdog wakes them |
+
+mod disk;
+mod mutex;
+mod runtime;
+mod stalls;
+mod turn;
+
+pub use disk::{disk_operation, wait_for_disk};
+pub use mutex::DiskMutex;
+pub use runtime::serving_runtime;
+pub use stalls::{Stalls, stalls};
+pub use turn::{Turn, wake};

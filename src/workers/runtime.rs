@@ -1,0 +1,144 @@
+//! The runtime of a serving node, and its watchdog.
+//!
+//! The worker that gets an event from `epoll` also runs its task, and no sleeping worker takes over `epoll` (tokio issue 4730).
+//! One blocked worker would therefore stop all sockets. While the workers use the disk, the watchdog wakes another one at each tick.
+
+use std::cell::{Cell, OnceCell};
+use std::io;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::task::Waker;
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::runtime::{Builder, Handle, Runtime};
+
+use crate::stalls;
+
+/// The workers beyond one for each processor. So many are never in a disk operation.
+const SPARE_WORKERS: usize = 2;
+/// Each connection that waits for a stalled disk has a thread. At this limit, no worker can be handed over.
+const THREADS_MAX: usize = 16 << 10;
+const TICK: Duration = Duration::from_millis(10);
+/// The watchdog sleeps after so many ticks without a disk operation.
+const IDLE_TICKS_MAX: usize = 10;
+
+thread_local! {
+    static THREAD: OnceCell<RuntimeThread> = const { OnceCell::new() };
+}
+
+/// A thread of a serving runtime. It may change between being a worker and running blocking tasks.
+pub(crate) struct RuntimeThread {
+    pub(crate) watchdog: Arc<Watchdog>,
+    /// It has woken up as a worker, and has not handed that over since.
+    pub(crate) has_unparked: Cell<bool>,
+    pub(crate) is_in_turn: Cell<bool>,
+    pub(crate) deferred: Arc<DeferredWakers>,
+}
+
+/// Returns `None` on any thread but those of a serving runtime.
+pub(crate) fn with_thread<T>(action: impl FnOnce(&RuntimeThread) -> T) -> Option<T> {
+    THREAD.with(|thread| thread.get().map(action))
+}
+
+pub(crate) fn is_worker() -> bool {
+    with_thread(|thread| thread.has_unparked.get() || thread.is_in_turn.get()).unwrap_or(false)
+}
+
+#[derive(Default)]
+pub(crate) struct DeferredWakers(Mutex<Vec<Waker>>);
+
+impl DeferredWakers {
+    pub(crate) fn push(&self, waker: Waker) {
+        self.0.lock().push(waker);
+    }
+
+    pub(crate) fn wake(&self) {
+        let wakers = std::mem::take(&mut *self.0.lock());
+        wakers.into_iter().for_each(Waker::wake);
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Watchdog {
+    processors: usize,
+    /// The disk operations in progress that have begun on workers.
+    operations: AtomicUsize,
+    ticks_left: AtomicUsize,
+    deferred: Mutex<Vec<Weak<DeferredWakers>>>,
+    thread: OnceLock<Thread>,
+}
+
+impl Watchdog {
+    /// Returns `false` if the operation would take a spare worker.
+    pub(crate) fn begin_operation(&self) -> bool {
+        let others = self.operations.fetch_add(1, Ordering::SeqCst);
+        if self.ticks_left.swap(IDLE_TICKS_MAX, Ordering::SeqCst) == 0
+            && let Some(thread) = self.thread.get()
+        {
+            thread.unpark();
+        }
+        others < self.processors
+    }
+
+    pub(crate) fn end_operation(&self) {
+        self.operations.fetch_sub(1, Ordering::SeqCst);
+    }
+
+    fn add_thread(self: &Arc<Self>) -> RuntimeThread {
+        let deferred = Arc::default();
+        let mut all = self.deferred.lock();
+        all.retain(|other| other.strong_count() > 0);
+        all.push(Arc::downgrade(&deferred));
+        RuntimeThread {
+            watchdog: Arc::clone(self),
+            has_unparked: Cell::new(false),
+            is_in_turn: Cell::new(false),
+            deferred,
+        }
+    }
+
+    fn run(&self, runtime: &Handle) {
+        loop {
+            while self.ticks_left.load(Ordering::SeqCst) == 0 {
+                thread::park();
+            }
+            thread::park_timeout(TICK);
+            self.deferred.lock().iter().filter_map(Weak::upgrade).for_each(|wakers| wakers.wake());
+            if has_busy_worker(runtime) {
+                runtime.spawn(async {});
+            }
+            if self.operations.load(Ordering::SeqCst) == 0 {
+                self.ticks_left.fetch_sub(1, Ordering::SeqCst);
+            }
+        }
+    }
+}
+
+fn has_busy_worker(runtime: &Handle) -> bool {
+    let metrics = runtime.metrics();
+    (0..metrics.num_workers()).any(|worker| metrics.worker_park_unpark_count(worker).is_multiple_of(2))
+}
+
+/// Also makes the process report disk stalls. The watchdog lasts as long as the process.
+pub fn serving_runtime(processors: usize) -> io::Result<Runtime> {
+    stalls::enable();
+    let watchdog = Arc::new(Watchdog { processors, ..Watchdog::default() });
+    let shared = Arc::clone(&watchdog);
+    let runtime = Builder::new_multi_thread()
+        .worker_threads(processors + SPARE_WORKERS)
+        .max_blocking_threads(THREADS_MAX)
+        .thread_name("serve")
+        .on_thread_start(move || THREAD.with(|thread| drop(thread.set(shared.add_thread()))))
+        .on_thread_unpark(|| {
+            with_thread(|thread| thread.has_unparked.set(true));
+        })
+        .enable_all()
+        .build()?;
+    let shared = Arc::clone(&watchdog);
+    let handle = runtime.handle().clone();
+    let started = thread::Builder::new().name("watchdog".to_owned()).spawn(move || shared.run(&handle))?;
+    watchdog.thread.get_or_init(|| started.thread().clone());
+    Ok(runtime)
+}
