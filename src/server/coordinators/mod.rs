@@ -124,36 +124,32 @@ impl<S: Shard> Coordinators<S> {
         known.unwrap_or_else(|| self.follow())
     }
 
+    /// A shard and its partition may be waiting for the disk, so neither is locked together with `slots`.
     fn update_leadership(&self, image: &Image) {
-        let mut fresh = Vec::new();
-        let mut slots = self.slots.write();
         let topic = image.topic(S::TOPIC);
         let ours = |index: i32| {
             let partition = topic?.partitions.get(&index)?;
             (partition.leader == self.core.id.0).then_some(LeaderEpoch(partition.leader_epoch))
         };
-        slots.retain(|index, slot| {
+        for slot in self.all() {
+            let index = slot.partition.id().partition;
             let is_same = topic.is_some_and(|topic| topic.id == slot.partition.topic_id());
-            let is_kept = is_same && ours(*index) == Some(slot.epoch);
-            if !is_kept {
+            if !is_same || ours(index) != Some(slot.epoch) {
+                self.slots.write().remove(&index);
                 slot.unload(ErrorCode::NotCoordinator);
             }
-            is_kept
-        });
+        }
+        let mut fresh = Vec::new();
         for index in topic.into_iter().flat_map(|topic| topic.partitions.keys().copied()) {
-            let Some(epoch) = ours(index) else { continue };
+            let Some(epoch) = ours(index).filter(|_| self.slot_at(index).is_err()) else { continue };
             let Ok(partition) = self.core.partition_as_broker(S::TOPIC, index) else { continue };
             if partition.leader_epoch() != epoch || !partition.is_leader() {
                 // The partition has not become leader yet; it is loaded when it has.
                 continue;
             }
-            slots.entry(index).or_insert_with(|| {
-                let slot = Arc::new(Slot::new(self, epoch, partition));
-                fresh.push(Arc::clone(&slot));
-                slot
-            });
+            fresh.push(Arc::new(Slot::new(self, epoch, partition)));
         }
-        drop(slots);
+        self.slots.write().extend(fresh.iter().map(|slot| (slot.partition.id().partition, Arc::clone(slot))));
         load::load_all(fresh);
     }
 

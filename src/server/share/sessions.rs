@@ -262,14 +262,16 @@ impl SharePartitionManager {
     ) -> Result<Arc<ShareSlot>, ErrorCode> {
         let topic_id = partition.topic_id();
         let index = partition.id().partition;
+        let epoch = partition.leader_epoch();
+        // The partition may be waiting for the disk, and all share groups need the next lock.
+        let is_leader = partition.is_leader();
         let mut groups = self.groups.lock();
         let group = groups.get_mut(&turn.group).filter(|group| !group.sessions.is_empty());
         let slots = &mut group.ok_or(ErrorCode::NotLeaderOrFollower)?.slots;
         if let Some(slot) = slots.get(&(topic_id, index)).filter(|slot| slot.is_leader_in_epoch()) {
             return Ok(Arc::clone(slot));
         }
-        let epoch = partition.leader_epoch();
-        if !partition.is_leader() {
+        if !is_leader {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
         let key = ShareKey { group: Arc::clone(&turn.group), topic_id, partition: index };

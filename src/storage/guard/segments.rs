@@ -12,7 +12,8 @@ use parking_lot::Mutex;
 use crate::disk::{Access, Disk, DiskFile};
 use crate::log_files::{Suffix, parse_file_name};
 
-/// The segments of a log directory that have been opened for writing, by path.
+/// The segments of a log directory that have been opened for writing, by path. A segment stays locked while a write
+/// stalls, so none is locked together with this map.
 #[derive(Debug, Default)]
 pub(super) struct WatchedSegments(Mutex<BTreeMap<PathBuf, Arc<WatchedSegment>>>);
 
@@ -54,7 +55,9 @@ impl WatchedSegments {
         let from_path = watched.range::<Path, _>((Bound::Included(path), Bound::Unbounded));
         let below: Vec<PathBuf> =
             from_path.map(|(file, _)| file).take_while(|file| file.starts_with(path)).cloned().collect();
-        for segment in below.iter().filter_map(|file| watched.remove(file)) {
+        let forgotten: Vec<_> = below.iter().filter_map(|file| watched.remove(file)).collect();
+        drop(watched);
+        for segment in forgotten {
             *segment.0.lock() = None;
         }
     }
@@ -62,12 +65,10 @@ impl WatchedSegments {
     /// The newest segment of each log that has been written. Older ones were checked by their last sync, and an
     /// administrator may have removed them since to free space.
     pub(super) fn newest(&self) -> Vec<(PathBuf, Arc<WatchedSegment>)> {
-        let watched = self.0.lock();
-        let is_written = |segment: &WatchedSegment| segment.0.lock().as_ref().is_some_and(|it| it.is_written);
-        let mut newest: Vec<_> = watched.iter().rev().collect();
-        newest.dedup_by_key(|(path, _)| path.parent());
-        newest.retain(|(_, segment)| is_written(segment));
-        newest.into_iter().map(|(path, segment)| (path.clone(), Arc::clone(segment))).collect()
+        let mut newest: Vec<_> = self.0.lock().clone().into_iter().rev().collect();
+        newest.dedup_by(|(one, _), (other, _)| one.parent() == other.parent());
+        newest.retain(|(_, segment)| segment.0.lock().as_ref().is_some_and(|it| it.is_written));
+        newest
     }
 }
 
