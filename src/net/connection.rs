@@ -14,6 +14,7 @@ use std::time::Duration;
 use klamm_types::Clock;
 use klamm_workers::Turn;
 use thiserror::Error;
+use tokio::task::yield_now;
 
 use super::budget::{Budget, Share};
 use super::frames::{FrameError, FrameReader};
@@ -23,6 +24,9 @@ use super::quotas::ConnectionSlot;
 use super::socket::Socket;
 use super::tls::HandshakeError;
 use super::{Limits, Peer, Piece, Reply, RequestOutcome, Served, Service};
+
+/// A connection yields after this time. tokio's own budget counts reads and writes, however long their requests take.
+const TURN: Duration = Duration::from_millis(1);
 
 #[derive(Debug, Error)]
 pub enum Closed {
@@ -178,8 +182,10 @@ impl<S: Service> Connection<S> {
         self.watch.poll_expired(context, state, &self.limits, &self.reader)
     }
 
-    /// Reads, serves and writes until no progress is possible.
+    /// Reads, serves and writes until no progress is possible, or the turn is over.
     fn poll_serve(&mut self, context: &mut Context<'_>) -> Result<Poll<Closed>, Closed> {
+        let turn_end = self.watch.clock.elapsed() + TURN;
+        let mut has_served = false;
         loop {
             self.collect_responses(context);
             let written = self.outbox.poll_send(context, &mut self.socket, &mut self.watch.moved)?;
@@ -192,7 +198,15 @@ impl<S: Service> Connection<S> {
             if self.is_full(context) || self.is_throttled(context) {
                 return Ok(Poll::Pending);
             }
-            if !self.serve_frames(context) && self.poll_read(context)?.is_pending() {
+            // The first poll of `yield_now` has this task woken once the worker has polled the sockets.
+            if has_served
+                && self.watch.clock.elapsed() >= turn_end
+                && std::pin::pin!(yield_now()).poll(context).is_pending()
+            {
+                return Ok(Poll::Pending);
+            }
+            has_served = self.serve_frames(context, turn_end);
+            if !has_served && self.poll_read(context)?.is_pending() {
                 return Ok(Poll::Pending);
             }
         }
@@ -247,12 +261,13 @@ impl<S: Service> Connection<S> {
     }
 
     /// Passes the complete frames in the buffer to the service. Returns whether there were any.
-    fn serve_frames(&mut self, context: &mut Context<'_>) -> bool {
+    fn serve_frames(&mut self, context: &mut Context<'_>, turn_end: Duration) -> bool {
         let mut served = false;
         while self.reader.is_partial()
             && self.ending.is_none()
             && self.hold.is_none()
             && !self.has_too_many_responses()
+            && (!served || self.watch.clock.elapsed() < turn_end)
         {
             match self.serve_next(context) {
                 Ok(true) => {}

@@ -20,10 +20,11 @@ use tokio::sync::Notify;
 use crate::support::eventually;
 
 /// Answers each frame with itself. A frame that begins with `w` waits for a notice first, `c` closes, `s`
-/// is silent, `h` holds the client back for [`PAUSE`].
+/// is silent, `h` holds the client back for [`PAUSE`], and `l` takes a millisecond.
 struct Echo {
     seen: Mutex<Vec<Bytes>>,
     notice: Arc<Notify>,
+    clock: Arc<ManualClock>,
 }
 
 /// Longer than half a frame may take.
@@ -31,7 +32,11 @@ const PAUSE: Duration = Duration::from_secs(200);
 
 impl Echo {
     fn new() -> Arc<Self> {
-        Arc::new(Self { seen: Mutex::new(Vec::new()), notice: Arc::new(Notify::new()) })
+        Arc::new(Self {
+            seen: Mutex::new(Vec::new()),
+            notice: Arc::new(Notify::new()),
+            clock: ManualClock::new(0),
+        })
     }
 }
 
@@ -63,6 +68,10 @@ impl Service for Echo {
                 let pieces = vec![Piece::Bytes(framed(&frame).into())];
                 Reply::Now(RequestOutcome::Hold { pieces, pause: PAUSE })
             }
+            b'l' => {
+                self.clock.advance(Duration::from_millis(1));
+                Reply::Now(response)
+            }
             _ => Reply::Now(response),
         }
     }
@@ -77,7 +86,7 @@ struct Fixture {
 
 fn fixture(limits: Limits) -> Fixture {
     let echo = Echo::new();
-    let clock = ManualClock::new(0);
+    let clock = Arc::clone(&echo.clock);
     let budget = Budget::new(1 << 20);
     let clock_handle: Arc<dyn Clock> = Arc::<ManualClock>::clone(&clock);
     let one_each = ConnectionLimits { per_ip_max: 1, ..ConnectionLimits::none() };
@@ -325,4 +334,16 @@ async fn short_responses_that_nobody_reads_hold_requests_back_and_none_is_lost()
     };
     tokio::try_join!(writing.write_all(&requests), read_late).unwrap();
     assert!(responses == requests);
+}
+
+#[tokio::test]
+async fn connections_with_long_requests_take_turns() {
+    let fixture = fixture(Limits::default());
+    let mut streams = [fixture.connect(), fixture.connect()];
+    for (stream, request) in streams.iter_mut().zip([b"long one", b"long two"]) {
+        stream.write_all(&framed(request).repeat(50)).await.unwrap();
+    }
+    eventually("all are served", async || fixture.echo.seen.lock().len() == 100).await;
+    let seen = fixture.echo.seen.lock();
+    assert!(seen.chunk_by(|one, next| one == next).all(|turn| turn.len() < 10), "{seen:?}");
 }
