@@ -59,8 +59,8 @@ pub use index_builder::IndexBuilder;
 pub use klamm_config::Tiering;
 pub use leader_epochs::{EpochEnd, LeaderEpochs, epoch_at, epochs_to_append};
 pub use log::{
-    Appended, CopyChunk, Deleted, Dirtiness, FlushTicket, Log, LogDirContext, ReadSlice, ReadStart,
-    dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
+    Appended, CopyChunk, Deleted, Dirtiness, FlushKind, FlushTicket, Log, LogDirContext, ReadSlice,
+    ReadStart, dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
 };
 pub use log::{CopyMode, PROMOTION_EPOCH_STEP, RemotePart, StableSegment};
 pub use mirror_checkpoint::{MIRROR_FILE, MirrorCheckpoint};

@@ -1,5 +1,5 @@
 //! The state that all partitions of a broker share: its id, the clock, the status of the other brokers, and the flush
-//! queue.
+//! queues.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicI64, AtomicU8, Ordering};
 use arc_swap::ArcSwap;
 use klamm_config::BrokerConfig;
 use klamm_metadata::Image;
-use klamm_storage::Checkpoint;
+use klamm_storage::{Checkpoint, FlushKind};
 use klamm_types::{BrokerId, Clock};
 
 use super::flushes::FlushQueue;
@@ -22,7 +22,8 @@ pub struct ReplicaContext {
     /// `replica.lag.time.max.ms`
     lag_max_ms: AtomicI64,
     broker_statuses: ArcSwap<HashMap<i32, BrokerStatus>>,
-    flushes: FlushQueue,
+    urgent_flushes: FlushQueue,
+    background_flushes: FlushQueue,
     removed_traffic: RemovedTraffic,
     isr_changes: IsrChanges,
     /// One bit for each checkpoint that may be stale.
@@ -42,7 +43,8 @@ impl ReplicaContext {
             clock,
             lag_max_ms: AtomicI64::new(i64::MAX),
             broker_statuses: ArcSwap::default(),
-            flushes: FlushQueue::default(),
+            urgent_flushes: FlushQueue::default(),
+            background_flushes: FlushQueue::default(),
             removed_traffic: RemovedTraffic::default(),
             isr_changes: IsrChanges::default(),
             touched: AtomicU8::new(u8::MAX),
@@ -69,8 +71,12 @@ impl ReplicaContext {
         self.node
     }
 
-    pub fn flushes(&self) -> &FlushQueue {
-        &self.flushes
+    /// An acknowledgement does not queue behind the rolled segments of other partitions.
+    pub fn flushes(&self, kind: FlushKind) -> &FlushQueue {
+        match kind {
+            FlushKind::Directory | FlushKind::Background => &self.background_flushes,
+            FlushKind::Awaited => &self.urgent_flushes,
+        }
     }
 
     /// The traffic counts of removed replicas.

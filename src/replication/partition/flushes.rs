@@ -1,6 +1,6 @@
-//! The queue of partitions that need a flush, served by the broker's flusher threads.
+//! The flushes of a partition, and the queues of those that need one, which the broker's flusher threads serve.
 //!
-//! A partition is queued at most once. Appends continue during a flush, and the next flush covers all of them. The
+//! A partition is queued once for each kind. Appends continue during a flush, and the next flush covers all of them. The
 //! partition is queued for that one only when the running flush ends, because a thread that took it earlier would just
 //! block while other logs wait.
 
@@ -8,9 +8,68 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
+use klamm_storage::{FlushKind, StorageError};
 use parking_lot::{Condvar, Mutex};
 
-use super::Partition;
+use super::{Durability, Partition};
+
+impl Partition {
+    /// Makes `durability` require a flush, whatever `flush.messages` is, and starts that flush.
+    pub fn require_flush(&self, durability: &mut Durability) {
+        durability.must_flush = true;
+        self.flush_soon();
+    }
+
+    /// Queues the log for a flusher thread.
+    pub fn flush_soon(&self) {
+        self.request_flush(FlushKind::Awaited);
+    }
+
+    pub(super) fn request_flush(&self, kind: FlushKind) {
+        if self.flush_states[kind as usize].request() {
+            self.context.flushes(kind).put(Weak::clone(&self.this), kind);
+        }
+    }
+
+    /// Flushes everything appended so far, without holding the log's lock during the sync. After an error, the caller
+    /// must take the log directory offline.
+    pub fn flush(&self) -> Result<(), StorageError> {
+        self.flush_as(FlushKind::Awaited)
+    }
+
+    /// Like [`Partition::flush`], for any kind.
+    pub fn flush_as(&self, kind: FlushKind) -> Result<(), StorageError> {
+        let _one_at_a_time = self.flushing.lock();
+        let state = &self.flush_states[kind as usize];
+        state.begin();
+        let synced = self.sync(kind);
+        if state.end() {
+            self.context.flushes(kind).put(Weak::clone(&self.this), kind);
+        }
+        synced
+    }
+
+    fn sync(&self, kind: FlushKind) -> Result<(), StorageError> {
+        if self.check_online().is_err() {
+            return Ok(());
+        }
+        let ticket = match kind {
+            FlushKind::Directory => Some(self.lock().log.directory_ticket()),
+            FlushKind::Background | FlushKind::Awaited => self.lock().log.flush_ticket()?,
+        };
+        let Some(ticket) = ticket else { return Ok(()) };
+        ticket.sync()?;
+        let mut locked = self.lock();
+        locked.log.mark_flushed(&ticket);
+        let has_advanced = self.maybe_increment_high_watermark(&mut locked);
+        let high_watermark = locked.log.high_watermark();
+        let flushed = locked.log.flushed_offset();
+        drop(locked);
+        self.complete_delayed_operations(has_advanced, high_watermark);
+        self.waiters.notify_offset(flushed);
+        Ok(())
+    }
+}
 
 /// Whether a flush is requested, and whether one is running.
 #[derive(Debug, Default)]
@@ -45,26 +104,26 @@ pub struct FlushQueue {
 #[derive(Debug, Default)]
 struct Queue {
     /// Weak, because a deleted partition needs no flush.
-    partitions: VecDeque<Weak<Partition>>,
+    partitions: VecDeque<(Weak<Partition>, FlushKind)>,
     /// The number of waiting threads.
     idle: usize,
     is_closed: bool,
 }
 
 impl FlushQueue {
-    pub(crate) fn put(&self, partition: Weak<Partition>) {
-        self.queue.lock().partitions.push_back(partition);
+    fn put(&self, partition: Weak<Partition>, kind: FlushKind) {
+        self.queue.lock().partitions.push_back((partition, kind));
         self.filled.notify_one();
     }
 
     /// Blocks until a partition is queued, and returns the oldest. Returns `None` once the queue is closed and empty.
-    pub fn next(&self) -> Option<Arc<Partition>> {
+    pub fn next(&self) -> Option<(Arc<Partition>, FlushKind)> {
         let mut queue = self.queue.lock();
         loop {
             match queue.partitions.pop_front() {
-                Some(partition) => {
+                Some((partition, kind)) => {
                     if let Some(partition) = partition.upgrade() {
-                        return Some(partition);
+                        return Some((partition, kind));
                     }
                 }
                 None if queue.is_closed => return None,
@@ -77,10 +136,10 @@ impl FlushQueue {
         }
     }
 
-    /// Whether more partitions are queued than threads are idle.
-    pub fn is_behind(&self) -> bool {
+    /// Whether fewer than `spare` idle threads would be left after the queued partitions.
+    pub fn is_behind(&self, spare: usize) -> bool {
         let queue = self.queue.lock();
-        queue.partitions.len() > queue.idle
+        queue.partitions.len() + spare > queue.idle
     }
 
     /// Wakes all waiting threads.

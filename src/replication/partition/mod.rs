@@ -207,7 +207,8 @@ pub struct Partition {
     replication: Waiters,
     /// DeleteRecords requests waiting for the low watermark.
     delete_records_waiters: Waiters,
-    flush_state: FlushState,
+    /// By [`klamm_storage::FlushKind`].
+    flush_states: [FlushState; 3],
     /// Held during a flush, and taken before `log`. Concurrent flushes would write the same leader epoch checkpoint,
     /// and a flush during a directory rename would look like a disk failure.
     pub(super) flushing: DiskMutex<()>,
@@ -224,8 +225,9 @@ impl Partition {
         topic_id: Uuid,
         context: Arc<ReplicaContext>,
         config: Arc<TopicConfig>,
-        log: Log,
+        mut log: Log,
     ) -> Arc<Self> {
+        log.rely_on_flusher();
         let directory = log.directory();
         let role = Role::Follower(Following { leader: BrokerId::NONE, epoch: LeaderEpoch::UNKNOWN });
         Arc::new_cyclic(|this| Self {
@@ -240,7 +242,7 @@ impl Partition {
             waiters: Waiters::default(),
             replication: Waiters::default(),
             delete_records_waiters: Waiters::default(),
-            flush_state: FlushState::default(),
+            flush_states: Default::default(),
             flushing: DiskMutex::new(()),
             directory: ArcSwap::new(directory),
             future: DiskMutex::default(),
@@ -433,7 +435,8 @@ impl Partition {
 
     /// Replaces the log with a caught-up future log, and returns the old one. The caller holds all of the partition's
     /// locks.
-    pub(super) fn replace_log(&self, locked: &mut PartitionState, next: Log) -> Log {
+    pub(super) fn replace_log(&self, locked: &mut PartitionState, mut next: Log) -> Log {
+        next.rely_on_flusher();
         self.directory.store(next.directory());
         let before = std::mem::replace(&mut locked.log, next);
         self.maybe_increment_high_watermark(locked);
@@ -489,48 +492,6 @@ impl Partition {
     /// Wakes `waiter` when the low watermark may have advanced.
     pub fn wait_for_low_watermark(&self, waiter: &Waiter) {
         self.delete_records_waiters.wait_for_offset(waiter, Offset::ZERO);
-    }
-
-    /// Makes `durability` require a flush, whatever `flush.messages` is, and starts that flush.
-    pub fn require_flush(&self, durability: &mut Durability) {
-        durability.must_flush = true;
-        self.flush_soon();
-    }
-
-    /// Queues the log for a flusher thread.
-    pub fn flush_soon(&self) {
-        if self.flush_state.request() {
-            self.context.flushes().put(Weak::clone(&self.this));
-        }
-    }
-
-    /// Flushes everything appended so far, without holding the log's lock during the sync. After an error, the caller
-    /// must take the log directory offline.
-    pub fn flush(&self) -> Result<(), StorageError> {
-        let _one_at_a_time = self.flushing.lock();
-        self.flush_state.begin();
-        let synced = self.sync();
-        if self.flush_state.end() {
-            self.context.flushes().put(Weak::clone(&self.this));
-        }
-        synced
-    }
-
-    fn sync(&self) -> Result<(), StorageError> {
-        if self.check_online().is_err() {
-            return Ok(());
-        }
-        let Some(ticket) = self.lock().log.flush_ticket()? else { return Ok(()) };
-        ticket.sync()?;
-        let mut locked = self.lock();
-        locked.log.mark_flushed(&ticket);
-        let has_advanced = self.maybe_increment_high_watermark(&mut locked);
-        let high_watermark = locked.log.high_watermark();
-        let flushed = locked.log.flushed_offset();
-        drop(locked);
-        self.complete_delayed_operations(has_advanced, high_watermark);
-        self.waiters.notify_offset(flushed);
-        Ok(())
     }
 
     pub fn set_config(&self, config: Arc<TopicConfig>, options: LogOptions) {

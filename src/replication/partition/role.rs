@@ -146,8 +146,8 @@ impl Drop for Locked<'_> {
             self.partition.context().touch();
         }
         self.held.log.limit_open_files();
-        if self.held.log.take_flush_request() {
-            self.partition.flush_soon();
+        if let Some(kind) = self.held.log.take_flush_request() {
+            self.partition.request_flush(kind);
         }
     }
 }

@@ -120,7 +120,7 @@ pub(super) fn start_flusher(core: &Core) -> Result<Flusher, BrokerError> {
         error!(partition = %partition.id(), "cannot flush the log: {error}");
         failures.check();
     });
-    Flusher::start(core.partitions.context(), &on_failure)
+    Flusher::start(core.partitions.context(), &on_failure, core.config().is_command())
         .map_err(|error| BrokerError::Internal(format!("cannot start a thread to flush logs: {error}")))
 }
 

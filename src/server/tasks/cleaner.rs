@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{debug, error, info, warn};
 
+use super::housekeeping::{Expiry, apply_retention};
 use crate::core::Core;
 
 /// Half a thread's share of `log.cleaner.io.buffer.size` is read at a time, within these bounds.
@@ -238,7 +239,7 @@ impl Cleaner {
     }
 
     /// Checkpoints the cleaner offset, and applies the retention that waited for the round.
-    fn finish(&self, partition: &Partition, cleaned: &CleanerStats) {
+    fn finish(&self, partition: &Arc<Partition>, cleaned: &CleanerStats) {
         info!(
             partition = %partition.id(),
             from = %cleaned.first_dirty_offset,
@@ -262,10 +263,7 @@ impl Cleaner {
         if self.core.command_start.is_some() {
             return;
         }
-        let now_ms = self.core.clock.now_ms();
-        if let Err(error) = partition.with_log(-1, |log| Ok(log.apply_retention(now_ms)?)) {
-            self.core.note_failure(partition, &error);
-        }
+        apply_retention(&self.core, vec![Arc::clone(partition)], Expiry::Scheduled, self.core.clock.now_ms());
     }
 
     fn give_up(&self, job: &mut Job, why: &CleanError) {

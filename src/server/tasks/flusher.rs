@@ -1,53 +1,69 @@
-//! Group commit: a pool of threads flushes the logs that have requested it, one log per thread.
+//! Group commit: pools of threads flush the logs that have requested it, one log per thread.
 //!
-//! The file system merges concurrent syncs, so sixteen logs take hardly longer than one. The pool grows only when
-//! flushes queue up.
+//! The file system merges concurrent syncs, so sixteen logs take hardly longer than one. Each queue has a pool,
+//! which starts with one thread and grows on demand.
 
 use std::io;
 use std::sync::Arc;
 use std::thread;
 
-use klamm_replication::{Partition, ReplicaContext};
-use klamm_storage::StorageError;
+use klamm_replication::{FlushQueue, Partition, ReplicaContext};
+use klamm_storage::disk::concurrent_syncs_max;
+use klamm_storage::{FlushKind, StorageError};
 use parking_lot::Mutex;
 use tracing::error;
 
 /// Called when a log cannot be flushed. There is no retry, because it is unknown what reached the disk.
 pub type OnFailure = dyn Fn(&Partition, &StorageError) + Send + Sync;
 
-/// The initial and the maximum number of threads.
-const THREADS: usize = 2;
-const THREADS_MAX: usize = 16;
+/// Each queue, and the most threads for it.
+const POOLS: [(FlushKind, usize); 2] = [(FlushKind::Awaited, 128), (FlushKind::Background, 16)];
 
 pub struct Flusher {
-    pool: Arc<Pool>,
+    pools: [Arc<Pool>; 2],
 }
 
 struct Pool {
-    surroundings: Arc<ReplicaContext>,
+    context: Arc<ReplicaContext>,
+    kind: FlushKind,
     on_failure: Arc<OnFailure>,
     threads: Mutex<Vec<thread::JoinHandle<()>>>,
+    threads_max: usize,
+    /// Only a thread that takes a partition can start another, so a node keeps one idle in case the others stall.
+    spare_threads: usize,
 }
 
 impl Flusher {
-    /// Starts serving the flush queue of `surroundings`.
-    pub fn start(surroundings: &Arc<ReplicaContext>, on_failure: &Arc<OnFailure>) -> io::Result<Self> {
-        let surroundings = Arc::clone(surroundings);
-        let on_failure = Arc::clone(on_failure);
-        let flusher = Self { pool: Arc::new(Pool { surroundings, on_failure, threads: Mutex::default() }) };
-        for _ in 0..THREADS {
-            flusher.pool.grow()?;
-        }
+    /// Starts serving the flush queues of `context`.
+    pub fn start(
+        context: &Arc<ReplicaContext>,
+        on_failure: &Arc<OnFailure>,
+        is_command: bool,
+    ) -> io::Result<Self> {
+        let pools = POOLS.map(|(kind, threads_max)| {
+            Arc::new(Pool {
+                context: Arc::clone(context),
+                kind,
+                on_failure: Arc::clone(on_failure),
+                threads: Mutex::default(),
+                threads_max: concurrent_syncs_max(threads_max),
+                spare_threads: usize::from(!is_command),
+            })
+        });
+        let flusher = Self { pools };
+        flusher.pools.iter().try_for_each(Pool::grow)?;
         Ok(flusher)
     }
 
     /// Flushes what is queued and joins the threads.
     pub fn close(&self) {
-        self.pool.surroundings.flushes().close();
-        // A thread may spawn another while one is being joined.
-        while let Some(thread) = self.pool.take_thread() {
-            if thread.join().is_err() {
-                error!("a log flusher thread panicked");
+        for pool in &self.pools {
+            pool.queue().close();
+            // A thread may spawn another while one is being joined.
+            while let Some(thread) = pool.take_thread() {
+                if thread.join().is_err() {
+                    error!("a log flusher thread panicked");
+                }
             }
         }
     }
@@ -55,15 +71,19 @@ impl Flusher {
 
 impl Drop for Flusher {
     fn drop(&mut self) {
-        self.pool.surroundings.flushes().close();
+        self.pools.iter().for_each(|pool| pool.queue().close());
     }
 }
 
 impl Pool {
+    fn queue(&self) -> &FlushQueue {
+        self.context.flushes(self.kind)
+    }
+
     /// Adds a thread, up to the maximum.
     fn grow(self: &Arc<Self>) -> io::Result<()> {
         let mut threads = self.threads.lock();
-        if threads.len() < THREADS_MAX {
+        if threads.len() < self.threads_max {
             let pool = Arc::clone(self);
             let builder = thread::Builder::new().name("flush".to_owned()).stack_size(256 << 10);
             threads.push(builder.spawn(move || pool.work())?);
@@ -76,13 +96,12 @@ impl Pool {
     }
 
     fn work(self: &Arc<Self>) {
-        let queue = self.surroundings.flushes();
-        while let Some(partition) = queue.next() {
-            if queue.is_behind() {
+        while let Some((partition, kind)) = self.queue().next() {
+            if self.queue().is_behind(self.spare_threads) {
                 // If no thread can be spawned, the existing ones do the work.
                 let _ = self.grow();
             }
-            if let Err(error) = partition.flush() {
+            if let Err(error) = partition.flush_as(kind) {
                 (self.on_failure)(&partition, &error);
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_replication::Partition;
-use klamm_storage::{Checkpoint, Log};
+use klamm_storage::{Checkpoint, FlushKind, Log};
 use klamm_types::{Offset, duration_of_ms};
 use tokio::task::spawn_blocking;
 use tracing::{error, info};
@@ -169,7 +169,7 @@ fn next_deletion_ms(core: &Core) -> Option<i64> {
 fn work(core: &Core, job: Job) {
     let now_ms = core.clock.now_ms();
     match job {
-        Job::Retention => retain_all(core, Expiry::Scheduled, now_ms),
+        Job::Retention => apply_retention(core, core.partitions.all(), Expiry::Scheduled, now_ms),
         Job::Flush => {
             core.partitions.all().iter().for_each(|partition| flush_if_due(partition, now_ms));
         }
@@ -216,7 +216,7 @@ pub fn free_space(core: &Core, retention: Option<Expiry>) {
     }
     delete_all_retired(core, &trimmed, now_ms);
     if let Some(expiry) = retention {
-        retain_all(core, expiry, now_ms);
+        apply_retention(core, core.partitions.all(), expiry, now_ms);
     }
     // Readers can still use the files that they have open.
     core.directories.tick(i64::MAX);
@@ -226,10 +226,8 @@ fn has_segment_below_start(log: &Log) -> bool {
     log.segment_base_offsets().nth(1).is_some_and(|second| second <= log.log_start_offset())
 }
 
-/// Advances log start offsets, checkpoints them, and only then deletes files: see [`Log::retire`].
-///
-/// [`Log::retire`]: klamm_storage::Log::retire
-fn retain_all(core: &Core, expiry: Expiry, now_ms: i64) {
+/// Advances log start offsets, checkpoints them, and only then deletes files: see [`Log::expire_segments`].
+pub(super) fn apply_retention(core: &Core, partitions: Vec<Arc<Partition>>, expiry: Expiry, now_ms: i64) {
     // The user may be about to extend the retention of another topic, with the next command.
     let is_deferred = expiry == Expiry::OfEarlierRecords && has_extended_retention(core);
     let expiry = if is_deferred { Expiry::BySizeOnly } else { expiry };
@@ -243,7 +241,7 @@ fn retain_all(core: &Core, expiry: Expiry, now_ms: i64) {
             log.expire_segments_keeping(kept_from, now_ms)
         }
     };
-    for partition in core.partitions.all() {
+    for partition in partitions {
         let kept_from = expiry.kept_from(core, &partition);
         match partition.with_log(-1, |log| Ok(expire(log, kept_from)?)) {
             Ok(true) => due.push(partition),
@@ -262,6 +260,11 @@ fn delete_all_retired(core: &Core, due: &[Arc<Partition>], now_ms: i64) {
 }
 
 fn delete_expired_segments(core: &Core, partition: &Partition, now_ms: i64) {
+    if partition.peek_log(Log::needs_sync_to_delete)
+        && let Err(error) = partition.flush_as(FlushKind::Directory)
+    {
+        return core.note_failure(partition, &error.into());
+    }
     match partition.with_log(-1, |log| Ok(log.delete_expired_segments(now_ms)?)) {
         Ok(deleted) if deleted.segments > 0 => {
             info!(partition = %partition.id(), segments = deleted.segments, "deleted by retention");

@@ -49,7 +49,9 @@ use nix::libc;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
 use nix::unistd::Gid;
-pub use open_files::{descriptor_budget, raise_open_files_limit, restore_open_files_limit};
+pub use open_files::{
+    concurrent_syncs_max, descriptor_budget, raise_open_files_limit, restore_open_files_limit,
+};
 use owner::NewEntry;
 pub use owner::{copy_permissions, is_shared_mode};
 pub use region::Region;

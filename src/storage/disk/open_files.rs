@@ -30,3 +30,8 @@ pub fn restore_open_files_limit(command: &mut Command) {
 pub fn descriptor_budget() -> DescriptorBudget {
     DescriptorBudget::of(getrlimit(Resource::RLIMIT_NOFILE).map_or(u64::MAX, |(soft, _)| soft))
 }
+
+/// How many logs one pool of threads may sync at once, up to `wanted`. Each has several files open meanwhile.
+pub fn concurrent_syncs_max(wanted: usize) -> usize {
+    (descriptor_budget().limit / 128).max(4).min(wanted)
+}

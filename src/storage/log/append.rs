@@ -1,4 +1,4 @@
-//! Appends to a log as leader or follower, and rolls segments.
+//! Appends to a log as leader or follower.
 //!
 //! A leader's batches are validated beforehand (`klamm_record::validate`). Under the lock remain the sequence check,
 //! offset assignment and one write call. The base offset and leader epoch are outside the CRC, so the rest goes from
@@ -10,12 +10,10 @@ use std::io::IoSlice;
 use klamm_record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_sequence, first_replicated};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 
-use super::Log;
+use super::{FlushKind, Log};
 use crate::error::{AppendError, StorageError};
-use crate::guard::ONE_WRITER;
-use crate::log_files::Suffix;
 use crate::producer_state::{AppendOrigin, Marker};
-use crate::segment::{BatchIndexInfo, RollParams, Segment};
+use crate::segment::{BatchIndexInfo, RollParams};
 
 /// The prefix of a batch that the leader rewrites: base offset, length and leader epoch.
 const PATCHED_SIZE: usize = 16;
@@ -292,19 +290,6 @@ impl Log {
         })
     }
 
-    /// Takes the directory offline if another writer has continued this log in a new segment.
-    pub(super) fn check_no_later_segment(&self) -> Result<(), StorageError> {
-        let disk = &self.location.disk;
-        let path = self.location.file(self.log_end_offset, Suffix::Log);
-        let is_own = self.segments.last().is_some_and(|active| active.base == self.log_end_offset);
-        if is_own || disk.stat(&path).map_err(StorageError::io("stat", &path))?.is_none_or(|it| it.len == 0) {
-            return Ok(());
-        }
-        let why = format!("another program has added the segment {}: {ONE_WRITER}", path.display());
-        disk.take_offline(&why);
-        Err(StorageError::io("write to", &self.location.dir)(std::io::Error::other(why)))
-    }
-
     /// Rolls a new segment if these batches need one.
     fn maybe_roll(&mut self, incoming: &[PendingBatch<'_>], now_ms: i64) -> Result<bool, StorageError> {
         let Some((first, params)) = incoming.first().zip(self.roll_params(incoming, now_ms)) else {
@@ -319,54 +304,6 @@ impl Log {
         let base = if reaches { self.log_end_offset } else { first.header.base_offset };
         self.roll_at(base, now_ms)?;
         Ok(true)
-    }
-
-    /// Seals the active segment and rolls a new one at the log end offset, unless the active segment is empty. The next
-    /// flush makes the sealed one durable.
-    pub fn roll(&mut self, now_ms: i64) -> Result<bool, StorageError> {
-        if self.active().size == 0 {
-            return Ok(false);
-        }
-        self.roll_at(self.log_end_offset, now_ms)?;
-        Ok(true)
-    }
-
-    pub(super) fn roll_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
-        let base = offset.max(self.log_end_offset);
-        self.check_no_later_segment()?;
-        let slot = self.segments.len() - 1;
-        // A segment's directory entry must be durable before the next one's, so that a power failure leaves a prefix of
-        // the log.
-        if self.has_unsynced_dir_changes() {
-            self.sync_dir()?;
-        }
-        self.write_time_ranges(true);
-        self.segments[slot].seal(&self.location)?;
-        if self.flushed_offset >= self.log_end_offset {
-            // Recovery may start at the new segment, and no later flush covers this one.
-            let mut files = Vec::with_capacity(4);
-            self.segments[slot].files_to_sync(&self.location, true, &mut files)?;
-            for file in files {
-                file.sync().map_err(StorageError::io("sync a file of", &self.location.dir))?;
-            }
-        } else {
-            self.unsynced_indexes.push(self.segments[slot].base);
-            self.needs_flush = true;
-        }
-        self.location.segment_index_bytes = self.options.segment_index_bytes;
-        let jitter_ms = self.options.random_jitter_ms();
-        let preallocated_len = self.options.preallocate.then_some(self.options.segment_bytes);
-        self.segments.push(Segment::create(&self.location, base, jitter_ms, preallocated_len, now_ms)?);
-        self.dir_changes += 1;
-        self.is_modified = true;
-        self.producers.set_end_offset(base);
-        let snapshot = self.producers.take_snapshot(&self.location)?;
-        self.unsynced_snapshots.extend(snapshot);
-        // A segment that starts after the end gets its first batch next.
-        if base == self.log_end_offset {
-            self.assert_invariants();
-        }
-        Ok(())
     }
 
     /// Writes batches that passed all checks, and updates the log's state.
@@ -406,7 +343,13 @@ impl Log {
         self.unflushed_since_ms.get_or_insert(now_ms);
         self.limit_open_files();
         let must_flush = self.is_flush_due_by_count();
-        self.needs_flush |= must_flush || self.is_early_flush_due(size_before, self.segments[slot].size);
+        if must_flush {
+            self.request_flush(FlushKind::Awaited);
+        } else if self.is_early_flush_due(size_before, self.segments[slot].size) {
+            self.request_flush(FlushKind::Background);
+        } else if size_before == 0 {
+            self.prepare_first_roll();
+        }
         Ok(Appended {
             base_offset: first.header.base_offset,
             last_offset: last.header.last_offset(),
@@ -440,7 +383,9 @@ impl Log {
         let is_log_append_time = header.timestamp_type() == TimestampType::LogAppendTime;
         // The original may not be flushed yet, and the duplicate must not be acknowledged before it is.
         let unflushed = first.last_offset.next() > self.flushed_offset && self.options.flush_messages <= 1;
-        self.needs_flush |= unflushed;
+        if unflushed {
+            self.request_flush(FlushKind::Awaited);
+        }
         Appended {
             base_offset: first.base_offset,
             last_offset: first.last_offset,

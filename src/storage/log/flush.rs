@@ -17,6 +17,17 @@ use crate::log_files::{LogLocation, Suffix};
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::offset_checkpoints::{Generation, LogCheckpoint};
 
+/// Why a log is to be flushed. Each kind also serves for those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FlushKind {
+    /// Only the entries of the partition's directory: see [`Log::directory_ticket`].
+    Directory,
+    /// Nobody waits for it, as after a roll.
+    Background,
+    /// An acknowledgement waits for it.
+    Awaited,
+}
+
 /// The files that a flush must sync. Holds no lock. A log may have only one ticket in progress, and none while its
 /// directory is renamed, because the ticket writes the leader epoch checkpoint by path.
 #[derive(Debug)]
@@ -30,6 +41,7 @@ pub struct FlushTicket {
     /// Written before the flush completes, because recovery does not scan below the recovery point.
     epochs: Option<LeaderEpochs>,
     dir_changes: u64,
+    active_base: Offset,
     /// The partition's directory has new entries.
     needs_dir_sync: bool,
     /// The partition's directory itself is new.
@@ -68,7 +80,7 @@ impl FlushTicket {
 impl Log {
     /// Collects what must be synced to make the whole log durable; `None` if it already is.
     pub fn flush_ticket(&mut self) -> Result<Option<FlushTicket>, StorageError> {
-        self.needs_flush = false;
+        self.flush_request = None;
         let is_flushed = self.flushed_offset >= self.log_end_offset;
         let needs_dir_sync = self.dir_changes > self.dir_changes_synced;
         let is_metadata_synced = !self.has_unstored_epochs
@@ -103,18 +115,33 @@ impl Log {
         }
         Ok(Some(FlushTicket {
             up_to: self.log_end_offset,
-            generation: self.generation.clone(),
             files,
             snapshots: self.unsynced_snapshots.clone(),
             indexes: self.unsynced_indexes.clone(),
-            dir_changes: self.dir_changes,
-            needs_dir_sync,
             // An empty log is simply recreated if its directory is lost.
             needs_parent_sync: !self.is_dir_synced && !is_flushed,
             has_topic_id: self.has_unsynced_topic_id,
             epochs: self.has_unstored_epochs.then(|| self.epochs.clone()),
-            location: self.location.clone(),
+            ..self.directory_ticket()
         }))
+    }
+
+    /// A ticket that makes only the entries of the partition's directory durable.
+    pub fn directory_ticket(&self) -> FlushTicket {
+        FlushTicket {
+            up_to: self.flushed_offset,
+            generation: self.generation.clone(),
+            files: Vec::new(),
+            snapshots: Vec::new(),
+            indexes: Vec::new(),
+            epochs: None,
+            dir_changes: self.dir_changes,
+            active_base: self.active_segment_base_offset(),
+            needs_dir_sync: self.has_unsynced_dir_changes(),
+            needs_parent_sync: false,
+            has_topic_id: false,
+            location: self.location.clone(),
+        }
     }
 
     /// Makes the entries of the partition's directory durable.
@@ -122,6 +149,7 @@ impl Log {
         let dir = &self.location.dir;
         self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
         self.dir_changes_synced = self.dir_changes;
+        self.synced_base = self.active_segment_base_offset();
         Ok(())
     }
 
@@ -136,6 +164,7 @@ impl Log {
         self.has_unsynced_topic_id &= !ticket.has_topic_id;
         self.is_dir_synced |= ticket.needs_parent_sync;
         self.dir_changes_synced = self.dir_changes_synced.max(ticket.dir_changes);
+        self.synced_base = self.synced_base.max(ticket.active_base);
         self.unsynced_snapshots.retain(|offset| !ticket.snapshots.contains(offset));
         self.unsynced_indexes.retain(|base| !ticket.indexes.contains(base));
         self.flushed_offset = self.flushed_offset.max(ticket.up_to);
@@ -145,11 +174,15 @@ impl Log {
         self.assert_offsets();
     }
 
-    /// Returns `true` once after a segment was rolled or `flush.messages` was reached. The owner must flush soon: until
-    /// then the recovery point does not advance, and acknowledgements wait.
+    /// Returns each request once. The owner must flush soon: until then the recovery point does not advance, and
+    /// acknowledgements wait.
     #[must_use]
-    pub fn take_flush_request(&mut self) -> bool {
-        std::mem::take(&mut self.needs_flush)
+    pub fn take_flush_request(&mut self) -> Option<FlushKind> {
+        self.flush_request.take()
+    }
+
+    pub(super) fn request_flush(&mut self, kind: FlushKind) {
+        self.flush_request = self.flush_request.max(Some(kind));
     }
 
     pub(super) fn is_flush_due_by_count(&self) -> bool {

@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::aborted::AbortChecks;
-use super::{CopyMode, Log};
+use super::{CopyMode, FlushKind, Log};
 use crate::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use crate::damage::{Damage, DamageKind};
 use crate::deletions::DeletionQueue;
@@ -84,12 +84,14 @@ impl Log {
             generation: Generation::default(),
             dir_changes: 1,
             dir_changes_synced: 0,
+            synced_base: Offset::UNKNOWN,
             is_dir_synced: false,
             unsynced_snapshots: Vec::new(),
             unsynced_indexes: Vec::new(),
             has_unsynced_topic_id: false,
             unflushed_since_ms: None,
-            needs_flush: false,
+            flush_request: None,
+            has_flusher: false,
             is_modified: true,
             aborts: AbortChecks::default(),
             cleaner_point: None,
@@ -146,6 +148,13 @@ impl Log {
         let local_start =
             loaded.segments.first().map_or(Offset::ZERO, |it| it.base).max(loaded.log_start_offset);
         let has_unsynced_entries = !hints.clean || loaded.may_have_new_files();
+        // A flush syncs the entry of each segment in which it has records.
+        let synced_base = loaded
+            .segments
+            .iter()
+            .map(|it| it.base)
+            .rfind(|base| !has_unsynced_entries || *base < loaded.flushed_offset)
+            .unwrap_or(Offset::UNKNOWN);
         let mut log = Self {
             location,
             partition,
@@ -166,13 +175,15 @@ impl Log {
             generation: Generation::default(),
             dir_changes: has_unsynced_entries.into(),
             dir_changes_synced: 0,
+            synced_base,
             is_dir_synced: hints.clean,
             unsynced_snapshots: loaded.unsynced_snapshots,
             unsynced_indexes: loaded.unsynced_indexes,
             // Any earlier flush has synced it.
             has_unsynced_topic_id: loaded.topic_id.is_some() && hints.recovery_point == Offset::ZERO,
             unflushed_since_ms: (loaded.flushed_offset < loaded.log_end_offset).then_some(now_ms),
-            needs_flush,
+            flush_request: needs_flush.then_some(FlushKind::Background),
+            has_flusher: false,
             is_modified: false,
             aborts: AbortChecks::below(loaded.log_end_offset),
             cleaner_point: None,
@@ -183,19 +194,28 @@ impl Log {
             mirror: loaded.mirror.map(Box::new),
             losses: has_losses.then(|| Box::new(loaded.losses)),
         };
-        if log.log_end_offset < hints.recovery_point {
-            // Flushed data was lost. The recovery point must not cover the new records at those offsets.
-            log.checkpoints.lower(&*log.location.disk, &log.partition, log.log_end_offset)?;
-        }
-        log.advance_high_watermark(hints.high_watermark.unwrap_or(log.log_start_offset));
-        if log.options.flush_messages <= 1 {
-            // Records that a killed process left in the page cache must be durable before they become visible.
-            log.flush()?;
-        }
-        log.assert_invariants();
-        // Startup may open thousands of logs, and most are not needed soon.
-        log.close_files();
+        log.finish_opening(&hints, &loaded.recovered)?;
         Ok((log, loaded.recovered))
+    }
+
+    fn finish_opening(&mut self, hints: &OpenHints, recovered: &Recovered) -> Result<(), StorageError> {
+        if recovered.segments_dropped > 0 {
+            // They must not come back among the segments that are rolled from now on.
+            self.sync_dir()?;
+        }
+        if self.log_end_offset < hints.recovery_point {
+            // Flushed data was lost. The recovery point must not cover the new records at those offsets.
+            self.checkpoints.lower(&*self.location.disk, &self.partition, self.log_end_offset)?;
+        }
+        self.advance_high_watermark(hints.high_watermark.unwrap_or(self.log_start_offset));
+        if self.options.flush_messages <= 1 {
+            // Records that a killed process left in the page cache must be durable before they become visible.
+            self.flush()?;
+        }
+        self.assert_invariants();
+        // Startup may open thousands of logs, and most are not needed soon.
+        self.close_files();
+        Ok(())
     }
 
     fn close_files(&mut self) {

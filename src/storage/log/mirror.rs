@@ -8,7 +8,7 @@ use std::io::IoSlice;
 use klamm_record::{BatchBuilder, BatchRef};
 use klamm_types::{LeaderEpoch, Offset, ProducerId};
 
-use super::{Appended, Log};
+use super::{Appended, FlushKind, Log};
 use crate::disk::{Access, replace_file};
 use crate::error::{AppendError, StorageError};
 use crate::mirror_checkpoint::{MIRROR_FILE, MirrorCheckpoint};
@@ -93,7 +93,7 @@ impl Log {
             let snapshot = self.producers.retake_snapshot(&self.location, offset)?;
             self.unsynced_snapshots.extend(snapshot);
             self.dir_changes += 1;
-            self.needs_flush = true;
+            self.request_flush(FlushKind::Awaited);
         }
         Ok(())
     }

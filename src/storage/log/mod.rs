@@ -6,7 +6,8 @@
 //!                                        flushed <= log_end
 //! ```
 //! A [`Log`] has no lock; its owner holds one. Read results stay valid without the lock. Calls block for at most a page
-//! cache write, except opening, truncation, retention and [`FlushTicket::sync`], which wait for the disk.
+//! cache write, except opening, truncation and [`FlushTicket::sync`], which wait for the disk. So does a roll, unless
+//! the owner has called [`Log::rely_on_flusher`].
 //!
 //! The leader calls `append_as_leader`, and a follower `append_as_follower`. When either returns, the bytes are in the
 //! page cache; everything below [`Log::flushed_offset`] is durable. After a failed write or sync, the whole log
@@ -25,6 +26,7 @@ mod producer_history;
 mod read;
 mod relocate;
 mod retention;
+mod roll;
 mod tier;
 mod truncate;
 mod verification;
@@ -37,7 +39,7 @@ use std::sync::{Arc, Weak};
 pub use append::Appended;
 pub use clean::Dirtiness;
 pub(super) use clean::{LastRecord, Replacement, SourceSegment};
-pub use flush::FlushTicket;
+pub use flush::{FlushKind, FlushTicket};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use lifecycle::{LogDirContext, dir_name_for_delete, dir_name_for_stray};
 pub use mirror::{CopyMode, PROMOTION_EPOCH_STEP};
@@ -86,6 +88,8 @@ pub struct Log {
     /// Counts changes to the entries of the partition's directory, and how many of them are synced.
     dir_changes: u64,
     dir_changes_synced: u64,
+    /// The directory entries of the segments up to this base offset are durable.
+    synced_base: Offset,
     /// The directory's own entry in the log directory is durable.
     is_dir_synced: bool,
     unsynced_snapshots: Vec<Offset>,
@@ -95,7 +99,9 @@ pub struct Log {
     /// When the oldest unflushed batch was appended.
     unflushed_since_ms: Option<i64>,
     /// See [`Log::take_flush_request`].
-    needs_flush: bool,
+    flush_request: Option<FlushKind>,
+    /// See [`Log::rely_on_flusher`].
+    has_flusher: bool,
     /// The active segment was written to since it was opened.
     is_modified: bool,
     aborts: aborted::AbortChecks,
@@ -154,7 +160,9 @@ impl Log {
         } else if self.log_start_offset < self.local_log_start_offset {
             self.advance_log_start(self.local_log_start_offset);
         }
-        self.needs_flush |= self.is_flush_due_by_count();
+        if self.is_flush_due_by_count() {
+            self.request_flush(FlushKind::Awaited);
+        }
         self.location.index_interval_bytes = options.index_interval_bytes;
     }
 

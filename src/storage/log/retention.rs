@@ -78,11 +78,19 @@ impl Log {
         self.options.delete_old_segments && limit.is_ok_and(|limit| self.active_segment_bytes() > limit)
     }
 
+    /// Whether [`Log::delete_expired_segments`] would first sync the directory, for the entry of the new first segment.
+    pub fn needs_sync_to_delete(&self) -> bool {
+        matches!(&self.segments[self.count_below_log_start()..], [first, _, ..] if first.base > self.synced_base)
+    }
+
     /// Deletes the segments below the log start offset.
     pub fn delete_expired_segments(&mut self, now_ms: i64) -> Result<Deleted, StorageError> {
         let count = self.count_below_log_start();
         if count == 0 || self.is_being_cleaned() {
             return Ok(Deleted::default());
+        }
+        if self.needs_sync_to_delete() {
+            self.sync_dir()?;
         }
         let bytes = self.segments[..count].iter().map(|segment| segment.size).sum();
         self.remove_segments(0..count, now_ms)?;

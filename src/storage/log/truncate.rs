@@ -51,7 +51,11 @@ impl Log {
         let slot = self.segment_slot(offset);
         self.remove_orphans(|base| base >= offset)?;
         self.forget_interruptions_from(offset);
-        self.remove_segments(slot + 1..self.segments.len(), now_ms)?;
+        if slot + 1 < self.segments.len() {
+            self.remove_segments(slot + 1..self.segments.len(), now_ms)?;
+            // They must not come back among the segments that are rolled from now on.
+            self.sync_dir()?;
+        }
         self.segments[slot].truncate_to(&self.location, offset, now_ms)?;
         self.time_ranges = None;
         discard_stale(&self.location, &self.segments[slot]);

@@ -5,7 +5,7 @@
 //!    may have been copied or renamed. An index without a `.log` is removed, unless it is that of a lost segment.
 //! 3. After a clean shutdown, the last segment is read from its last index entry on. It must end with a complete batch
 //!    at the recovery point; otherwise it is recovered as after a crash.
-//! 4. After an unclean shutdown, every batch from the recovery point's segment on is validated. The log is truncated at
+//! 4. After an unclean shutdown, every batch from the last flushed record's segment on is validated. The log is truncated at
 //!    the first batch that is invalid or has a lower leader epoch than an earlier one, and later segments are dropped.
 //!    So are segments that do not start where the previous one ends, except for gaps below the recovery point, which
 //!    the cleaner leaves. The batches after the recovery point are written again: after a failed sync, the page cache
@@ -273,7 +273,7 @@ impl LogLoader<'_> {
         rebuild_from: Option<Offset>,
     ) -> Result<(), StorageError> {
         losses::remove_misnamed_segments(self, loaded)?;
-        let from = rebuild_from.map_or(self.hints.recovery_point, |from| from.min(self.hints.recovery_point));
+        let from = self.recheck_from(loaded).min(rebuild_from.unwrap_or(Offset(i64::MAX)));
         let first = loaded.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
         let base = loaded.segments[first].base;
         // The later snapshots show which transactions continue after a loss, so they are removed last.
@@ -328,6 +328,17 @@ impl LogLoader<'_> {
         loaded.epochs.truncate_from_end(loaded.log_end_offset.next());
         find_first_epochs(self.location, loaded)?;
         self.reset_if_end_below_start(loaded)
+    }
+
+    /// A partition's segment that ends at the recovery point may have been sealed after that was checkpointed. Its indexes are
+    /// then unsynced.
+    fn recheck_from(&self, loaded: &LoadedLog) -> Offset {
+        let point = self.hints.recovery_point;
+        if self.is_partition() && !self.hints.clean && point > loaded.log_start_offset {
+            point + -1
+        } else {
+            point
+        }
     }
 
     /// Continues at `next_base` after the recovered segment in `slot`. If offsets are missing in between, so may be

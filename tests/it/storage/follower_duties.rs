@@ -17,7 +17,7 @@ use klamm_replication::{
     ReplicaContext,
 };
 use klamm_storage::checkpoint::parse_offsets;
-use klamm_storage::{Checkpoint, Disk as _, FileKind, Log, LogDirContext, LogOptions, RealDisk};
+use klamm_storage::{Checkpoint, Disk as _, FileKind, FlushKind, Log, LogDirContext, LogOptions, RealDisk};
 use klamm_types::{BrokerId, ManualClock, Offset, TopicPartition, Uuid};
 
 use crate::support::eventually;
@@ -42,7 +42,7 @@ impl Replica {
         let log = Log::create(&home, &dir.path().join("t-0"), id.clone(), None, options, NOW_MS).unwrap();
         let surroundings = Arc::new(ReplicaContext::new(BrokerId(1), ManualClock::new(NOW_MS)));
         // Nobody waits there: the test looks into it.
-        surroundings.flushes().close();
+        surroundings.flushes(FlushKind::Background).close();
         let config = Arc::new(TopicConfig::default());
         let partition = Partition::new(id, Uuid::ONE, Arc::clone(&surroundings), config, log);
         Self { partition, surroundings, _dir: dir }
@@ -87,21 +87,23 @@ fn batch() -> bytes::Bytes {
 #[test]
 fn every_closed_segment_is_flushed_soon_whoever_appended() {
     let replica = Replica::new();
+    replica.partition.flush_as(FlushKind::Directory).unwrap();
+    let queue = replica.surroundings.flushes(FlushKind::Background);
     for leader in [1, 2] {
         replica.assume(leader, leader);
         let before = replica.segments();
         while replica.segments() == before {
-            assert!(replica.surroundings.flushes().next().is_none(), "nothing is closed yet");
+            assert!(queue.next().is_none(), "nothing is closed yet");
             match leader {
                 1 => drop(replica.partition.append(&batch(), Acks::Leader, -1, NOW_MS).unwrap()),
                 _ => replica.fetch(),
             }
         }
-        let requested = replica.surroundings.flushes().next().expect("it asks for a flush");
-        requested.flush().unwrap();
+        let (requested, kind) = queue.next().expect("it asks for a flush");
+        requested.flush_as(kind).unwrap();
         let point = replica.partition.with_log_unchecked(|log| (log.recovery_point(), log.log_end_offset()));
         assert_eq!(point.0, point.1);
-        assert!(replica.surroundings.flushes().next().is_none(), "it has asked once");
+        assert!(queue.next().is_none(), "it has asked once");
     }
 }
 

@@ -52,7 +52,7 @@ fn a_disk_that_flushes_early_requests_a_flush_per_mebibyte_and_delays_no_acknowl
         let mut log = world.create();
         let requests = (0..25).filter(|_| {
             assert_eq!(append(&mut log, &sized(100_000)).must_flush_to, None);
-            log.take_flush_request()
+            log.take_flush_request() >= Some(klamm_storage::FlushKind::Background)
         });
         assert_eq!(requests.count(), expected);
     }

@@ -10,8 +10,8 @@ use klamm_metadata::PartitionRegistration;
 use klamm_record::{BatchBuilder, BatchHeader, Compression, ProducerState, assign_offsets};
 use klamm_replication::{FetchPosition, FetchedData, FollowerAppend, LogOffsets, Partition, ReplicaContext};
 use klamm_storage::{
-    AppendOrigin, Checkpoint, Disk, EpochEnd, FlushTicket, Log, LogCheckpoint, LogDirectories, LogOptions,
-    StorageError,
+    AppendOrigin, Checkpoint, Disk, EpochEnd, FlushKind, FlushTicket, Log, LogCheckpoint, LogDirectories,
+    LogOptions, StorageError,
 };
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{
@@ -76,7 +76,7 @@ impl Run {
             topic_ids: 0,
         };
         // Nobody waits there: the workload is the flushing thread.
-        run.surroundings.flushes().close();
+        run.surroundings.flushes(FlushKind::Background).close();
         run.start();
         run
     }
@@ -272,8 +272,8 @@ impl Run {
 
     /// Flushes what has asked for it, as the broker's threads do.
     pub fn flush_requested(&mut self) {
-        while let Some(partition) = self.surroundings.flushes().next() {
-            partition.flush().unwrap();
+        while let Some((partition, kind)) = self.surroundings.flushes(FlushKind::Background).next() {
+            partition.flush_as(kind).unwrap();
             self.acknowledge(&partition.id().to_string());
         }
     }
