@@ -11,7 +11,7 @@ use std::time::Duration;
 use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
 use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
-use klamm_storage::{Checkpoint, Dirtiness, Log, StorageError};
+use klamm_storage::{Checkpoint, Dirtiness, FlushKind, Log, StorageError};
 use klamm_types::{Order as _, Throttle, Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -40,6 +40,17 @@ struct Cleaner {
 struct Job {
     partition: Arc<Partition>,
     cleaning: Cleaning,
+}
+
+impl Job {
+    fn work_locked(&mut self) -> Result<Option<CleanerStats>, CleanError> {
+        if self.cleaning.is_swapping() {
+            self.partition.flush_as(FlushKind::Directory)?;
+            // A partition that is deleted or offline has not been synced.
+            self.partition.check_online().map_err(|_| CleanError::Aborted)?;
+        }
+        self.partition.with_log_exclusive(|log| self.cleaning.work_locked(log))
+    }
 }
 
 enum Pause {
@@ -226,13 +237,11 @@ impl Cleaner {
                         return Pause::Rest(rest);
                     }
                 }
-                Ok(Progress::NeedsLog) => {
-                    match job.partition.with_log_exclusive(|log| job.cleaning.work_locked(log)) {
-                        Ok(None) => {}
-                        Ok(Some(cleaned)) => return Pause::Done(cleaned),
-                        Err(error) => return Pause::Failed(error),
-                    }
-                }
+                Ok(Progress::NeedsLog) => match job.work_locked() {
+                    Ok(None) => {}
+                    Ok(Some(cleaned)) => return Pause::Done(cleaned),
+                    Err(error) => return Pause::Failed(error),
+                },
                 Err(error) => return Pause::Failed(error),
             }
         }

@@ -18,7 +18,7 @@ use super::{CleanError, CleaningLimits, CompactionRules};
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::gaps::shows_compaction;
-use crate::log::{Log, Replacement, SourceSegment};
+use crate::log::{Log, SourceSegment};
 use crate::log_files::{LogLocation, Suffix};
 use crate::scan::{ScannedBatch, Scanner};
 use crate::segment::{BatchIndexInfo, Segment};
@@ -75,6 +75,8 @@ enum Phase {
     /// Create a `.cleaned` segment with this base offset, then continue copying.
     Open(Offset, Cursor),
     Copy(Cursor),
+    BeginSwap,
+    /// The round cannot be aborted in this phase.
     Swap,
     Finish,
 }
@@ -172,15 +174,20 @@ impl Cleaning {
         self.map.bytes()
     }
 
+    /// Whether [`Cleaning::work_locked`] would sync the directory, unless the owner does that first.
+    pub fn is_swapping(&self) -> bool {
+        matches!(self.phase, Phase::Swap)
+    }
+
     /// Does a bounded amount of work without the log's lock.
     pub fn work(&mut self) -> Result<Progress, CleanError> {
-        if self.abort.load(Ordering::Acquire) {
+        if self.abort.load(Ordering::Acquire) && !self.is_swapping() {
             return Err(CleanError::Aborted);
         }
         let done = match self.phase {
             Phase::BuildOffsetMap(at) => self.build_offset_map(at),
             Phase::Copy(at) => self.clean_segment(at),
-            Phase::ConfirmAborts(..) | Phase::Open(..) | Phase::Swap | Phase::Finish => {
+            Phase::ConfirmAborts(..) | Phase::Open(..) | Phase::BeginSwap | Phase::Swap | Phase::Finish => {
                 return Ok(Progress::NeedsLog);
             }
         };
@@ -194,7 +201,7 @@ impl Cleaning {
     /// Runs the step that needs the log. The caller holds the log's lock and prevents renames of its directory. Returns
     /// the statistics when the round ends.
     pub fn work_locked(&mut self, log: &mut Log) -> Result<Option<CleanerStats>, CleanError> {
-        if self.abort.load(Ordering::Acquire) {
+        if self.abort.load(Ordering::Acquire) && !self.is_swapping() {
             return Err(CleanError::Aborted);
         }
         match self.phase {
@@ -215,7 +222,14 @@ impl Cleaning {
                 });
                 self.phase = Phase::Copy(at);
             }
-            Phase::Swap => self.swap(log)?,
+            Phase::BeginSwap => self.begin_swap(log)?,
+            Phase::Swap => {
+                log.advance_swap()?;
+                if !log.is_swapping() {
+                    self.groups.pop_front();
+                    self.begin_next_group();
+                }
+            }
             Phase::Finish => {
                 log.set_cleaner_point(Some(self.done.cleaner_point));
                 return Ok(Some(self.done));
@@ -224,8 +238,11 @@ impl Cleaning {
         Ok(None)
     }
 
-    /// Removes the `.cleaned` files that were not swapped in.
-    pub fn abandon(&mut self, log: &Log) {
+    /// Completes a swap that has begun, and removes the `.cleaned` files that were not swapped in.
+    pub fn abandon(&mut self, log: &mut Log) {
+        if let Err(error) = log.complete_swap() {
+            tracing::debug!(partition = %self.partition, %error, "cannot complete the swap; the next startup does");
+        }
         for output in std::mem::take(&mut self.outputs) {
             if let Err(error) = log.remove_cleaned(output.segment.base) {
                 tracing::debug!(partition = %self.partition, %error, "cannot remove the .cleaned files; the next startup removes them");
@@ -321,7 +338,7 @@ impl Cleaning {
     fn clean_segment(&mut self, at: Cursor) -> Result<u64, CleanError> {
         let group_end = self.groups.front().map_or(0, |group| group.end);
         if at.slot >= group_end {
-            self.phase = Phase::Swap;
+            self.phase = Phase::BeginSwap;
             return self.finish_outputs();
         }
         let segment = self.segments[at.slot];
@@ -448,28 +465,19 @@ impl Cleaning {
         self.groups.front().map_or(&[], |group| &self.segments[group.clone()])
     }
 
-    fn swap(&mut self, log: &mut Log) -> Result<(), CleanError> {
+    fn begin_swap(&mut self, log: &mut Log) -> Result<(), CleanError> {
         let old = self.group().to_vec();
         if !log.contains_unchanged(&old) {
             return Err(CleanError::Aborted);
         }
         let modified_ms = old.last().map_or(self.now_ms, |segment| segment.modified_ms);
-        let new: Vec<Replacement> = self
-            .outputs
-            .iter()
-            .map(|output| Replacement {
-                base: output.segment.base,
-                size: output.segment.size,
-                modified_ms,
-                has_transactions: !output.aborted.is_empty(),
-            })
-            .collect();
-        log.replace_segments(&old, &new, self.now_ms)?;
+        for output in &mut self.outputs {
+            output.segment.pin(&self.location.cleaned(), modified_ms)?;
+        }
         self.done.segments_before += old.len();
-        self.done.segments_after += new.len();
-        self.outputs.clear();
-        self.groups.pop_front();
-        self.begin_next_group();
+        self.done.segments_after += self.outputs.len();
+        log.begin_swap(&old, self.outputs.drain(..).map(|output| output.segment).collect(), self.now_ms)?;
+        self.phase = Phase::Swap;
         Ok(())
     }
 

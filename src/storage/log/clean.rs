@@ -1,4 +1,4 @@
-//! The log's side of compaction: finds the cleanable range, and swaps in cleaned segments.
+//! The log's side of compaction: finds the cleanable range, and claims it for a round.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,9 +8,8 @@ use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::{CopyMode, Log};
 use crate::damage::{Damage, DamageKind};
-use crate::disk::Access;
 use crate::error::StorageError;
-use crate::log_files::{LogLocation, Suffix};
+use crate::log_files::LogLocation;
 use crate::options::CompactionRules;
 use crate::segment::Segment;
 use crate::transaction_index::AbortedTransaction;
@@ -74,26 +73,6 @@ pub(crate) struct CleaningSource {
     pub(crate) abort: Arc<AtomicBool>,
 }
 
-/// A cleaned segment whose `.cleaned` files are synced.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Replacement {
-    pub(crate) base: Offset,
-    pub(crate) size: u64,
-    pub(crate) modified_ms: i64,
-    pub(crate) has_transactions: bool,
-}
-
-impl Replacement {
-    fn suffixes(&self) -> impl Iterator<Item = Suffix> {
-        let transactions = self.has_transactions.then_some(Suffix::TransactionIndex);
-        [Suffix::Log, Suffix::OffsetIndex, Suffix::TimeIndex].into_iter().chain(transactions)
-    }
-}
-
-/// A segment replaced under the same base offset keeps its producer snapshot.
-const WITHOUT_SNAPSHOT: [Suffix; 5] =
-    [Suffix::Log, Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::TransactionIndex, Suffix::TimeRanges];
-
 impl Log {
     /// The first dirty offset, as stored in `cleaner-offset-checkpoint`.
     pub fn cleaner_point(&self) -> Option<Offset> {
@@ -107,7 +86,7 @@ impl Log {
 
     /// While a round is in progress, retention must not delete segments.
     pub fn is_being_cleaned(&self) -> bool {
-        self.cleaning.upgrade().is_some_and(|abort| !abort.load(Ordering::Acquire))
+        self.is_swapping() || self.cleaning.upgrade().is_some_and(|abort| !abort.load(Ordering::Acquire))
     }
 
     /// Aborts the round in progress, if any.
@@ -192,7 +171,11 @@ impl Log {
     /// progress, or no segment is below `upper`.
     pub(crate) fn begin_cleaning(&mut self, upper: Offset) -> Result<Option<CleaningSource>, StorageError> {
         let count = self.segments.partition_point(|segment| segment.base < upper);
-        if self.cleaning.strong_count() > 0 || count == 0 || count == self.segments.len() {
+        if self.cleaning.strong_count() > 0
+            || self.is_swapping()
+            || count == 0
+            || count == self.segments.len()
+        {
             return Ok(None);
         }
         let segments = self.segments.windows(2).take(count).map(|pair| SourceSegment {
@@ -222,99 +205,5 @@ impl Log {
         };
         self.cleaning = Arc::downgrade(&abort);
         Ok(Some(source))
-    }
-
-    pub(crate) fn contains_unchanged(&self, segments: &[SourceSegment]) -> bool {
-        let Some(first) = segments.first() else { return true };
-        let slot = self.segments.partition_point(|segment| segment.base < first.base);
-        let here = self.segments[slot..].iter().take(segments.len());
-        here.len() == segments.len()
-            && here.zip(segments).all(|(here, known)| here.base == known.base && here.size == known.size)
-    }
-
-    /// Creates a `.cleaned` segment, with a transaction index if `has_transactions`.
-    pub(crate) fn create_cleaned(
-        &mut self,
-        base: Offset,
-        has_transactions: bool,
-        now_ms: i64,
-    ) -> Result<(Segment, Option<Arc<dyn crate::disk::DiskFile>>), StorageError> {
-        let location = self.location.cleaned();
-        let segment = Segment::create(&location, base, 0, None, now_ms)?;
-        // Open the files now: the partition's directory may be renamed later.
-        segment.offset_index(&location)?;
-        segment.time_index(&location)?;
-        segment.log_file(&location)?;
-        let path = location.file(base, Suffix::TransactionIndex);
-        let open = || location.disk.open(&path, Access::Replace).map_err(StorageError::io("create", &path));
-        let transactions = has_transactions.then(open).transpose()?;
-        Ok((segment, transactions))
-    }
-
-    pub(crate) fn remove_cleaned(&self, base: Offset) -> Result<(), StorageError> {
-        let location = self.location.cleaned();
-        for suffix in WITHOUT_SNAPSHOT {
-            let path = location.file(base, suffix);
-            location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
-        }
-        Ok(())
-    }
-
-    /// Replaces the `old` segments with cleaned ones. The caller has checked [`Self::contains_unchanged`].
-    ///
-    /// The renames are crash-safe at every step. While any `.cleaned` file remains, recovery keeps the old segments.
-    /// After that the `.swap` files are authoritative, and they get their final names only once the old segments are
-    /// durably gone.
-    pub(crate) fn replace_segments(
-        &mut self,
-        old: &[SourceSegment],
-        new: &[Replacement],
-        now_ms: i64,
-    ) -> Result<(), StorageError> {
-        let Some(first) = old.first() else { return Ok(()) };
-        for replacement in new.iter().rev() {
-            if !replacement.has_transactions {
-                let path = self.location.cleaned().file(replacement.base, Suffix::TransactionIndex);
-                self.location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
-            }
-            self.rename_all(replacement, &self.location.cleaned(), &self.location.swap())?;
-        }
-        self.sync_dir()?;
-        let due_ms = now_ms.saturating_add(self.options.file_delete_delay_ms);
-        for segment in old {
-            if new.iter().any(|replacement| replacement.base == segment.base) {
-                self.deletions.add_files(&self.location, segment.base, &WITHOUT_SNAPSHOT, due_ms)?;
-            } else {
-                self.producers.release_snapshot(segment.base);
-                self.deletions.add_segment(&self.location, segment.base, due_ms)?;
-            }
-        }
-        self.sync_dir()?;
-        for replacement in new {
-            self.rename_all(replacement, &self.location.swap(), &self.location)?;
-        }
-        let slot = self.segments.partition_point(|segment| segment.base < first.base);
-        let segments = new.iter().map(|one| {
-            let segment = Segment::existing(one.base, one.size, true, one.modified_ms);
-            if one.has_transactions { segment } else { segment.without_transactions() }
-        });
-        self.segments.splice(slot..slot + old.len(), segments);
-        self.dir_changes += 1;
-        self.assert_invariants();
-        Ok(())
-    }
-
-    fn rename_all(
-        &self,
-        replacement: &Replacement,
-        from: &LogLocation,
-        to: &LogLocation,
-    ) -> Result<(), StorageError> {
-        for suffix in replacement.suffixes() {
-            let path = from.file(replacement.base, suffix);
-            let target = to.file(replacement.base, suffix);
-            self.location.disk.rename(&path, &target).map_err(StorageError::io("rename", &path))?;
-        }
-        Ok(())
     }
 }

@@ -96,6 +96,7 @@ impl Log {
             aborts: AbortChecks::default(),
             cleaner_point: None,
             cleaning: Weak::new(),
+            swap: None,
             time_ranges: None,
             header_scan_bytes: 0,
             copy_mode: CopyMode::None,
@@ -188,6 +189,7 @@ impl Log {
             aborts: AbortChecks::below(loaded.log_end_offset),
             cleaner_point: None,
             cleaning: Weak::new(),
+            swap: None,
             time_ranges: None,
             header_scan_bytes: 0,
             copy_mode: CopyMode::None,
@@ -263,6 +265,7 @@ impl Log {
     /// the log directory must not be marked clean.
     pub fn close_clean(&mut self) -> Result<(), StorageError> {
         self.abort_cleaning();
+        self.complete_swap()?;
         self.remove_obsolete_orphans()?;
         if self.is_modified {
             self.check_no_later_segment()?;
@@ -302,6 +305,7 @@ impl Log {
 
     pub(super) fn rename_dir(&mut self, name: &str) -> Result<PathBuf, StorageError> {
         self.abort_cleaning();
+        self.complete_swap()?;
         // SMB refuses to rename a directory that has open files.
         self.close_files();
         let target = self.directory().join(name);

@@ -27,6 +27,7 @@ mod read;
 mod relocate;
 mod retention;
 mod roll;
+mod swap;
 mod tier;
 mod truncate;
 mod verification;
@@ -38,7 +39,7 @@ use std::sync::{Arc, Weak};
 
 pub use append::Appended;
 pub use clean::Dirtiness;
-pub(super) use clean::{LastRecord, Replacement, SourceSegment};
+pub(super) use clean::{LastRecord, SourceSegment};
 pub use flush::{FlushKind, FlushTicket};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use lifecycle::{LogDirContext, dir_name_for_delete, dir_name_for_stray};
@@ -109,6 +110,7 @@ pub struct Log {
     cleaner_point: Option<Offset>,
     /// The abort flag of the cleaning in progress.
     cleaning: Weak<AtomicBool>,
+    swap: Option<Box<swap::Swap>>,
     copy_mode: CopyMode,
     /// Set if the log has a `mirror-checkpoint`.
     mirror: Option<Box<MirrorCheckpoint>>,

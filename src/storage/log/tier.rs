@@ -63,7 +63,8 @@ impl Log {
     pub fn stable_segment(&self, offset: Offset, now_ms: i64) -> Result<Option<StableSegment>, StorageError> {
         let slot = self.segment_slot(offset);
         let limit = self.last_stable_offset().min(self.flushed_offset);
-        let Some(next) = self.segments.get(slot + 1).filter(|next| next.base <= limit) else {
+        let Some(next) = self.segments.get(slot + 1).filter(|next| next.base <= limit && !self.is_swapping())
+        else {
             return Ok(None);
         };
         Ok(Some(StableSegment {

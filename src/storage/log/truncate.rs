@@ -29,6 +29,7 @@ impl Log {
     /// whether anything was removed. Removed segments remain as `.deleted` files for `file.delete.delay.ms`.
     pub fn truncate_to(&mut self, offset: Offset, now_ms: i64) -> Result<bool, StorageError> {
         assert!(offset.0 >= 0, "offsets are not negative");
+        self.complete_swap()?;
         let offset = self.truncation_offset(offset)?;
         if offset >= self.log_end_offset {
             // There are no records to remove, but there may be an epoch that the leader does not know.
@@ -114,6 +115,7 @@ impl Log {
         self.generation.advance();
         self.checkpoints.forget(&*self.location.disk, slice::from_ref(&self.partition))?;
         self.abort_cleaning();
+        self.complete_swap()?;
         self.cleaner_point = None;
         // The epochs go first: after a crash, epochs before the first segment would show a loss.
         self.has_unstored_epochs |= self.epochs.clear();

@@ -64,6 +64,8 @@ pub(super) struct Segment {
     pub(super) base: Offset,
     pub(super) size: u64,
     sealed: bool,
+    /// See [`Segment::pin`].
+    is_pinned: bool,
     created_ms: i64,
     modified_ms: i64,
     jitter_ms: i64,
@@ -115,6 +117,7 @@ impl Segment {
             base,
             size,
             sealed,
+            is_pinned: false,
             created_ms: modified_ms,
             modified_ms,
             jitter_ms: 0,
@@ -496,8 +499,25 @@ impl Segment {
         }
     }
 
+    /// Keeps the open and synced files of a cleaned segment open, so that it can be read under any name.
+    pub(super) fn pin(&mut self, location: &LogLocation, modified_ms: i64) -> Result<(), StorageError> {
+        self.transactions = OnceCell::new();
+        self.transactions(location)?;
+        self.modified_ms = modified_ms;
+        self.is_pinned = true;
+        Ok(())
+    }
+
+    pub(super) fn unpin(&mut self) {
+        self.is_pinned = false;
+        self.close_files();
+    }
+
     /// The files are reopened on demand.
     pub(super) fn close_files(&mut self) {
+        if self.is_pinned {
+            return;
+        }
         self.log = OnceCell::new();
         // A failed write takes the directory offline, which the next caller sees. Recovery rebuilds the indexes.
         let _ = self.offset_index.take().map(|mut index| index.write_out());
@@ -560,6 +580,9 @@ impl Segment {
         with_indexes: bool,
         out: &mut Vec<Arc<dyn DiskFile>>,
     ) -> Result<(), StorageError> {
+        if self.is_pinned {
+            return Ok(());
+        }
         out.push(Arc::clone(self.log_file(location)?));
         if with_indexes {
             out.push(Arc::clone(self.offset_index(location)?.file()));

@@ -223,7 +223,7 @@ fn damage_ends_a_round_before_anything_is_swapped() {
         }
     };
     assert!(error.to_string().contains("batch at offset 0, position 0"), "{error}");
-    cleaning.abandon(&ground.log);
+    cleaning.abandon(&mut ground.log);
     assert_eq!(ground.disk.files(&partition_dir()), before);
 }
 
