@@ -3,7 +3,7 @@
 use klamm_config::{AgeOrSize, Tiering};
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::{Deleted, Log};
+use super::Log;
 use crate::disk::read_small;
 use crate::error::StorageError;
 use crate::log_files::Suffix;
@@ -134,26 +134,21 @@ impl Log {
         Ok(self.active_segment_base_offset())
     }
 
-    /// Deletes the segments that end at or before `offset`. The caller knows that the tier has their records, and has
-    /// checkpointed the log start offset.
-    pub fn delete_local_before(&mut self, offset: Offset, now_ms: i64) -> Result<Deleted, StorageError> {
-        let mut deleted = Deleted::default();
-        let limit = offset.min(self.high_watermark);
-        while self.is_tiered()
-            && !self.is_being_cleaned()
-            && let [first, next, ..] = self.segments.as_slice()
-            && next.base <= limit
-        {
-            deleted = Deleted { segments: deleted.segments + 1, bytes: deleted.bytes + first.size };
-            self.local_log_start_offset = self.local_log_start_offset.max(next.base);
-            self.store_epochs()?;
-            // The delay allows undoing a deletion, which the tier makes needless.
-            self.remove_segments(0..1, now_ms.saturating_sub(self.options.file_delete_delay_ms))?;
-            // Recovery would truncate the log at the gap after a segment that a power failure has brought back.
-            self.sync_dir()?;
+    /// Deletes the first segment if it ends at or before `offset`, and returns whether it did. The caller knows that the tier has
+    /// its records, and has checkpointed the log start offset. It syncs the directory after each one: recovery would truncate the
+    /// log at the gap after a segment that a power failure has brought back.
+    pub fn delete_first_local_segment(&mut self, offset: Offset, now_ms: i64) -> Result<bool, StorageError> {
+        // A flush has stored the leader epochs of its records, and synced the entry of the next segment.
+        let limit = offset.min(self.high_watermark).min(self.flushed_offset).min(self.synced_base);
+        let Some(next) = self.segments.get(1).filter(|next| next.base <= limit) else { return Ok(false) };
+        if !self.is_tiered() || self.is_being_cleaned() {
+            return Ok(false);
         }
+        self.local_log_start_offset = self.local_log_start_offset.max(next.base);
+        // The delay allows undoing a deletion, which the tier makes needless.
+        self.remove_segments(0..1, now_ms.saturating_sub(self.options.file_delete_delay_ms))?;
         self.assert_invariants();
-        Ok(deleted)
+        Ok(true)
     }
 
     /// What precedes the first segment; `None` if nothing does.

@@ -8,7 +8,7 @@ use klamm_config::TopicConfig;
 use klamm_replication::{Partition, PartitionError};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::source::SegmentSource as _;
-use klamm_storage::{Log, RemotePart};
+use klamm_storage::{FlushKind, Log, RemotePart};
 use klamm_types::{LeaderEpoch, Offset, duration_of_ms};
 use tracing::{debug, info};
 
@@ -168,14 +168,35 @@ impl<'a> Round<'a> {
             self.shared.tier()?.check_objects(manifest, start..limit)?;
         }
         self.core.store_log_starts();
-        let deleted = self.partition.with_log_exclusive(|log| {
-            let limit = limit.min(limit_by(manifest.as_deref(), log)?);
-            Ok::<_, TierError>(log.delete_local_before(limit, now_ms).map_err(PartitionError::from)?)
-        })?;
-        if deleted.segments > 0 {
-            self.core.directories.tick(now_ms);
-            debug!(partition = %self.key.partition, segments = deleted.segments, "deleted by local retention");
-        }
+        self.delete_segments(|log| Ok(limit.min(limit_by(manifest.as_deref(), log)?)), now_ms)?;
         Ok(limit == retained_from)
+    }
+
+    /// Deletes the local segments below `limit`, which is evaluated under the lock for each of them.
+    fn delete_segments(
+        &self,
+        limit: impl Fn(&Log) -> Result<Offset, TierError>,
+        now_ms: i64,
+    ) -> Result<(), TierError> {
+        let mut segments = 0;
+        loop {
+            self.partition.flush_as(FlushKind::Directory).map_err(PartitionError::from)?;
+            let is_deleted = self.partition.with_log_exclusive(|log| {
+                self.partition.check_online()?;
+                let limit = limit(log)?;
+                Ok::<_, TierError>(
+                    log.delete_first_local_segment(limit, now_ms).map_err(PartitionError::from)?,
+                )
+            })?;
+            if !is_deleted {
+                break;
+            }
+            segments += 1;
+        }
+        if segments > 0 {
+            self.core.directories.tick(now_ms);
+            debug!(partition = %self.key.partition, segments, "deleted by local retention");
+        }
+        Ok(())
     }
 }
