@@ -173,18 +173,29 @@ impl Segment {
         self.offset_index.get().ok_or_else(|| StorageError::corrupt(&path(), "cannot rebuild the index"))
     }
 
-    /// Whether the segment is too large to have an empty offset index.
+    /// Whether an empty offset index leaves out a batch. A single large batch needs no entry.
     fn lacks_entries(&self, location: &LogLocation, entries: u32) -> bool {
-        entries == 0 && self.size > location.index_interval_bytes.saturating_mul(2)
+        let unindexed_bytes_max = location.index_interval_bytes.saturating_mul(2);
+        if entries > 0 || self.size <= unindexed_bytes_max {
+            return false;
+        }
+        let mut window = [0; LOOKUP_WINDOW];
+        let Ok(mut scanner) = self.scan(location, 0, &mut window) else { return true };
+        while scanner.position() <= unindexed_bytes_max && matches!(scanner.next(), Ok(Some(_))) {}
+        scanner.position() < self.size
+    }
+
+    /// A segment with records needs an entry for its largest timestamp, unless that is still in memory.
+    fn fits_time_entries(&self, entries: u32) -> bool {
+        if self.size == 0 { entries == 0 } else { entries > 0 || self.largest.get().is_some() }
     }
 
     pub(super) fn time_index(&self, location: &LogLocation) -> Result<&TimeIndex, StorageError> {
         if self.time_index.get().is_none() {
             let path = location.file(self.base, Suffix::TimeIndex);
             let loaded = match location.disk.open(&path, self.access()) {
-                // A closed segment has a final entry, unless it is empty.
                 Ok(file) => TimeIndex::load(self.base, file, self.sealed)
-                    .map(|index| index.filter(|index| (self.size == 0) == (index.entries() == 0))),
+                    .map(|index| index.filter(|index| self.fits_time_entries(index.entries()))),
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
                 Err(error) => Err(error),
             };
