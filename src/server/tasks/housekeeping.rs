@@ -1,5 +1,5 @@
 //! Periodic work of a broker: retention, `flush.ms`, checkpoints, producer expiration, removal of deleted files,
-//! metadata snapshots. One task keeps the schedule; the work runs on blocking threads.
+//! closing of unused files, metadata snapshots. One task keeps the schedule; the work runs on blocking threads.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,6 +16,8 @@ use crate::core::{Core, LogAtStart};
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the metadata log's retention and time-based snapshots are checked, as in Kafka.
 const METADATA_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+/// An unused file is closed at the second check.
+const UNUSED_FILES_INTERVAL: Duration = Duration::from_secs(15);
 /// The longest sleep, so that a clock jump is noticed.
 const LONGEST_WAIT: Duration = Duration::from_secs(60);
 
@@ -69,10 +71,11 @@ enum Job {
     HighWatermarks,
     ProducerExpiry,
     Deletions,
+    UnusedFiles,
     Metadata,
 }
 
-const JOBS: [Job; 9] = [
+const JOBS: [Job; 10] = [
     Job::Retention,
     Job::Flush,
     Job::RecoveryPoints,
@@ -81,6 +84,7 @@ const JOBS: [Job; 9] = [
     Job::HighWatermarks,
     Job::ProducerExpiry,
     Job::Deletions,
+    Job::UnusedFiles,
     Job::Metadata,
 ];
 
@@ -135,6 +139,7 @@ fn has_work(core: &Core, job: Job) -> bool {
         Job::CleanerPoints => is_touched(Checkpoint::Cleaner),
         Job::HighWatermarks => is_touched(Checkpoint::HighWatermark),
         Job::Deletions => next_deletion_ms(core).is_some(),
+        Job::UnusedFiles => core.directories.all().iter().any(|it| it.context().disk.has_many_open_files()),
         Job::Retention | Job::ProducerExpiry | Job::Metadata => true,
     }
 }
@@ -150,6 +155,7 @@ fn interval(core: &Core, job: Job) -> Duration {
         Job::HighWatermarks => config.log_tasks.high_watermark_checkpoint_ms,
         Job::ProducerExpiry => config.log_tasks.producer_id_expiration_check_ms,
         Job::Deletions => return deletions_due(core),
+        Job::UnusedFiles => return UNUSED_FILES_INTERVAL,
         Job::Metadata => return METADATA_CHECK_INTERVAL,
     };
     duration_of_ms(ms)
@@ -187,6 +193,9 @@ fn work(core: &Core, job: Job) {
         }
         Job::Deletions => {
             core.directories.tick(now_ms);
+        }
+        Job::UnusedFiles => {
+            core.partitions.all().iter().for_each(|it| it.with_log_unchecked(Log::close_unused_files));
         }
         Job::Metadata => core.controller.maintain(),
     }

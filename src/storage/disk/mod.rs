@@ -160,6 +160,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn is_near_open_files_limit(&self) -> bool {
         false
     }
+    /// Whether unused files should be closed, so that the others stay away from that limit.
+    fn has_many_open_files(&self) -> bool {
+        false
+    }
     /// Whether logs are flushed in the background while they grow, because a sync of everything is about to follow.
     fn flushes_early(&self) -> bool {
         false
@@ -442,6 +446,11 @@ impl Disk for RealDisk {
     fn is_near_open_files_limit(&self) -> bool {
         self.stats.open_files() >= self.files_max
             || self.stats.reserved_descriptors.load(Ordering::Relaxed) >= self.budget.kept_reserved_max()
+    }
+
+    fn has_many_open_files(&self) -> bool {
+        self.stats.open_files() >= self.files_max / 2
+            || self.stats.reserved_descriptors.load(Ordering::Relaxed) > 0
     }
 
     fn flushes_early(&self) -> bool {

@@ -227,6 +227,10 @@ impl Disk for GuardedDisk {
         self.inner.is_near_open_files_limit()
     }
 
+    fn has_many_open_files(&self) -> bool {
+        self.inner.has_many_open_files()
+    }
+
     fn flushes_early(&self) -> bool {
         self.inner.flushes_early()
     }

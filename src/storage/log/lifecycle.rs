@@ -224,6 +224,11 @@ impl Log {
         self.segments.iter_mut().for_each(Segment::close_files);
     }
 
+    /// Closes the files of the segments that were not used since the last call.
+    pub fn close_unused_files(&mut self) {
+        self.segments.iter_mut().for_each(Segment::close_if_unused);
+    }
+
     /// Closes this log's files if too many are open. They are reopened on demand.
     pub fn limit_open_files(&mut self) {
         if self.location.disk.is_near_open_files_limit() {

@@ -66,6 +66,8 @@ pub(super) struct Segment {
     sealed: bool,
     /// See [`Segment::pin`].
     is_pinned: bool,
+    /// Its `.log` was used since the last [`Segment::close_if_unused`].
+    is_used: Cell<bool>,
     created_ms: i64,
     modified_ms: i64,
     jitter_ms: i64,
@@ -118,6 +120,7 @@ impl Segment {
             size,
             sealed,
             is_pinned: false,
+            is_used: Cell::new(false),
             created_ms: modified_ms,
             modified_ms,
             jitter_ms: 0,
@@ -147,6 +150,7 @@ impl Segment {
     }
 
     pub(crate) fn log_file(&self, location: &LogLocation) -> Result<&Arc<dyn DiskFile>, StorageError> {
+        self.is_used.set(true);
         if let Some(file) = self.log.get() {
             return Ok(file);
         }
@@ -522,6 +526,12 @@ impl Segment {
     pub(super) fn unpin(&mut self) {
         self.is_pinned = false;
         self.close_files();
+    }
+
+    pub(super) fn close_if_unused(&mut self) {
+        if !self.is_used.take() {
+            self.close_files();
+        }
     }
 
     /// The files are reopened on demand.
