@@ -295,6 +295,28 @@ impl<const N: usize> IndexFile<N> {
     }
 }
 
+/// Like [`IndexFile::last_slot_where`], but returns the entry, and maps nothing: the file may be truncated meanwhile.
+pub(super) fn last_entry_in<const N: usize>(
+    file: &dyn DiskFile,
+    entries_max: u64,
+    fits: impl Fn(&[u8; N]) -> bool,
+) -> io::Result<Option<[u8; N]>> {
+    let mut found = None;
+    let mut slots = 0..entries_max.min(file.len()? / N as u64);
+    while !slots.is_empty() {
+        let middle = slots.start.midpoint(slots.end);
+        let mut entry = [0; N];
+        file.read_at(&mut entry, middle * N as u64)?;
+        if entry != [0; N] && fits(&entry) {
+            found = Some(entry);
+            slots.start = middle + 1;
+        } else {
+            slots.end = middle;
+        }
+    }
+    Ok(found)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -69,7 +69,7 @@ pub use options::LogOptions;
 pub use partition_dir::{DIR_NAME_MAX, DirKind, PartitionDir};
 pub use producer_state::{ActiveProducer, AppendOrigin};
 pub use recovery::{OpenHints, Recovered};
-pub use segment::{ColdSeek, TimestampOffset, newest_before, record_in};
+pub use segment::{ColdSearch, ColdSeek, TimestampOffset, newest_before, record_in};
 pub use time_index::TimeEntry;
 pub use transaction_index::AbortedTransaction;
 pub use verifications::{VerificationGuard, VerificationRequest};

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use klamm_types::Offset;
 
 use super::disk::DiskFile;
-use super::index_file::IndexFile;
+use super::index_file::{IndexFile, last_entry_in};
 
 pub(super) const ENTRY_SIZE: usize = 8;
 
@@ -89,6 +89,12 @@ impl OffsetIndex {
         };
         let slot = self.file.last_slot_where(|entry| split(entry).0 <= relative)?;
         slot.map_or(Ok(0), |slot| Ok(split(&self.file.get(slot)?).1.into()))
+    }
+
+    /// Like [`Self::lookup`], for a relative offset in a file that is not loaded.
+    pub(super) fn lookup_in(file: &dyn DiskFile, entries_max: u64, relative: u32) -> io::Result<u64> {
+        Ok(last_entry_in(file, entries_max, |entry| split(entry).0 <= relative)?
+            .map_or(0, |entry| split(&entry).1.into()))
     }
 
     /// Whether [`Self::lookup`] needs no I/O for `target`.

@@ -14,7 +14,7 @@ use klamm_record::NO_TIMESTAMP;
 use klamm_types::Offset;
 
 use super::disk::DiskFile;
-use super::index_file::IndexFile;
+use super::index_file::{IndexFile, last_entry_in};
 
 pub(super) const ENTRY_SIZE: usize = 12;
 
@@ -105,6 +105,17 @@ impl TimeIndex {
             Some(slot) => Ok(self.entry(slot)?.offset),
             None => Ok(self.base),
         }
+    }
+
+    /// Whether [`Self::lookup`] needs no I/O for `timestamp_ms`.
+    pub(super) fn is_in_memory(&self, timestamp_ms: i64) -> bool {
+        self.file.is_in_tail(|entry| split(entry).0 <= timestamp_ms)
+    }
+
+    /// Like [`Self::lookup`], in a file that is not loaded. The result is a relative offset.
+    pub(super) fn lookup_in(file: &dyn DiskFile, entries_max: u64, timestamp_ms: i64) -> io::Result<u32> {
+        Ok(last_entry_in(file, entries_max, |entry| split(entry).0 <= timestamp_ms)?
+            .map_or(0, |entry| split(&entry).1))
     }
 
     /// Appends `largest` if its timestamp is above that of the last entry.

@@ -145,6 +145,9 @@ fn look_up(
     check_special(timestamp, reader.version)?;
     let partition = core.partition(topic, requested.partition_index)?;
     let epoch_start = partition.epoch_start();
+    if is_search(timestamp) {
+        partition.peek_log(|log| log.cold_search((timestamp >= 0).then_some(timestamp))).warm();
+    }
     let look = |log: &mut Log| {
         let is_behind = !reader.is_replica && epoch_start.is_some_and(|start| start > log.high_watermark());
         let end = if reader.is_replica { log.log_end_offset() } else { reader.isolation.limit_in(log) };

@@ -12,7 +12,7 @@ use crate::damage::{Damage, DamageKind};
 use crate::disk::Region;
 use crate::error::{ReadError, StorageError};
 use crate::scan::ScannedBatch;
-use crate::segment::{ColdSeek, TimestampOffset, newest_before};
+use crate::segment::{ColdSearch, ColdSeek, TimestampOffset, newest_before};
 
 /// Batches from one segment. `max_bytes` may cut the last one short.
 #[derive(Debug, Clone)]
@@ -150,6 +150,15 @@ impl Log {
             let why = "a reader skips a gap in a log that was never compacted";
             tracing::error!("{}", Damage::new(DamageKind::Missing, &self.location.dir, gap, why));
         }
+    }
+
+    /// What the owner runs without its lock, before [`Log::offset_for_timestamp`] or, with `None`, [`Log::max_timestamp`].
+    pub fn cold_search(&self, timestamp_ms: Option<i64>) -> ColdSearch {
+        ColdSearch::new(
+            &self.location,
+            &self.segments[self.segment_slot(self.log_start_offset)..],
+            timestamp_ms,
+        )
     }
 
     /// The first record with a timestamp at or after `timestamp_ms`. The caller checks that its offset is visible.

@@ -6,6 +6,7 @@
 //!
 //! `size` counts complete batches. Any bytes after it in the file are preallocated zeros.
 
+mod cold_search;
 mod lookup;
 mod rebuild;
 mod recover;
@@ -16,6 +17,7 @@ use std::io::IoSlice;
 use std::path::Path;
 use std::sync::Arc;
 
+pub use cold_search::ColdSearch;
 use klamm_record::NO_TIMESTAMP;
 use klamm_types::{LeaderEpoch, Offset};
 pub use lookup::{newest_before, record_in};
