@@ -5,7 +5,7 @@ import subprocess
 import urllib.request
 from typing import Any
 
-from harness import PEERS_HOME, Book, World, expect, expect_in, free_ports, wait_until
+from harness import KAFKA, PEERS_HOME, Book, World, expect, expect_in, free_ports, wait_until
 
 PREFIX = "org.apache.kafka.producer."
 CREATED = "org_apache_kafka_producer_connection_creation_total"
@@ -31,10 +31,15 @@ def pushers(address: str) -> set[str]:
 
 
 def java(world: World, broker: Any, address: str) -> None:
-    for client_id in ("told-java", "not-told"):
-        world.tools().out("console-producer", "--bootstrap-server", broker.bootstrap, "--topic", "orders",
-                          "--command-property", f"client.id={client_id}", given="one\ntwo\n")
-    wait_until("the producer's metrics are shown", lambda: "told-java" in pushers(address))
+    """Java's producer does not wait for its subscription or for a push when it closes, so its input stays open until one is seen."""
+    args = ["console-producer", "--bootstrap-server", broker.bootstrap, "--topic", "orders", "--command-property"]
+    world.tools().out(*args, "client.id=not-told", given="one\ntwo\n")
+    with subprocess.Popen([KAFKA, "tool", *args, "client.id=told-java"], stdin=subprocess.PIPE, bufsize=0) as producer:
+        assert producer.stdin, "stdin is a pipe"
+        producer.stdin.write(b"one\ntwo\n")
+        wait_until("the producer's metrics are shown", lambda: "told-java" in pushers(address), 90)
+    expect("the producer's exit code", producer.returncode, 0)
+    expect_in("the metrics outlast the producer", "told-java", pushers(address))
     expect("nobody else was asked", "not-told" in pushers(address), False)
 
 
