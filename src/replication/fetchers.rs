@@ -8,7 +8,7 @@ use klamm_types::{BrokerId, task};
 use parking_lot::Mutex;
 use tokio::task::JoinHandle;
 
-use super::fetcher::{Command, FetcherContext, Inbox, ReplicaFetcher};
+use super::fetcher::{Command, DiskThreads, FetcherContext, Inbox, ReplicaFetcher};
 use super::follower_session::{Key, key_of};
 use super::partition::Partition;
 use super::throttle::Throttle;
@@ -16,6 +16,7 @@ use super::throttle::Throttle;
 pub struct Fetchers {
     context: Arc<dyn FetcherContext>,
     throttle: Arc<Throttle>,
+    disk_threads: DiskThreads,
     inner: Mutex<Inner>,
 }
 
@@ -36,7 +37,7 @@ struct Worker {
 impl Fetchers {
     pub fn new(context: Arc<dyn FetcherContext>) -> Self {
         let throttle = Arc::new(Throttle::new(context.config().quota_windows.replication));
-        Self { context, throttle, inner: Mutex::default() }
+        Self { context, throttle, disk_threads: DiskThreads::new(), inner: Mutex::default() }
     }
 
     /// Starts, stops or moves the fetching of partitions whose role has changed, and of all if
@@ -68,6 +69,7 @@ impl Fetchers {
             // The cancellation error is expected.
             let _ = worker.task.await;
         }
+        self.disk_threads.close().await;
     }
 }
 
@@ -77,7 +79,13 @@ impl Inner {
             let inbox = Arc::new(Inbox::default());
             let context = Arc::clone(&fetchers.context);
             let throttle = Arc::clone(&fetchers.throttle);
-            let fetcher = ReplicaFetcher::new(BrokerId(slot.0), context, throttle, Arc::clone(&inbox));
+            let fetcher = ReplicaFetcher::new(
+                BrokerId(slot.0),
+                context,
+                throttle,
+                Arc::clone(&inbox),
+                fetchers.disk_threads.clone(),
+            );
             Worker { inbox, task: task::spawn(fetcher.run()), partitions: 0 }
         });
         worker.partitions += 1;
@@ -125,12 +133,12 @@ mod tests {
     use klamm_test_support::mock_broker::{MockRequest, MockResponse, listen};
     use klamm_types::{Clock, Offset, SystemClock, TopicPartition, Uuid};
 
-    use super::super::fetcher::EARLIEST;
     use super::*;
     use crate::PartitionError;
     use crate::partition::context::ReplicaContext;
     use crate::{Acks, Isolation, ReadSpec, ReplicaFetch};
 
+    const EARLIEST: i64 = -2;
     const TOPIC: Uuid = Uuid([5; 16]);
 
     fn replica(node: i32, dir: &Path) -> Arc<Partition> {

@@ -64,9 +64,14 @@ impl Partition {
             leader,
             leader_epoch: epoch,
             fetch_offset: locked.log.log_end_offset(),
-            last_fetched_epoch: locked.log.leader_epochs().latest().unwrap_or(LeaderEpoch::UNKNOWN),
+            last_fetched_epoch: last_epoch(&locked.log),
             log_start_offset: locked.log.log_start_offset(),
         })
+    }
+
+    /// Whether [`Partition::append_fetched`] may sync: to roll a new log, or to restart an empty one inside a batch.
+    pub(super) fn may_sync_to_append(&self) -> bool {
+        self.peek_log(|log| !log.is_first_segment_durable() || log.log_start_offset() == log.log_end_offset())
     }
 
     /// Appends fetched records, and follows the leader's high watermark and log start offset.
@@ -80,7 +85,7 @@ impl Partition {
         now_ms: i64,
     ) -> Result<FollowerAppend, PartitionError> {
         let mut locked = self.lock();
-        if !self.is_current(&locked, requested) || locked.log.log_end_offset() != requested.fetch_offset {
+        if !self.is_at(&locked, requested) {
             return Ok(FollowerAppend::Ignored);
         }
         let log = &mut locked.log;
@@ -113,8 +118,9 @@ impl Partition {
         leaders: EpochEnd,
         now_ms: i64,
     ) -> Result<Option<Offset>, PartitionError> {
+        let _no_flush = self.flushing.lock();
         let mut locked = self.lock();
-        if !self.is_current(&locked, requested) {
+        if !self.is_at(&locked, requested) {
             return Ok(None);
         }
         let log = &mut locked.log;
@@ -130,8 +136,9 @@ impl Partition {
         offsets: &LogOffsets,
         now_ms: i64,
     ) -> Result<Option<Resume>, PartitionError> {
+        let _no_flush = self.flushing.lock();
         let mut locked = self.lock();
-        if !self.is_current(&locked, requested) {
+        if !self.is_at(&locked, requested) {
             return Ok(None);
         }
         let resume = resume(offsets.start, offsets.end, locked.log.log_end_offset());
@@ -143,12 +150,23 @@ impl Partition {
         Ok(Some(resume))
     }
 
+    /// Whether the log still ends where it did at the request. Another fetcher may have taken over since.
+    fn is_at(&self, locked: &PartitionState, requested: &FetchPosition) -> bool {
+        self.is_current(locked, requested)
+            && locked.log.log_end_offset() == requested.fetch_offset
+            && last_epoch(&locked.log) == requested.last_fetched_epoch
+    }
+
     pub(super) fn is_current(&self, locked: &PartitionState, requested: &FetchPosition) -> bool {
         let Role::Follower(following) = locked.role else { return false };
         following.epoch == requested.leader_epoch
             && following.leader == requested.leader
             && self.check_online().is_ok()
     }
+}
+
+fn last_epoch(log: &Log) -> LeaderEpoch {
+    log.leader_epochs().latest().unwrap_or(LeaderEpoch::UNKNOWN)
 }
 
 /// Returns the size of the appended batches, and whether the log must be flushed.

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic, ForgottenTopic};
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use klamm_protocol::{ErrorCode, Str};
-use klamm_types::{BrokerId, TopicPartition, Uuid};
+use klamm_types::{BrokerId, Offset, TopicPartition, Uuid};
 
 use super::follower::FetchPosition;
 use super::partition::Partition;
@@ -68,7 +68,14 @@ impl Session {
     /// Includes the partition's current position in the next request.
     pub fn touch(&mut self, key: Key) {
         self.moved.insert(key);
-        self.gone.remove(&key);
+    }
+
+    /// Includes a partition of the session in the next request, even if its position is unchanged.
+    pub fn repeat(&mut self, key: Key) {
+        if let Some((sent, _)) = self.sent_positions.get_mut(&key) {
+            sent.log_start_offset = Offset::UNKNOWN;
+            self.moved.insert(key);
+        }
     }
 
     /// Removes a partition from the session.

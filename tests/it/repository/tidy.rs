@@ -22,7 +22,7 @@ const PURE: &[(&str, &[&str])] = &[
         &[
             "replication/manager/mod.rs",
             "replication/manager/removal.rs",
-            "replication/fetcher.rs",
+            "replication/fetcher/",
             "replication/fetchers.rs",
             "replication/refetch.rs",
         ],
