@@ -11,6 +11,7 @@ use klamm_record::batches;
 use klamm_storage::gaps::{is_filler, lacks_records};
 use klamm_storage::{Log, LogDirectory, StorageError};
 use klamm_types::{LeaderEpoch, Offset, random};
+use klamm_workers::SyncException;
 use tracing::{error, info, warn};
 
 use super::follower::{FetchPosition, FetchedData, append_to};
@@ -120,6 +121,7 @@ impl Refetch {
         requested: &FetchPosition,
         now_ms: i64,
     ) -> Result<(), StorageError> {
+        let _exception = SyncException::EndOfLog.allow();
         let _no_flush = partition.flushing.lock();
         let moving = partition.future.lock();
         let mut locked = partition.lock();

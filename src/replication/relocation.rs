@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use klamm_storage::{Log, LogCheckpoint, LogOptions, StorageError};
 use klamm_types::Offset;
+use klamm_workers::SyncException;
 
 use super::partition::Partition;
 
@@ -110,6 +111,7 @@ impl Partition {
         now_ms: i64,
         write_checkpoints: impl FnOnce(LogCheckpoint),
     ) -> Result<Option<Log>, StorageError> {
+        let _exception = SyncException::EndOfLog.allow();
         let _no_flush = self.flushing.lock();
         let mut slot = self.future.lock();
         let mut locked = self.lock();

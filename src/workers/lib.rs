@@ -10,10 +10,12 @@ mod disk;
 mod mutex;
 mod runtime;
 mod stalls;
+mod syncs;
 mod turn;
 
 pub use disk::{disk_operation, wait_for_disk};
 pub use mutex::DiskMutex;
 pub use runtime::serving_runtime;
 pub use stalls::{Stalls, stalls};
+pub use syncs::{SyncException, SyncScope, checked_sync};
 pub use turn::{Turn, wake};

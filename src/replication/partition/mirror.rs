@@ -8,6 +8,7 @@ use klamm_protocol::mirror::MirrorState;
 use klamm_record::BatchHeader;
 use klamm_storage::{CopyMode, Log, MirrorCheckpoint, StorageError};
 use klamm_types::{LeaderEpoch, Offset, ProducerId};
+use klamm_workers::wait_for_disk;
 
 use super::role::{Locked, PartitionState, Role};
 use super::writer::Writer;
@@ -134,7 +135,7 @@ impl Partition {
         self.traffic.produced(&appended);
         if log.start != start {
             self.notify_all();
-            self.flush()?;
+            wait_for_disk(|| self.flush())?;
         }
         Ok(log)
     }

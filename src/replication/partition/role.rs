@@ -6,6 +6,7 @@ use std::ops::{Deref, DerefMut};
 use klamm_metadata::{Mirror, PartitionRegistration};
 use klamm_storage::Log;
 use klamm_types::{BrokerId, LeaderEpoch, Offset};
+use klamm_workers::SyncScope;
 use parking_lot::MutexGuard;
 
 use super::Partition;
@@ -117,11 +118,12 @@ pub(crate) struct Locked<'a> {
     is_touched: bool,
     /// The state before that, in debug builds.
     before: Option<Snapshot>,
+    _no_syncs: SyncScope,
 }
 
 impl<'a> Locked<'a> {
     pub(crate) fn new(partition: &'a Partition, held: MutexGuard<'a, PartitionState>) -> Self {
-        Self { partition, held, is_touched: false, before: None }
+        Self { partition, held, is_touched: false, before: None, _no_syncs: SyncScope::of_partition_lock() }
     }
 
     /// Every change of a partition ends here.

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_record::{BatchError, BatchHeader, BatchRef, empty_batch};
 use klamm_types::{Offset, TopicPartition};
+use klamm_workers::SyncException;
 
 use super::conversion::Conversion;
 use super::filter::Filter;
@@ -240,6 +241,7 @@ impl Cleaning {
 
     /// Completes a swap that has begun, and removes the `.cleaned` files that were not swapped in.
     pub fn abandon(&mut self, log: &mut Log) {
+        let _exception = SyncException::EndOfLog.allow();
         if let Err(error) = log.complete_swap() {
             tracing::debug!(partition = %self.partition, %error, "cannot complete the swap; the next startup does");
         }

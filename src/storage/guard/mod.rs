@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use garbage::is_refusal;
 pub(crate) use garbage::rename;
-use klamm_workers::disk_operation;
+use klamm_workers::{checked_sync, disk_operation};
 pub(crate) use segments::ONE_WRITER;
 use segments::{WatchedSegment, WatchedSegments};
 
@@ -88,6 +88,11 @@ impl DirectoryHealth {
         self.check()?;
         disk_operation(what, &path.display(), op)
             .inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
+    }
+
+    fn sync_op(&self, path: &Path, op: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+        self.check()?;
+        checked_sync(&path.display(), || self.write_op("sync", path, op))
     }
 
     /// Like [`Self::write_op`], for an operation that may need space and can be repeated.
@@ -200,7 +205,7 @@ impl Disk for GuardedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.health.write_op("sync", dir, || self.inner.sync_dir(dir))
+        self.health.sync_op(dir, || self.inner.sync_dir(dir))
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -262,7 +267,7 @@ impl DiskFile for GuardedFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.health.write_op("sync", &self.path, || {
+        self.health.sync_op(&self.path, || {
             self.inner.sync()?;
             self.segment.as_ref().map_or(Ok(()), |segment| segment.check(&*self.health.disk, &self.path))
         })

@@ -6,6 +6,7 @@ use std::slice;
 use std::sync::{Arc, Weak};
 
 use klamm_types::{Offset, TopicPartition, Uuid};
+use klamm_workers::SyncException;
 
 use super::aborted::AbortChecks;
 use super::{CopyMode, FlushKind, Log};
@@ -269,6 +270,7 @@ impl Log {
     /// trims the files, writes a producer snapshot, and syncs. The log must not be written afterward. After an error,
     /// the log directory must not be marked clean.
     pub fn close_clean(&mut self) -> Result<(), StorageError> {
+        let _exception = SyncException::EndOfLog.allow();
         self.abort_cleaning();
         self.complete_swap()?;
         self.remove_obsolete_orphans()?;
@@ -309,6 +311,7 @@ impl Log {
     }
 
     pub(super) fn rename_dir(&mut self, name: &str) -> Result<PathBuf, StorageError> {
+        let _exception = SyncException::EndOfLog.allow();
         self.abort_cleaning();
         self.complete_swap()?;
         // SMB refuses to rename a directory that has open files.

@@ -7,6 +7,7 @@ use std::io::IoSlice;
 
 use klamm_record::{BatchBuilder, BatchRef};
 use klamm_types::{LeaderEpoch, Offset, ProducerId};
+use klamm_workers::SyncException;
 
 use super::{Appended, FlushKind, Log};
 use crate::disk::{Access, replace_file};
@@ -70,6 +71,7 @@ impl Log {
     /// Durably truncates the log to `offset`, and records that the cuts up to `id` are applied. No flush may be in
     /// progress.
     pub fn apply_cut(&mut self, id: i64, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
+        let _exception = SyncException::Truncation.allow();
         if self.truncate_to(offset, now_ms)? {
             let active = self.active().base;
             self.unsynced_indexes.push(active);
@@ -99,6 +101,7 @@ impl Log {
     }
 
     pub(super) fn set_mirror_checkpoint(&mut self, checkpoint: MirrorCheckpoint) -> Result<(), StorageError> {
+        let _exception = SyncException::Truncation.allow();
         if checkpoint == self.mirror_checkpoint() {
             return Ok(());
         }

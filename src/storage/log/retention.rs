@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use klamm_types::Offset;
+use klamm_workers::SyncException;
 
 use super::{CopyMode, Log};
 use crate::error::{ReadError, StorageError};
@@ -90,6 +91,7 @@ impl Log {
             return Ok(Deleted::default());
         }
         if self.needs_sync_to_delete() {
+            let _exception = SyncException::FirstSegment.allow();
             self.sync_dir()?;
         }
         let bytes = self.segments[..count].iter().map(|segment| segment.size).sum();

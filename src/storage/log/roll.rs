@@ -5,6 +5,7 @@
 //! follows it.
 
 use klamm_types::Offset;
+use klamm_workers::SyncException;
 
 use super::{FlushKind, Log};
 use crate::error::StorageError;
@@ -48,6 +49,7 @@ impl Log {
         self.check_no_later_segment()?;
         let slot = self.segments.len() - 1;
         if !self.is_first_segment_durable() || (!self.has_flusher && self.has_unsynced_dir_changes()) {
+            let _exception = SyncException::FirstSegment.allow();
             self.sync_dir()?;
         }
         self.write_time_ranges(true);

@@ -2,6 +2,7 @@
 
 use klamm_config::{AgeOrSize, Tiering};
 use klamm_types::{LeaderEpoch, Offset};
+use klamm_workers::SyncException;
 
 use super::Log;
 use crate::disk::read_small;
@@ -167,6 +168,7 @@ impl Log {
 
     /// Removes all local records, and continues after `remote`.
     pub fn restart_after(&mut self, remote: &RemotePart, now_ms: i64) -> Result<(), StorageError> {
+        let _exception = SyncException::Truncation.allow();
         let RemotePart { log_start_offset: start, end_offset: end, .. } = *remote;
         assert!(start <= end, "{}: the remote part is {start}..{end}", self.partition);
         self.remove_all_records(now_ms)?;

@@ -6,6 +6,7 @@
 use std::slice;
 
 use klamm_types::Offset;
+use klamm_workers::SyncException;
 
 use super::Log;
 use crate::damage::describe_offsets;
@@ -28,6 +29,7 @@ impl Log {
     /// Truncates the log to `offset`, removing the whole batch that contains it ([`Log::truncation_offset`]). Returns
     /// whether anything was removed. Removed segments remain as `.deleted` files for `file.delete.delay.ms`.
     pub fn truncate_to(&mut self, offset: Offset, now_ms: i64) -> Result<bool, StorageError> {
+        let _exception = SyncException::Truncation.allow();
         assert!(offset.0 >= 0, "offsets are not negative");
         self.complete_swap()?;
         let offset = self.truncation_offset(offset)?;
@@ -80,6 +82,7 @@ impl Log {
     /// Like [`Log::truncate_to`], but first copies what it removes into `.kept` files if some of it is committed. A leader lacks
     /// such records only if it has lost them, so these may be the last copy.
     pub fn truncate_keeping_committed(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
+        let _exception = SyncException::Truncation.allow();
         let from = self.truncation_offset(offset)?.max(self.local_log_start_offset);
         if from < self.high_watermark {
             let slot = self.segment_slot(from);
@@ -105,6 +108,7 @@ impl Log {
 
     /// Removes all records, and restarts the log at `offset`.
     pub fn truncate_fully_and_start_at(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
+        let _exception = SyncException::Truncation.allow();
         self.remove_all_records(now_ms)?;
         self.producers.reset(&self.location, offset)?;
         self.start_empty_at(offset, now_ms)

@@ -2,6 +2,7 @@
 
 use klamm_record::NO_TIMESTAMP;
 use klamm_types::Offset;
+use klamm_workers::SyncException;
 
 use super::Segment;
 use crate::disk::Access;
@@ -60,6 +61,7 @@ impl Segment {
     /// Rebuilds whichever of the two indexes is not loaded. No recovery rechecks a sealed segment, so its indexes are
     /// renamed into place only once they are synced: a partial index could look complete.
     pub(super) fn rebuild_indexes(&self, location: &LogLocation) -> Result<(), StorageError> {
+        let _exception = SyncException::IndexRebuild.allow();
         tracing::info!(directory = %location.dir.display(), base = %self.base, "rebuilding the index from the log");
         let written_at = if self.sealed { location.unfinished() } else { location.clone() };
         let (mut offsets, mut times) = self.empty_indexes(&written_at)?;
