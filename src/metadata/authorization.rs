@@ -59,10 +59,10 @@ pub fn authorizer_of(config: &AuthorizerConfig) -> Arc<Authorizer> {
 }
 
 /// The authorization context of one request. The default denies everything.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct Authorization(Policy);
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 enum Policy {
     #[default]
     DenyAll,
@@ -76,6 +76,13 @@ struct Enforcement {
     acls: Arc<AclIndex>,
     requester: Requester,
     api: ApiKey,
+}
+
+/// Equal ones decide alike, within one node.
+impl PartialEq for Enforcement {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.acls, &other.acls) && self.requester == other.requester
+    }
 }
 
 /// A name for which the requested operation was authorized.

@@ -180,6 +180,7 @@ mod tests {
                         current_leader_epoch: expected.current_leader_epoch,
                         last_fetched_epoch: expected.last_fetched_epoch,
                         leader_only: true,
+                        skips_if_busy: false,
                     };
                     let fetch = ReplicaFetch {
                         replica: request.replica_state.replica_id,

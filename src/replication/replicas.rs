@@ -107,7 +107,7 @@ impl Partition {
 
     /// Checks for lagging followers. Returns `true` if an ISR shrink must be sent to the controller.
     pub fn shrink_isr(&self) -> bool {
-        let mut locked = self.lock();
+        let Some(mut locked) = self.lock_unless_busy() else { return false };
         let offsets = locked.offsets();
         let Role::Leader(leader) = &mut locked.role else { return false };
         if leader.is_alone() || self.check_online().is_err() {

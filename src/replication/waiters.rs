@@ -2,12 +2,13 @@
 //! offset.
 //!
 //! A waiter registers first and then checks the partition; the partition changes first and then notifies. No change is
-//! missed, and nothing polls.
+//! missed, and nothing polls. A fetch session stays registered, through a [`Subscription`] to each of its partitions.
 
+use std::collections::BTreeSet;
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use klamm_types::Offset;
@@ -78,6 +79,32 @@ impl Drop for Waiter {
     }
 }
 
+/// The partitions of a fetch session that have changed, by their slots in it.
+#[derive(Debug, Default)]
+pub(crate) struct Changes {
+    slots: Mutex<BTreeSet<usize>>,
+    waiters: Waiters,
+}
+
+impl Changes {
+    pub(crate) fn take(&self) -> BTreeSet<usize> {
+        std::mem::take(&mut *self.slots.lock())
+    }
+
+    /// Registers `waiter` for the bytes of all partitions. Returns whether any has already changed.
+    pub(crate) fn wait_for_bytes(&self, waiter: &Waiter) -> bool {
+        self.waiters.wait_for_bytes(waiter);
+        !self.slots.lock().is_empty()
+    }
+}
+
+/// Adds its slot to `changes` when the partition changes, until it is dropped.
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    pub(crate) changes: Arc<Changes>,
+    pub(crate) slot: usize,
+}
+
 /// The waiters of one partition. Without any, an append costs one atomic load.
 #[derive(Debug, Default)]
 pub struct Waiters {
@@ -89,19 +116,31 @@ pub struct Waiters {
 struct Lists {
     bytes: Vec<Arc<Signal>>,
     offsets: Vec<(Offset, Arc<Signal>)>,
+    subscriptions: Vec<Weak<Subscription>>,
     /// The length at which completed and dropped waiters are purged.
     sweep_at: usize,
 }
 
 impl Lists {
     fn len(&self) -> usize {
-        self.bytes.len() + self.offsets.len()
+        self.bytes.len() + self.offsets.len() + self.subscriptions.len()
+    }
+
+    /// Marks the partition in each session, and then calls `notify` with that session's waiters.
+    fn mark(&mut self, notify: impl Fn(&Waiters)) {
+        self.subscriptions.retain(|subscription| {
+            let Some(subscription) = subscription.upgrade() else { return false };
+            subscription.changes.slots.lock().insert(subscription.slot);
+            notify(&subscription.changes.waiters);
+            true
+        });
     }
 
     fn sweep(&mut self) {
         if self.len() >= self.sweep_at {
             self.bytes.retain(|signal| !signal.is_over());
             self.offsets.retain(|(_, signal)| !signal.is_over());
+            self.subscriptions.retain(|subscription| subscription.strong_count() > 0);
             self.sweep_at = (self.len() * 2).max(16);
         }
     }
@@ -124,13 +163,28 @@ impl Waiters {
         self.count.store(lists.len(), Ordering::Release);
     }
 
+    pub(crate) fn subscribe(&self, subscription: &Arc<Subscription>) {
+        let mut lists = self.lists.lock();
+        lists.sweep();
+        lists.subscriptions.push(Arc::downgrade(subscription));
+        self.count.store(lists.len(), Ordering::Release);
+    }
+
+    /// Has the sessions read the partition with their next response, and wakes none.
+    pub(crate) fn mark_changed(&self) {
+        if self.count.load(Ordering::Acquire) > 0 {
+            self.lists.lock().mark(|_| {});
+        }
+    }
+
     /// Reports that `bytes` more are readable.
     pub fn notify_bytes(&self, bytes: usize) {
         if self.count.load(Ordering::Acquire) == 0 {
             return;
         }
-        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         let mut lists = self.lists.lock();
+        lists.mark(|waiters| waiters.notify_bytes(bytes));
+        let bytes = i64::try_from(bytes).unwrap_or(i64::MAX);
         lists.bytes.retain(|signal| {
             let missing = signal.missing_bytes.fetch_sub(bytes, Ordering::AcqRel);
             if missing <= bytes {
@@ -161,7 +215,8 @@ impl Waiters {
         let mut lists = self.lists.lock();
         lists.bytes.drain(..).for_each(|signal| signal.fire());
         lists.offsets.drain(..).for_each(|(_, signal)| signal.fire());
-        self.count.store(0, Ordering::Release);
+        lists.mark(Self::notify_all);
+        self.count.store(lists.len(), Ordering::Release);
     }
 }
 

@@ -9,7 +9,7 @@ mod removal;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 
 use klamm_config::{BrokerConfig, TopicConfig};
@@ -46,6 +46,7 @@ pub struct Partitions {
     map: RwLock<Map>,
     applied: watch::Sender<Offset>,
     last: Mutex<Option<Applied>>,
+    cluster_changes: AtomicU64,
     /// Held while checkpoints are written. Taken before any partition's lock.
     checkpointing: Mutex<()>,
     /// Whether any topic has ever set `flush.ms`.
@@ -102,6 +103,7 @@ impl Partitions {
             map: RwLock::default(),
             applied: watch::Sender::new(Offset::UNKNOWN),
             last: Mutex::new(None),
+            cluster_changes: AtomicU64::new(0),
             checkpointing: Mutex::default(),
             flushes_by_time: watch::Sender::new(false),
             compacts: AtomicBool::new(false),
@@ -300,7 +302,17 @@ impl Partitions {
                 self.set_config(&image, &config, topic);
             }
         }
+        if !std::ptr::eq(image.topics(), before.image.topics())
+            || !std::ptr::eq(image.brokers(), before.image.brokers())
+        {
+            self.cluster_changes.fetch_add(1, Ordering::Release);
+        }
         self.finish(image, config);
+    }
+
+    /// Counts the applied images in which a topic, a leader, an ISR or a broker had changed.
+    pub fn cluster_changes(&self) -> u64 {
+        self.cluster_changes.load(Ordering::Acquire)
     }
 
     fn finish(&self, image: Arc<Image>, config: Arc<BrokerConfig>) {

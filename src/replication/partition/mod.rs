@@ -14,7 +14,7 @@ mod tier;
 pub(crate) mod writer;
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI32, AtomicU8, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
@@ -33,7 +33,7 @@ use self::role::{Following, Locked, PartitionState, Role, offsets_of};
 use super::leader::{IsrParams, Leader};
 use super::settings::compression_of;
 use super::traffic::Traffic;
-use super::waiters::{Waiter, Waiters};
+use super::waiters::{Subscription, Waiter, Waiters};
 
 #[derive(Debug, Error)]
 pub enum PartitionError {
@@ -51,6 +51,9 @@ pub enum PartitionError {
     /// The ISR shrank below the minimum after an acks=all append.
     #[error("the record was appended, but too few replicas are in sync now")]
     NotEnoughReplicasAfterAppend,
+    /// The holder of the lock is probably waiting for the disk. Waiting fetches are woken when it is done.
+    #[error("the partition is busy")]
+    Busy,
     #[error("the topic has been deleted")]
     Deleted,
     #[error("the log directory of the partition is offline")]
@@ -111,6 +114,8 @@ pub struct ReadSpec {
     pub last_fetched_epoch: i32,
     /// Whether only the leader may serve the read.
     pub leader_only: bool,
+    /// Whether to fail with [`PartitionError::Busy`] rather than wait for the lock.
+    pub skips_if_busy: bool,
 }
 
 /// The records and offsets of one read, as a consistent snapshot.
@@ -130,6 +135,8 @@ pub struct ReadOutcome {
     pub preferred_replica: Option<i32>,
     /// The records are only in the tier, and are not in this outcome.
     pub is_remote: bool,
+    /// The reader may see records from its offset on, whether or not they are in this outcome.
+    pub is_behind: bool,
 }
 
 impl ReadOutcome {
@@ -201,6 +208,8 @@ pub struct Partition {
     state: AtomicU8,
     config: ArcSwap<TopicConfig>,
     log: DiskMutex<PartitionState>,
+    /// Someone has given up on the current holder of `log`.
+    was_busy: AtomicBool,
     /// Consumers waiting for visible bytes, and acknowledgements waiting for the flushed offset.
     waiters: Waiters,
     /// Followers waiting for appended bytes, and acknowledgements waiting for the high watermark.
@@ -239,6 +248,7 @@ impl Partition {
             state: AtomicU8::new(ONLINE),
             config: ArcSwap::new(config),
             log: DiskMutex::new(PartitionState { log, role, mirror: None, election: None }),
+            was_busy: AtomicBool::new(false),
             waiters: Waiters::default(),
             replication: Waiters::default(),
             delete_records_waiters: Waiters::default(),
@@ -252,6 +262,18 @@ impl Partition {
 
     pub(super) fn lock(&self) -> Locked<'_> {
         Locked::new(self, self.log.lock())
+    }
+
+    /// For work on many partitions, which must not wait for the disk of one.
+    pub(super) fn lock_unless_busy(&self) -> Option<Locked<'_>> {
+        if !self.was_busy.load(Ordering::Relaxed)
+            && let Some(held) = self.log.try_lock_briefly()
+        {
+            return Some(Locked::new(self, held));
+        }
+        // The holder swaps the flag after it unlocks. Either it sees this one, or the lock is free.
+        self.was_busy.swap(true, Ordering::AcqRel);
+        self.log.try_lock().map(|held| Locked::new(self, held))
     }
 
     /// Locks the partition for a request, after checking that it is online and that the request's leader epoch is
@@ -477,6 +499,12 @@ impl Partition {
     /// Wakes a follower's `waiter` when bytes are appended, visible or not.
     pub fn wait_for_append(&self, waiter: &Waiter) {
         self.replication.wait_for_bytes(waiter);
+    }
+
+    /// A follower's session is told of appended bytes, and a consumer's of visible ones.
+    pub(crate) fn subscribe(&self, subscription: &Arc<Subscription>, is_follower: bool) {
+        let waiters = if is_follower { &self.replication } else { &self.waiters };
+        waiters.subscribe(subscription);
     }
 
     /// Wakes `waiter` when the result of [`Partition::is_durable`] may have changed.

@@ -29,19 +29,29 @@ impl Partition {
         read_log(&locked.log, spec, start, end(&locked.log))
     }
 
+    fn lock_for(&self, spec: &ReadSpec) -> Result<Locked<'_>, PartitionError> {
+        if !spec.skips_if_busy {
+            return self.lock_in_epoch(spec.current_leader_epoch);
+        }
+        self.check_online()?;
+        let locked = self.lock_unless_busy().ok_or(PartitionError::Busy)?;
+        self.check_leader_epoch(spec.current_leader_epoch)?;
+        Ok(locked)
+    }
+
     /// Locks the partition once the start of the read is in the page cache. `end` returns the reader's upper limit.
     pub(crate) fn lock_to_read(
         &self,
         spec: &ReadSpec,
         end: impl Fn(&Log) -> Offset,
     ) -> Result<(Locked<'_>, ReadStart), PartitionError> {
-        let locked = self.lock_in_epoch(spec.current_leader_epoch)?;
+        let locked = self.lock_for(spec)?;
         match locked.log.seek(spec.from, end(&locked.log))? {
             Ok(start) => Ok((locked, start)),
             Err(cold) => {
                 drop(locked);
                 wait_for_disk(|| cold.warm());
-                Ok((self.lock_in_epoch(spec.current_leader_epoch)?, spec.from.into()))
+                Ok((self.lock_for(spec)?, spec.from.into()))
             }
         }
     }
@@ -64,6 +74,7 @@ pub(crate) fn read_log(
         aborted: (spec.isolation == Isolation::Committed).then(Vec::new),
         preferred_replica: None,
         is_remote: false,
+        is_behind: spec.from < end,
     };
     if spec.last_fetched_epoch >= 0 {
         outcome.diverging = diverging(log, spec)?;

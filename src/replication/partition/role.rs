@@ -2,6 +2,7 @@
 //! use.
 
 use std::ops::{Deref, DerefMut};
+use std::sync::atomic::Ordering;
 
 use klamm_metadata::{Mirror, PartitionRegistration};
 use klamm_storage::Log;
@@ -76,6 +77,28 @@ pub(crate) fn offsets_of(log: &Log) -> LogOffsets {
     }
 }
 
+/// What the response to a fetch at the end of the log depends on.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct FetchOffsets {
+    is_leader: bool,
+    start: Offset,
+    last_stable: Offset,
+    high_watermark: Offset,
+    end: Offset,
+}
+
+impl FetchOffsets {
+    fn of(state: &PartitionState) -> Self {
+        Self {
+            is_leader: matches!(state.role, Role::Leader(_)),
+            start: state.log.log_start_offset(),
+            last_stable: state.log.last_stable_offset(),
+            high_watermark: state.log.high_watermark(),
+            end: state.log.log_end_offset(),
+        }
+    }
+}
+
 /// What debug builds compare before and after a change.
 #[derive(Debug)]
 struct Snapshot {
@@ -109,21 +132,54 @@ impl Snapshot {
     }
 }
 
-/// The guard of a partition's lock. On release it queues any flush that the log needs, and closes its files if too
-/// many are open, so that no path can forget to.
+/// The guard of a partition's lock. On release it tells the fetch sessions of a change, queues any flush that the log
+/// needs, and closes its files if too many are open, so that no path can forget to.
 pub(crate) struct Locked<'a> {
     partition: &'a Partition,
     held: MutexGuard<'a, PartitionState>,
-    /// The state was borrowed mutably.
-    is_touched: bool,
+    /// Set when the state is first borrowed mutably.
+    offsets_before: Option<FetchOffsets>,
     /// The state before that, in debug builds.
     before: Option<Snapshot>,
     _no_syncs: SyncScope,
+    /// Dropped after `held`.
+    _release: Release<'a>,
+}
+
+/// Wakes the fetches that have skipped the partition while it was locked.
+struct Release<'a>(&'a Partition);
+
+impl Drop for Release<'_> {
+    fn drop(&mut self) {
+        if self.0.was_busy.swap(false, Ordering::AcqRel) {
+            self.0.notify_visible();
+            self.0.replication.notify_bytes(usize::MAX);
+        }
+    }
 }
 
 impl<'a> Locked<'a> {
     pub(crate) fn new(partition: &'a Partition, held: MutexGuard<'a, PartitionState>) -> Self {
-        Self { partition, held, is_touched: false, before: None, _no_syncs: SyncScope::of_partition_lock() }
+        Self {
+            partition,
+            held,
+            offsets_before: None,
+            before: None,
+            _no_syncs: SyncScope::of_partition_lock(),
+            _release: Release(partition),
+        }
+    }
+
+    fn mark_sessions(&self, before: FetchOffsets) {
+        let after = FetchOffsets::of(&self.held);
+        if after == before {
+            return;
+        }
+        self.partition.replication.mark_changed();
+        let is_only_appended = after.end > before.end && after == FetchOffsets { end: after.end, ..before };
+        if !is_only_appended {
+            self.partition.waiters.mark_changed();
+        }
     }
 
     /// Every change of a partition ends here.
@@ -144,8 +200,9 @@ impl Drop for Locked<'_> {
         if let Some(before) = self.before.as_ref().filter(|_| cfg!(debug_assertions)) {
             self.check_change(before);
         }
-        if self.is_touched {
+        if let Some(before) = self.offsets_before {
             self.partition.context().touch();
+            self.mark_sessions(before);
         }
         self.held.log.limit_open_files();
         if let Some(kind) = self.held.log.take_flush_request() {
@@ -164,10 +221,10 @@ impl Deref for Locked<'_> {
 
 impl DerefMut for Locked<'_> {
     fn deref_mut(&mut self) -> &mut PartitionState {
-        if cfg!(debug_assertions) && !self.is_touched {
-            self.before = Some(self.held.snapshot());
+        if self.offsets_before.is_none() {
+            self.offsets_before = Some(FetchOffsets::of(&self.held));
+            self.before = cfg!(debug_assertions).then(|| self.held.snapshot());
         }
-        self.is_touched = true;
         &mut self.held
     }
 }

@@ -79,6 +79,7 @@ impl Replica {
             current_leader_epoch: at.leader_epoch.0,
             last_fetched_epoch: at.last_fetched_epoch.0,
             leader_only: true,
+            skips_if_busy: false,
         };
         let fetch = ReplicaFetch {
             replica: self.node,
@@ -128,6 +129,7 @@ impl Replica {
             current_leader_epoch: -1,
             last_fetched_epoch: -1,
             leader_only,
+            skips_if_busy: false,
         };
         self.partition.read(&spec)
     }

@@ -7,12 +7,19 @@
 //! have priority over consumers, and large sessions over small ones; a larger session of the same kind cannot evict a
 //! recent one. A client that gets no session fetches without one.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+mod session;
+
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 use parking_lot::Mutex;
+
+pub use self::session::FetchTerms;
+use self::session::Session;
+use crate::partition::Partition;
+use crate::waiters::Waiter;
 
 /// Any session may evict one that was idle this long, and a larger session may evict one that is this old.
 pub const EVICTION_MS: i64 = 120_000;
@@ -70,6 +77,8 @@ pub struct Outcome {
     pub records_len: usize,
     /// The response has a diverging epoch or a preferred read replica.
     pub diverges: bool,
+    /// The next fetch must read the partition, even if it does not change until then.
+    pub is_behind: bool,
 }
 
 #[derive(Debug)]
@@ -94,28 +103,10 @@ struct Entry {
     used_ms: i64,
 }
 
-#[derive(Debug)]
-struct Session {
-    epoch: i32,
-    uses_topic_ids: bool,
-    /// The order of service. A partition that returned records moves to the end, for fairness.
-    order: BTreeMap<u64, Cached>,
-    index: HashMap<(TopicKey, i32), u64>,
-    next_order: u64,
-}
-
-#[derive(Debug)]
-struct Cached {
-    item: FetchItem,
-    /// The last value sent to the client; -1 forces it to be sent again.
-    high_watermark: i64,
-    log_start_offset: i64,
-}
-
 /// One fetch and its session.
 #[derive(Debug)]
 pub struct FetchContext {
-    /// The partitions to read, in order.
+    /// The partitions to read, in order. Those of an incremental fetch are set by [`FetchContext::refresh`].
     pub items: Vec<FetchItem>,
     kind: Kind,
 }
@@ -128,6 +119,46 @@ enum Kind {
     Full { uses_topic_ids: bool },
     /// A response with only the changed partitions.
     Incremental { id: i32, session: Arc<Mutex<Session>>, epoch: i32 },
+}
+
+impl FetchContext {
+    pub fn is_incremental(&self) -> bool {
+        matches!(self.kind, Kind::Incremental { .. })
+    }
+
+    /// `None` unless this is the latest fetch of a session.
+    fn with_session<T>(&self, action: impl FnOnce(&mut Session) -> T) -> Option<T> {
+        let Kind::Incremental { session, epoch, .. } = &self.kind else { return None };
+        let mut session = session.lock();
+        (session.epoch == *epoch).then(|| action(&mut session))
+    }
+
+    /// Has an incremental fetch read all partitions, if the last one that did had other `terms` or was `interval_ms` ago.
+    pub fn plan_complete_pass(&self, terms: FetchTerms, now_ms: i64, interval_ms: i64) {
+        self.with_session(|session| session.plan_complete_pass(terms, now_ms, interval_ms));
+    }
+
+    /// Sets the items of an incremental fetch to the partitions that may have something for the client.
+    pub fn refresh(&mut self) {
+        if self.is_incremental() {
+            self.items = self.with_session(Session::pending_items).unwrap_or_default();
+        }
+    }
+
+    /// Subscribes to the partition of each item. This precedes the read, so that no later change is missed.
+    pub fn subscribe(&self, found: &[Result<Arc<Partition>, ErrorCode>], reader: Reader) {
+        self.with_session(|session| session.subscribe(found, reader));
+    }
+
+    /// Before a wait: the items with nothing for the client are not read again until they change.
+    pub fn drop_unchanged(&self, outcomes: &[Outcome]) {
+        self.with_session(|session| session.drop_unchanged(outcomes));
+    }
+
+    /// Registers `waiter` with all partitions of an incremental fetch. Returns whether one has changed since the last refresh.
+    pub fn wait_for_bytes(&self, waiter: &Waiter) -> bool {
+        self.with_session(|session| session.changes.wait_for_bytes(waiter)).unwrap_or(false)
+    }
 }
 
 impl SessionCache {
@@ -150,7 +181,7 @@ impl SessionCache {
         self.len() == 0
     }
 
-    /// Applies a fetch request to its session, and returns the partitions to read.
+    /// Applies a fetch request to its session.
     ///
     /// # Errors
     /// The top-level error code: an unknown session, a wrong epoch, or topic names and ids mixed.
@@ -179,21 +210,21 @@ impl SessionCache {
         if locked.uses_topic_ids != uses_topic_ids {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
-        let changes = !(items.is_empty() && forgotten.is_empty());
+        let size_before = locked.len();
         locked.update(items, forgotten);
-        if locked.order.is_empty() {
+        let size = locked.len();
+        if size == 0 {
             drop(locked);
             self.inner.lock().remove(session_id);
             return Ok(FetchContext { items: Vec::new(), kind: Kind::Sessionless });
         }
         locked.epoch = next_epoch(epoch);
-        let items: Vec<FetchItem> = locked.order.values().map(|cached| cached.item.clone()).collect();
         let epoch = locked.epoch;
         drop(locked);
-        if changes {
-            self.inner.lock().resize(session_id, items.len());
+        if size != size_before {
+            self.inner.lock().resize(session_id, size);
         }
-        Ok(FetchContext { items, kind: Kind::Incremental { id: session_id, session, epoch } })
+        Ok(FetchContext { items: Vec::new(), kind: Kind::Incremental { id: session_id, session, epoch } })
     }
 
     /// Completes a fetch, given one outcome per item. Returns the session id for the response, and which items the
@@ -214,22 +245,20 @@ impl SessionCache {
         match context.kind {
             Kind::Sessionless => Ok((NO_SESSION, all)),
             Kind::Full { .. } if is_too_large => Ok((NO_SESSION, all)),
-            Kind::Incremental { id, .. } if is_too_large => {
-                // The client learns of it with its next fetch, as of any eviction.
-                self.inner.lock().remove(id);
-                Ok((id, all))
-            }
             Kind::Full { uses_topic_ids } => {
                 let session = Session::new(uses_topic_ids, context.items, outcomes);
                 Ok((self.inner.lock().insert(self.slots, session, reader, now_ms), all))
             }
             Kind::Incremental { id, session, epoch } => {
+                if is_too_large {
+                    // The client learns of it with its next fetch, as of any eviction.
+                    self.inner.lock().remove(id);
+                }
                 let mut session = session.lock();
                 if session.epoch != epoch {
                     return Err(ErrorCode::InvalidFetchSessionEpoch);
                 }
-                let items = context.items.iter().zip(outcomes);
-                Ok((id, items.map(|(item, outcome)| session.record(item, outcome)).collect()))
+                Ok((id, session.record(outcomes)))
             }
         }
     }
@@ -261,7 +290,7 @@ impl Inner {
 
     /// Returns the new session's id, or [`NO_SESSION`] if the cache is full.
     fn insert(&mut self, slots: usize, session: Session, reader: Reader, now_ms: i64) -> i32 {
-        let priority = (reader, session.order.len());
+        let priority = (reader, session.len());
         if self.sessions.len() >= slots {
             match self.evictable(priority, now_ms) {
                 Some(other) => self.remove(other),
@@ -304,95 +333,6 @@ impl Inner {
     }
 }
 
-impl Session {
-    fn new(uses_topic_ids: bool, items: Vec<FetchItem>, outcomes: &[Outcome]) -> Self {
-        let mut session = Self {
-            epoch: next_epoch(FIRST_EPOCH),
-            uses_topic_ids,
-            order: BTreeMap::new(),
-            index: HashMap::new(),
-            next_order: 0,
-        };
-        for (item, outcome) in items.into_iter().zip(outcomes) {
-            let mut cached = Cached::new(item);
-            cached.maybe_update(outcome);
-            session.push(cached);
-        }
-        session
-    }
-
-    fn update(&mut self, items: Vec<FetchItem>, forgotten: &[(TopicKey, i32)]) {
-        for item in items {
-            let order = self.index.get(&(item.topic.clone(), item.partition));
-            match order.and_then(|order| self.order.get_mut(order)) {
-                Some(cached) => cached.item = item.detached(),
-                None => self.push(Cached::new(item)),
-            }
-        }
-        for key in forgotten {
-            if let Some(order) = self.index.remove(key) {
-                self.order.remove(&order);
-            }
-        }
-    }
-
-    /// Records the outcome of `item`, and returns whether the response must include it.
-    fn record(&mut self, item: &FetchItem, outcome: &Outcome) -> bool {
-        let key = (item.topic.clone(), item.partition);
-        let Some(&order) = self.index.get(&key) else { return true };
-        let Some(cached) = self.order.get_mut(&order) else { return true };
-        let changed = cached.maybe_update(outcome);
-        if outcome.records_len > 0
-            && let Some(cached) = self.order.remove(&order)
-        {
-            self.push(cached);
-        }
-        changed
-    }
-
-    fn push(&mut self, cached: Cached) {
-        let order = self.next_order;
-        self.next_order += 1;
-        let key = (cached.item.topic.clone(), cached.item.partition);
-        if let Some(previous) = self.index.insert(key, order) {
-            self.order.remove(&previous);
-        }
-        self.order.insert(order, cached);
-    }
-}
-
-impl FetchItem {
-    /// A copy that does not keep the request frame in memory.
-    fn detached(mut self) -> Self {
-        self.topic.name = self.topic.name.detached();
-        self
-    }
-}
-
-impl Cached {
-    fn new(item: FetchItem) -> Self {
-        Self { item: item.detached(), high_watermark: -1, log_start_offset: -1 }
-    }
-
-    /// Stores `outcome`, and returns whether the client must be sent it.
-    fn maybe_update(&mut self, outcome: &Outcome) -> bool {
-        let mut has_changes = outcome.records_len > 0;
-        if outcome.high_watermark >= 0 && outcome.high_watermark != self.high_watermark {
-            self.high_watermark = outcome.high_watermark;
-            has_changes = true;
-        }
-        if outcome.log_start_offset >= 0 && outcome.log_start_offset != self.log_start_offset {
-            self.log_start_offset = outcome.log_start_offset;
-            has_changes = true;
-        }
-        if outcome.error_code != 0 || outcome.diverges {
-            self.high_watermark = -1;
-            has_changes = true;
-        }
-        has_changes
-    }
-}
-
 fn unknown_bytes(items: &[FetchItem], outcomes: &[Outcome]) -> usize {
     let codes =
         [ErrorCode::UnknownTopicOrPartition, ErrorCode::UnknownTopicId, ErrorCode::TopicAuthorizationFailed]
@@ -422,7 +362,14 @@ mod tests {
     }
 
     fn outcome(high_watermark: i64, records_len: usize) -> Outcome {
-        Outcome { error_code: 0, high_watermark, log_start_offset: 0, records_len, diverges: false }
+        Outcome {
+            error_code: 0,
+            high_watermark,
+            log_start_offset: 0,
+            records_len,
+            diverges: false,
+            is_behind: true,
+        }
     }
 
     fn begin(
@@ -430,7 +377,9 @@ mod tests {
         ids: (i32, i32),
         items: Vec<FetchItem>,
     ) -> Result<FetchContext, ErrorCode> {
-        cache.begin(12, ids.0, ids.1, items, &[], 0)
+        let mut context = cache.begin(12, ids.0, ids.1, items, &[], 0)?;
+        context.refresh();
+        Ok(context)
     }
 
     /// A session over a-0 and b-0, after a full response.
@@ -463,6 +412,31 @@ mod tests {
         let context = begin(&cache, (id, 3), vec![]).unwrap();
         let changed = cache.finish(context, &[outcome(5, 0), outcome(6, 0)], Reader::Consumer, 0).unwrap().1;
         assert_eq!(changed, [true, false], "after an error everything is news");
+    }
+
+    #[test]
+    fn an_idle_partition_is_read_only_if_it_is_named_or_in_a_complete_pass() {
+        let cache = SessionCache::new(10, 1);
+        let id = opened(&cache);
+        let mut epoch = 0;
+        let mut read = |items, cluster_changes, now_ms| {
+            epoch += 1;
+            let mut context = begin(&cache, (id, epoch), items).unwrap();
+            let terms = FetchTerms {
+                version: 12,
+                replica: None,
+                isolation: crate::Isolation::Committed,
+                rack: None,
+                authorization: Default::default(),
+                cluster_changes,
+            };
+            context.plan_complete_pass(terms, now_ms, 100);
+            context.refresh();
+            let idle = vec![Outcome { is_behind: false, ..outcome(5, 0) }; context.items.len()];
+            cache.finish(context, &idle, Reader::Consumer, 0).unwrap().1.len()
+        };
+        assert_eq!([read(vec![], 0, 0), read(vec![], 0, 1), read(vec![item("b", 0, 5)], 0, 2)], [2, 0, 1]);
+        assert_eq!([read(vec![], 1, 3), read(vec![], 1, 102), read(vec![], 1, 103)], [2, 0, 2]);
     }
 
     #[test]
