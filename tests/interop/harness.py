@@ -210,11 +210,11 @@ class KlammBroker:
     name = "klamm"
     seconds_max = 20
 
-    def __init__(self, directory: str | Path, *args: Any, port: int = 0, env: dict[str, str] | None = None) -> None:
+    def __init__(self, directory: str | Path, *args: Any, port: int = 0, env: dict[str, str] | None = None, binary: str = "") -> None:
         self.directory = Path(directory)
         with open(f"{directory}.out", "ab") as log:
             self.process = subprocess.Popen(
-                [klamm(), "serve", "-d", self.directory, "--listen", f"127.0.0.1:{port}", *args],
+                [binary or klamm(), "serve", "-d", self.directory, "--listen", f"127.0.0.1:{port}", *args],
                 stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True, env=env)
         line = read_line(self.process, self.seconds_max)
         if not line.startswith("ready "):

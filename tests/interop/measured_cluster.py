@@ -35,10 +35,17 @@ STOP_SECONDS_MAX = 120
 class KlammNodes:
     name = "klamm"
 
-    def __init__(self, folder):
-        self.cluster = Cluster(folder, is_apart=False)
-        self.cluster.start()
+    def __init__(self, folder, count=3, settings=(), env=None, binary=""):
+        self.cluster = Cluster(folder, count, count, settings, is_apart=False)
+        self.cluster.env, self.cluster.binary = env, binary
+        with contextlib.ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            self.cluster.start()
+            on_failure.pop_all()
         self.bootstrap = self.cluster.bootstrap
+
+    def log_dir(self, node):
+        return self.cluster.nodes[node].directory
 
     def pid(self, node):
         return self.cluster.nodes[node].process.pid
@@ -60,12 +67,19 @@ class KlammNodes:
 class KafkaNodes:
     name = "kafka"
 
-    def __init__(self, folder):
-        self.folder = Path(folder)
-        done = subprocess.run([KAFKA, "start", self.folder, "--nodes", "3", "--port", str(free_ports(22))], capture_output=True, text=True)
-        if done.returncode != 0:
-            raise Mismatch(f"Apache Kafka did not start: {done.stderr[-1_000:]}")
+    def __init__(self, folder, count=3, settings=(), env=None):
+        self.folder, self.env = Path(folder), env
+        args = ["--nodes", str(count), "--port", str(free_ports(22)), *(word for setting in settings for word in ("--set", setting))]
+        with contextlib.ExitStack() as on_failure:
+            on_failure.callback(self.close)
+            done = subprocess.run([KAFKA, "start", self.folder, *args], capture_output=True, text=True, env=env)
+            if done.returncode != 0:
+                raise Mismatch(f"Apache Kafka did not start: {done.stderr[-1_000:]}")
+            on_failure.pop_all()
         self.bootstrap = done.stdout.strip()
+
+    def log_dir(self, node):
+        return self.folder / str(node)
 
     def pid(self, node):
         return int((self.folder / f"{node}.pid").read_text())
@@ -79,7 +93,8 @@ class KafkaNodes:
         wait_until(f"node {node} of Kafka has ended", lambda: has_ended(pid), PATIENCE)
 
     def start(self, node):
-        subprocess.run([KAFKA, "again", self.folder, str(node)], check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        subprocess.run([KAFKA, "again", self.folder, str(node)], check=True, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                       env=self.env)
 
     def close(self):
         subprocess.run([KAFKA, "kill", self.folder], capture_output=True, check=False)
@@ -106,8 +121,8 @@ def resident(nodes):
 
 
 def cpu_seconds(pid):
-    fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+    """From the clock that clock_getcpuclockid(3) names. It counts nanoseconds, and includes threads that have ended."""
+    return time.clock_gettime(~pid << 3 | 2)
 
 
 def idle_percent(nodes, seconds=10):

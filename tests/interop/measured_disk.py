@@ -1,7 +1,6 @@
 """What `measure --only flush` and `measure --only backlog` measure: klamm where it waits for the disk."""
 
 import json
-import os
 import subprocess
 import threading
 import time
@@ -11,6 +10,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
+import slow_disk
 from harness import World, klamm_out
 from measured_floor import Floor, built
 
@@ -49,10 +49,7 @@ def flushed(world: World, runs: int) -> Iterator[str]:
 def evict(folder: Path) -> None:
     """Takes the sealed segments of one log out of the page cache."""
     active = max(folder.glob("*.log")).stem
-    for path in (path for path in folder.glob("0*") if path.stem < active):
-        with open(path, "rb") as file:
-            os.fsync(file.fileno())
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    slow_disk.evict(path for path in folder.glob("0*") if path.stem < active)
 
 
 def consumed(broker: Any) -> float:

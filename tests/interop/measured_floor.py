@@ -16,7 +16,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from harness import HERE, ROOT, World, klamm, klamm_out, read_line, wait_until
+from harness import HERE, ROOT, KlammBroker, World, klamm, klamm_out, read_line, wait_until
 
 # Turns are short and many: a virtual machine changes its speed within seconds, and gives warmed memory back to its host.
 TURNS_PER_RUN = 5
@@ -61,13 +61,13 @@ def built() -> Path:
 
 
 def create(broker: Any, topic: str) -> None:
-    if broker.name == "klamm":
+    if broker.name != "floor":
         klamm_out("topics", "create", topic, "-p", 1, "-b", broker.bootstrap)
 
 
 def delete(broker: Any, topic: str) -> None:
     """Gives the memory of its records back, before the next run begins."""
-    if broker.name == "klamm":
+    if broker.name != "floor":
         klamm_out("topics", "delete", topic, "--execute", "-b", broker.bootstrap)
         wait_until(f"{topic} is gone", lambda: not any(broker.log_dir.glob(f"{topic}-*")))
     else:
@@ -123,12 +123,28 @@ def verified(world: World, program: Path, runs: int) -> Iterator[str]:
                f"| {cpu:.2f} s/GB | {their_cpu:.2f} s/GB | {cpu_ratio:.2f} |")
 
 
-def rows(world: World, runs: int, args: list[str]) -> Iterator[str]:
-    """The table, as lines."""
+def table(values: dict[tuple[str, str], list[tuple[float, float]]], peer: str) -> Iterator[str]:
+    yield f"| load | klamm | {peer} | ratio | klamm's CPU | {peer}'s CPU | ratio |\n|---|---|---|---|---|---|---|"
+    for title, _, _, is_counted in LOADS:
+        ours, theirs = values[title, "klamm"], values[title, peer]
+        ratio, cpu_ratio = (median(mine / other for mine, other in zip(*column)) for column in zip(zip(*ours), zip(*theirs)))
+        (speed, cpu), (their_speed, their_cpu) = (map(median, zip(*several)) for several in (ours, theirs))
+        unit, cpu_unit = ("/s", "µs") if is_counted else (" MB/s", "s/GB")
+        yield (f"| {title} | {speed:,.0f}{unit} | {their_speed:,.0f}{unit} | {ratio:.2f} "
+               f"| {cpu:,.2f} {cpu_unit} | {their_cpu:,.2f} {cpu_unit} | {cpu_ratio:.2f} |")
+
+
+def rows(world: World, runs: int, args: list[str], earlier: str) -> Iterator[str]:
+    """The table, as lines. `earlier` is another binary of klamm, if any, which takes turns too and gets a table of its own."""
     program, runs = built(), runs * TURNS_PER_RUN
     floor = Floor(world.folder / "floor", program)
     world.running.append(floor)
     brokers = [world.broker("klamm", args=args), floor]
+    if earlier:
+        release = KlammBroker(world.folder / "earlier", *args, binary=earlier)
+        release.name = "earlier"
+        world.running.append(release)
+        brokers.append(release)
     for broker in brokers:
         for topic, fill in ("small", SMALL), ("large", LARGE):
             create(broker, topic)
@@ -139,12 +155,8 @@ def rows(world: World, runs: int, args: list[str]) -> Iterator[str]:
         for load in LOADS:
             for broker in brokers if turn % 2 == 0 else reversed(brokers):
                 values[load[0], broker.name].append(measure(broker, *load))
-    yield "| load | klamm | floor | ratio | klamm's CPU | floor's CPU | ratio |\n|---|---|---|---|---|---|---|"
-    for title, _, _, is_counted in LOADS:
-        ours, theirs = (values[title, broker.name] for broker in brokers)
-        ratio, cpu_ratio = (median(mine / other for mine, other in zip(*column)) for column in zip(zip(*ours), zip(*theirs)))
-        (speed, cpu), (their_speed, their_cpu) = (map(median, zip(*several)) for several in (ours, theirs))
-        unit, cpu_unit = ("/s", "µs") if is_counted else (" MB/s", "s/GB")
-        yield (f"| {title} | {speed:,.0f}{unit} | {their_speed:,.0f}{unit} | {ratio:.2f} "
-               f"| {cpu:,.2f} {cpu_unit} | {their_cpu:,.2f} {cpu_unit} | {cpu_ratio:.2f} |")
+    if earlier:
+        yield from table(values, "earlier")
+        yield ""
+    yield from table(values, "floor")
     yield from verified(world, program, runs)

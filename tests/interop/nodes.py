@@ -155,8 +155,8 @@ class Node:
             log.write(f"---- start, {time.monotonic():.3f}\n".encode())
             log.flush()
             self.process = subprocess.Popen(
-                [*cluster.network.inside(self.number), klamm(), "serve", "-d", self.directory, "--node", str(self.number), "--listen",
-                 cluster.network.listener(self.number), "--quorum", cluster.quorum, *settings],
+                [*cluster.network.inside(self.number), cluster.binary or klamm(), "serve", "-d", self.directory, "--node", str(self.number),
+                 "--listen", cluster.network.listener(self.number), "--quorum", cluster.quorum, *settings],
                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True, env=cluster.env)
         self.ready = threading.Event()
         threading.Thread(target=self.await_ready, args=(self.process, self.ready), daemon=True).start()
@@ -243,6 +243,7 @@ class Node:
 class Cluster:
     """Voters 1 to `voters`, and brokers that only follow the quorum up to `count`."""
 
+    binary = ""
     env: dict[str, str] | None = None
     topic_flags: tuple[str, ...] = ()
 

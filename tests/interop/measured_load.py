@@ -1,0 +1,113 @@
+"""What `measure --only load` measures: three nodes with three replicas under the Java clients of drivers/PacedLoad.java.
+
+Each kind of broker gets a new JVM for all its rows, so that none inherits a client that another has warmed up. Latencies are
+comparable only in rows where both brokers keep the rate and the machine has idle time."""
+
+import contextlib
+import functools
+import os
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+from comparison import Figures, Plan, Subject, java_client, topic_of
+from exact_requests import Partition, batch
+from harness import Driver, wait_until
+from measured_cluster import PATIENCE, are_whole, cpu_seconds, note
+
+DEFAULTS = {"seconds": 8, "warm_up": 24, "partitions": 1_000}
+SETTINGS = ("log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=0")
+JVM = ("-Xms1g", "-Xmx1g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch")
+FEW, FULL_SPEED = 12, 0
+LEAD_IN_SECONDS = 2
+# For each second at full speed.
+WARM_MEMORY_MIB = 250
+# Title, records a second, and what the topic of many partitions does. Once it is there, it stays.
+ROWS = {
+    "full": ("12 partitions at full speed", FULL_SPEED, "absent"),
+    "low": ("12 partitions, 100 records a second", 100, "absent"),
+    "steady": ("12 partitions, 1,000 records a second", 1_000, "absent"),
+    "beside": ("12 partitions beside {partitions} idle ones, 1,000 records a second", 1_000, "idle"),
+    "wide": ("{partitions} partitions, 1,000 records a second", 1_000, "loaded"),
+    "wide-full": ("{partitions} partitions at full speed", FULL_SPEED, "loaded"),
+}
+TITLES = {row: title for row, (title, _, _) in ROWS.items()}
+
+
+def counters(subject: Subject, client: Driver) -> list[float]:
+    """In seconds: the time, the CPU time of the brokers and of the client, and the mean idle time of the cores."""
+    idle, waiting = map(int, Path("/proc/stat").read_text().split()[4:6])
+    idle_seconds = (idle + waiting) / os.sysconf("SC_CLK_TCK") / os.sysconf("SC_NPROCESSORS_ONLN")
+    return [time.monotonic(), subject.cpu_seconds(), cpu_seconds(client.process.process.pid), idle_seconds]
+
+
+def create(subject: Subject, count: int) -> list[Partition]:
+    partitions = subject.create(count, leaders=list(subject.addresses))
+    subject.fill(partitions, batch())
+    return partitions
+
+
+@contextlib.contextmanager
+def narrow_topic(subject: Subject) -> Iterator[list[Partition]]:
+    partitions = create(subject, FEW)
+    yield partitions
+    subject.command("topics", "delete", topic_of(partitions), "--execute")
+    wait_until("the topic's files are gone", lambda: not subject.files(f"{topic_of(partitions)}-*"), PATIENCE)
+
+
+def run(subject: Subject, client: Driver, rate: int, partitions: list[Partition]) -> Figures:
+    topic, seconds = topic_of(partitions), subject.plan.seconds
+    os.sync()
+    if rate == FULL_SPEED:
+        subject.command("bench", "consume", topic, "-t", "100ms", "--warm-memory", f"{WARM_MEMORY_MIB * min(seconds, 20):.0f}MiB")
+    client.start(topic=topic, partitions=len(partitions), rate=rate)
+    time.sleep(min(LEAD_IN_SECONDS, seconds))
+    client.begin()
+    subject.announce()
+    before = counters(subject, client)
+    time.sleep(seconds)
+    passed, brokers, clients, idle = (now - then for now, then in zip(counters(subject, client), before))
+    client.end()
+    found = {key: float(value) for key, value in client.finish().items()}
+    if not are_whole(subject.nodes, [topic]):
+        note("warning: a replica has left the ISR, so records were acknowledged with fewer than three copies")
+    return {"records/s": found["rate"], "p50 (ms)": found["p50"], "p99 (ms)": found["p99"], "brokers' CPU (s/s)": brokers / passed,
+            "client's CPU (s/s)": clients / passed, "machine idle (%)": idle / passed * 100}
+
+
+def run_narrow(subject: Subject, client: Driver, rate: int) -> Figures:
+    with narrow_topic(subject) as partitions:
+        return run(subject, client, rate, partitions)
+
+
+def warm_up(subject: Subject, client: Driver) -> None:
+    """A JVM compiles what it has run often. Full speed has many records, and a steady rate has many requests."""
+    note(f"warming up {subject.name} and the client")
+    with narrow_topic(subject) as partitions:
+        for rate in FULL_SPEED, 2_000:
+            client.start(topic=topic_of(partitions), partitions=FEW, rate=rate)
+            client.begin()
+            time.sleep(subject.plan.warm_up / 2)
+            client.end()
+            client.finish()
+
+
+def measure(subject: Subject, client: Driver) -> None:
+    wide_topic = functools.cache(lambda: create(subject, subject.plan.partitions))
+    if subject.plan.warm_up:
+        warm_up(subject, client)
+    for row in subject.plan.chosen(ROWS):
+        _, rate, wide = ROWS[row]
+        partitions = [] if wide == "absent" else wide_topic()
+        if wide == "loaded":
+            subject.measure(row, run, subject, client, rate, partitions)
+        else:
+            subject.measure(row, run_narrow, subject, client, rate)
+
+
+def rows(plan: Plan) -> Iterator[str]:
+    """The table, as lines."""
+    for name in plan.brokers:
+        with Subject(plan, name, 3, SETTINGS) as subject, contextlib.closing(java_client(subject, "PacedLoad", JVM)) as client:
+            measure(subject, client)
+    yield from plan.table("three nodes, acks=all", TITLES)
