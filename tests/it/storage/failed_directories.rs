@@ -14,8 +14,8 @@ use klamm_storage::Disk;
 use klamm_storage::disk::DiskSpace;
 use klamm_test_support::faulty_disk::FaultyDisk as MemoryDisk;
 
-use crate::storage::log::hostile::{Faults, FaultyDisk};
 use crate::support::eventually;
+use crate::support::hostile_disk::{Faults, FaultyDisk};
 use crate::support::in_process::{Client, TestBroker, batch, name_of, produce_request};
 
 /// A broker on directories that `faults` rules over.

@@ -3,6 +3,8 @@
 pub mod allocation;
 pub mod bucket;
 pub mod every_message;
+pub mod gated_pair;
+pub mod hostile_disk;
 pub mod in_process;
 pub mod nodes;
 pub mod ports;

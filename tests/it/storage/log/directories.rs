@@ -12,8 +12,8 @@ use klamm_test_support::faulty_disk;
 use klamm_types::{Offset, Uuid};
 use nix::libc;
 
-use super::hostile::FaultyDisk;
 use super::world::{EPOCH, NOW, append, append_times, batch, names, partition, sized, values};
+use crate::support::hostile_disk::FaultyDisk;
 
 struct Node {
     root: tempfile::TempDir,

@@ -3,7 +3,6 @@
 mod basics;
 mod directories;
 mod failed_syncs;
-pub mod hostile;
 mod indexes;
 mod kafka_directories;
 mod lifetime;
