@@ -4,6 +4,7 @@ mod admin;
 mod batches;
 mod bounds;
 mod connections;
+mod fetch_sessions;
 mod fetches;
 mod golden;
 mod hostile_messages;
