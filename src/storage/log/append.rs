@@ -181,20 +181,28 @@ impl Log {
         now_ms: i64,
     ) -> Result<Appended, AppendError> {
         let size: usize = incoming.iter().map(|batch| batch.bytes.len()).sum();
-        if size <= incoming.len() * COPIED_BATCH_BYTES_MAX {
+        let mut position = self.active_segment_bytes();
+        let appended = if size <= incoming.len() * COPIED_BATCH_BYTES_MAX {
             let mut whole = Vec::with_capacity(size);
             for batch in incoming {
                 whole.extend_from_slice(&patched(&batch.header));
                 whole.extend_from_slice(&batch.bytes[PATCHED_SIZE..]);
             }
-            return self.write(&mut [IoSlice::new(&whole)], incoming, rolled, now_ms);
+            self.write(&mut [IoSlice::new(&whole)], incoming, rolled, now_ms)?
+        } else {
+            let heads: Vec<[u8; PATCHED_SIZE]> =
+                incoming.iter().map(|batch| patched(&batch.header)).collect();
+            let mut pieces = Vec::with_capacity(heads.len() * 2);
+            for (head, batch) in heads.iter().zip(incoming) {
+                pieces.extend([IoSlice::new(head), IoSlice::new(&batch.bytes[PATCHED_SIZE..])]);
+            }
+            self.write(&mut pieces, incoming, rolled, now_ms)?
+        };
+        for batch in incoming {
+            self.active().recent.push(batch.header.base_offset, position);
+            position += batch.bytes.len() as u64;
         }
-        let heads: Vec<[u8; PATCHED_SIZE]> = incoming.iter().map(|batch| patched(&batch.header)).collect();
-        let mut pieces = Vec::with_capacity(heads.len() * 2);
-        for (head, batch) in heads.iter().zip(incoming) {
-            pieces.extend([IoSlice::new(head), IoSlice::new(&batch.bytes[PATCHED_SIZE..])]);
-        }
-        self.write(&mut pieces, incoming, rolled, now_ms)
+        Ok(appended)
     }
 
     /// Appends fetched batches with their offsets and epochs unchanged. Ignores a partial batch at the end, and

@@ -389,6 +389,8 @@ mod tests {
             assert_eq!((log.log_end_offset(), disk.stats().open_files()), (Offset(count), 0));
         }
         let read = log.read(Offset(0), Offset(3), 1 << 20, true).unwrap();
+        assert_eq!(disk.stats().open_files(), 1, "the positions of the latest batches are known");
+        log.read(Offset(0), Offset(3), 1, true).unwrap();
         assert_eq!(disk.stats().open_files(), 2, "a look-up needs the log and one index");
         let region = read.region;
         log.close_clean().unwrap();

@@ -50,7 +50,9 @@ impl Log {
     /// Locates `from` without blocking on the disk. If that is not possible, returns a [`ColdSeek`], which the owner
     /// runs after releasing its lock.
     pub fn seek(&self, from: Offset, upper: Offset) -> Result<Result<ReadStart, ColdSeek>, ReadError> {
-        if !(self.local_log_start_offset()..upper.min(self.log_end_offset)).contains(&from) {
+        if !(self.local_log_start_offset()..upper.min(self.log_end_offset)).contains(&from)
+            || self.recent_range(from, upper).is_some()
+        {
             return Ok(Ok(from.into()));
         }
         let found = self.segments[self.segment_slot(from)].find_cached(&self.location, from)?;
@@ -80,8 +82,21 @@ impl Log {
             return Err(ReadError::NotLocal { requested: from, start: self.local_log_start_offset() });
         }
         let upper = upper.min(self.log_end_offset);
+        if let Some((position, len)) = self.recent_range(from, upper).filter(|(_, len)| *len <= max_bytes) {
+            let region = self.segments[self.segments.len() - 1].region(&self.location, position, len)?;
+            return Ok(ReadSlice { region, first_batch_offset: Some(from), upper_bound: upper, left_out: 0 });
+        }
         let slice = self.slice(start, upper, max_bytes, at_least_one)?;
         Ok(slice.unwrap_or_else(|| ReadSlice::empty(from)))
+    }
+
+    /// The position and length of `from..upper` in the active segment, if they are known without a lookup.
+    fn recent_range(&self, from: Offset, upper: Offset) -> Option<(u64, usize)> {
+        let active = self.segments.last().filter(|_| from < upper)?;
+        let start = active.recent.position_of(from)?;
+        let end =
+            if upper >= self.log_end_offset { active.size } else { active.recent.position_of(upper)? };
+        Some((start, (end - start) as usize))
     }
 
     fn slice(

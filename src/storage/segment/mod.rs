@@ -9,6 +9,7 @@
 mod cold_search;
 mod lookup;
 mod rebuild;
+mod recent;
 mod recover;
 mod seek;
 
@@ -21,6 +22,7 @@ pub use cold_search::ColdSearch;
 use klamm_record::NO_TIMESTAMP;
 use klamm_types::{LeaderEpoch, Offset};
 pub use lookup::{newest_before, record_in};
+use recent::RecentBatches;
 pub(crate) use recover::{RecoveryRules, Replay};
 pub use seek::ColdSeek;
 
@@ -85,6 +87,7 @@ pub(super) struct Segment {
     is_index_warm: Cell<bool>,
     /// A gap in or before this segment has been logged.
     pub(super) has_logged_gap: Cell<bool>,
+    pub(super) recent: RecentBatches,
 }
 
 impl Segment {
@@ -134,6 +137,7 @@ impl Segment {
             first_timestamp_ms: Cell::new(None),
             is_index_warm: Cell::new(false),
             has_logged_gap: Cell::new(false),
+            recent: RecentBatches::default(),
         }
     }
 
@@ -497,6 +501,7 @@ impl Segment {
         self.log_file(location)?.set_len(cut).map_err(StorageError::io("truncate", &path))?;
         let removed = self.size - cut;
         self.size = cut;
+        self.recent = RecentBatches::default();
         self.modified_ms = now_ms;
         if cut == 0 {
             self.created_ms = now_ms;
@@ -593,6 +598,7 @@ impl Segment {
             offsets.seal().and_then(|()| times.seal()).map_err(StorageError::io("seal index of", &path))?;
         }
         self.sealed = true;
+        self.recent = RecentBatches::default();
         Ok(())
     }
 
