@@ -14,7 +14,11 @@ use super::backlog::{Backlog, read_of};
 use super::socket::Socket;
 
 /// How many pieces one gathered write takes.
-const SLICES_MAX: usize = 32;
+const SLICES_MAX: usize = 256;
+/// How much is read from files for one gathered write.
+const GATHERED_BYTES_MAX: usize = 256 << 10;
+/// In a response for several partitions, a shorter range is copied. Sending each takes three system calls and a packet.
+const GATHERED_RANGE_BYTES_MAX: usize = 12 << 10;
 /// A piece takes some hundred bytes of memory, however short it is.
 const PIECES_MAX: usize = 16 << 10;
 /// The most that one sendfile call sends. Before each call, klamm checks whether the end of the range is cached.
@@ -100,28 +104,37 @@ impl Outbox {
 
     /// Reads the ranges at the front that are cheaper to copy.
     fn read_short_ranges(&mut self) -> io::Result<()> {
+        let has_several = self
+            .pieces
+            .iter()
+            .take(SLICES_MAX)
+            .filter(|piece| matches!(piece, Piece::File { .. }))
+            .nth(1)
+            .is_some();
+        let mut gathered = 0;
         for piece in self.pieces.iter_mut().take(SLICES_MAX) {
             if let Piece::File { file, position, len } = piece {
-                if transfer(*len) == Transfer::SendFile {
+                let is_short =
+                    transfer(*len) == Transfer::Copy || (has_several && *len < GATHERED_RANGE_BYTES_MAX);
+                if !is_short || gathered >= GATHERED_BYTES_MAX {
                     return Ok(());
                 }
                 let bytes = read_range(file, *position, *len)?;
                 self.memory_bytes += bytes.len();
                 *piece = Piece::Bytes(bytes);
             }
+            gathered += piece.len();
         }
         Ok(())
     }
 
     fn poll_gathered(&self, context: &mut Context<'_>, socket: &mut Socket) -> Poll<io::Result<usize>> {
-        let mut slices = [IoSlice::new(&[]); SLICES_MAX];
-        let mut count = 0;
-        for (slice, piece) in slices.iter_mut().zip(&self.pieces) {
+        let mut slices = Vec::with_capacity(self.pieces.len().min(SLICES_MAX));
+        for piece in self.pieces.iter().take(SLICES_MAX) {
             let Piece::Bytes(bytes) = piece else { break };
-            *slice = IoSlice::new(bytes);
-            count += 1;
+            slices.push(IoSlice::new(bytes));
         }
-        socket.poll_write(context, &slices[..count])
+        socket.poll_write(context, &slices)
     }
 
     fn advance(&mut self, mut sent: usize) {
