@@ -265,3 +265,45 @@ fn a_marker_that_was_cleaned_away_leaves_no_transaction_open_after_a_crash() {
     assert_eq!(ground.log.last_stable_offset(), end, "nothing is open");
     assert_eq!(ground.log.active_producers().count(), 1, "the producer is known all the same");
 }
+
+#[test]
+fn a_log_stays_usable_between_the_steps_of_a_swap() {
+    let acts: [Act; 5] = [
+        |log| (0..2).for_each(|_| log.close_unused_files()),
+        |log| log.flush().unwrap(),
+        |log| assert!(log.truncate_to(Offset(2), START_MS).unwrap()),
+        |log| log.close_clean().unwrap(),
+        |log| {
+            log.delete_records_before(Offset(9)).unwrap();
+            assert_eq!(log.apply_retention(START_MS).unwrap().segments, 0);
+        },
+    ];
+    let offsets = |log: &Log| -> Vec<i64> {
+        read_all(log, log.log_start_offset(), log.log_end_offset(), 1 << 20)
+            .iter()
+            .map(|it| it.offset)
+            .collect()
+    };
+    for (act, at_step) in acts.into_iter().flat_map(|act| [(act, 1), (act, 2)]) {
+        let mut ground = Ground::new();
+        for number in 0..12 {
+            ground.put(&format!("key-{number}"), Some("value"), START_MS);
+        }
+        let Ground { disk, log } = &mut ground;
+        let is_swapping = || names(disk).iter().any(|name| name.ends_with(".swap"));
+        let mut step = 0;
+        let cleaned = clean_with(log, &rules(), &limits(), START_MS, |log| {
+            step += i32::from(is_swapping());
+            if step == at_step && is_swapping() {
+                act(log);
+            }
+            assert_eq!(offsets(log), Vec::from_iter(log.log_start_offset().0..log.log_end_offset().0));
+            true
+        });
+        assert!(matches!(cleaned, Ok(_) | Err(CleanError::Aborted)), "{cleaned:?}");
+        assert!(step >= at_step && !is_swapping());
+        log.flush().unwrap();
+        let reopened = open(&disk.restart(Survival::Nothing), *log.options(), OpenHints::default(), START_MS);
+        assert!(offsets(&reopened).starts_with(&Vec::from_iter(0..log.log_end_offset().0)));
+    }
+}
