@@ -246,7 +246,7 @@ static ROWS: &[Row] = &[
         "Failed produce requests, counted per partition, excluding NOT_LEADER_OR_FOLLOWER."),
         |it, out| passed(it, out, TrafficMetric::FailedProduceRequests)),
     broker(of_topic("kafka_server_brokertopicmetrics_totalfetchrequests_total",
-        "Fetch requests from consumers and followers, counted once per partition."),
+        "Fetch requests from consumers and followers, counted per partition. A session omits idle ones."),
         |it, out| passed(it, out, TrafficMetric::FetchRequests)),
     broker(of_topic("kafka_server_brokertopicmetrics_failedfetchrequests_total",
         "Fetch requests that failed with a storage or server error, counted per partition."),
