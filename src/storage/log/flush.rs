@@ -166,7 +166,12 @@ impl Log {
         self.dir_changes_synced = self.dir_changes_synced.max(ticket.dir_changes);
         self.synced_base = self.synced_base.max(ticket.active_base);
         self.unsynced_snapshots.retain(|offset| !ticket.snapshots.contains(offset));
-        self.unsynced_indexes.retain(|base| !ticket.indexes.contains(base));
+        for synced in &ticket.indexes {
+            // A segment that was sealed during the flush is listed a second time.
+            if let Some(at) = self.unsynced_indexes.iter().position(|base| base == synced) {
+                self.unsynced_indexes.remove(at);
+            }
+        }
         self.flushed_offset = self.flushed_offset.max(ticket.up_to);
         if self.flushed_offset >= self.log_end_offset {
             self.unflushed_since_ms = None;

@@ -147,3 +147,17 @@ fn a_base_offset_that_changed_before_a_recovery_is_set_right_by_its_neighbours()
         assert_eq!(std::fs::read(&path).unwrap(), sound, "{what}");
     }
 }
+
+#[test]
+fn a_recovered_segment_that_is_sealed_during_a_flush_needs_the_next_one() {
+    let world = World::on(RealDisk::new());
+    append(&mut world.create(), &sized(100));
+    let (mut log, _) = world.open(Default::default());
+    let ticket = log.flush_ticket().unwrap().unwrap();
+    ticket.sync().unwrap();
+    log.roll(NOW).unwrap();
+    log.mark_flushed(&ticket);
+    assert_eq!(log.recovery_point(), Offset::ZERO);
+    log.flush().unwrap();
+    assert_eq!(log.recovery_point(), log.log_end_offset());
+}
