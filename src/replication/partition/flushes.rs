@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
-use klamm_storage::{FlushKind, StorageError};
+use klamm_storage::{FlushKind, FlushTicket, Log, StorageError};
 use parking_lot::{Condvar, Mutex};
 
 use super::{Durability, Partition};
@@ -53,14 +53,23 @@ impl Partition {
         if self.check_online().is_err() {
             return Ok(());
         }
-        let ticket = match kind {
-            FlushKind::Directory => Some(self.lock().log.directory_ticket()),
-            FlushKind::Background | FlushKind::Awaited => self.lock().log.flush_ticket()?,
-        };
-        let Some(ticket) = ticket else { return Ok(()) };
+        if kind == FlushKind::Directory {
+            return self.sync_ticket(&self.peek_log(Log::directory_ticket));
+        }
+        let end = self.peek_log(Log::log_end_offset);
+        while let Some(ticket) = self.with_log_unchecked(Log::flush_ticket)? {
+            self.sync_ticket(&ticket)?;
+            if ticket.covers(end) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn sync_ticket(&self, ticket: &FlushTicket) -> Result<(), StorageError> {
         ticket.sync()?;
         let mut locked = self.lock();
-        locked.log.mark_flushed(&ticket);
+        locked.log.mark_flushed(ticket);
         let has_advanced = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
         let flushed = locked.log.flushed_offset();

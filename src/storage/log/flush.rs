@@ -17,6 +17,9 @@ use crate::log_files::{LogLocation, Suffix};
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::offset_checkpoints::{Generation, LogCheckpoint};
 
+/// A ticket keeps the files of its segments open, and any number may have rolled during a slow flush.
+const TICKET_SEGMENTS_MAX: usize = 4;
+
 /// Why a log is to be flushed. Each kind also serves for those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FlushKind {
@@ -33,6 +36,8 @@ pub enum FlushKind {
 #[derive(Debug)]
 pub struct FlushTicket {
     up_to: Offset,
+    /// The base offset of the first segment that is left to the next ticket.
+    rest: Option<Offset>,
     generation: Generation,
     files: Vec<Arc<dyn DiskFile>>,
     snapshots: Vec<Offset>,
@@ -57,6 +62,11 @@ impl FlushTicket {
         self.up_to
     }
 
+    /// Whether it leaves nothing up to `offset` to the next ticket.
+    pub fn covers(&self, offset: Offset) -> bool {
+        self.rest.is_none_or(|rest| rest > offset)
+    }
+
     /// Blocks on the disk. An error takes the log directory offline; a failed sync is never retried.
     pub fn sync(&self) -> Result<(), StorageError> {
         let dir = &self.location.dir;
@@ -78,7 +88,7 @@ impl FlushTicket {
 }
 
 impl Log {
-    /// Collects what must be synced to make the whole log durable; `None` if it already is.
+    /// Collects what must be synced to make the log durable, from its oldest unsynced segment on; `None` if it already is.
     pub fn flush_ticket(&mut self) -> Result<Option<FlushTicket>, StorageError> {
         self.flush_request = None;
         let is_flushed = self.flushed_offset >= self.log_end_offset;
@@ -92,13 +102,21 @@ impl Log {
         }
         let mut files = Vec::with_capacity(1);
         let first_unflushed = self.segment_slot(self.flushed_offset);
-        for (slot, segment) in self.segments.iter().enumerate() {
-            let with_indexes = self.unsynced_indexes.contains(&segment.base);
-            if with_indexes || (!is_flushed && slot >= first_unflushed) {
-                segment.files_to_sync(&self.location, with_indexes, &mut files)?;
-            }
+        let mut unsynced = self.segments.iter().enumerate().filter(|(slot, segment)| {
+            (!is_flushed && *slot >= first_unflushed) || self.unsynced_indexes.contains(&segment.base)
+        });
+        for (_, segment) in unsynced.by_ref().take(TICKET_SEGMENTS_MAX) {
+            segment.files_to_sync(
+                &self.location,
+                self.unsynced_indexes.contains(&segment.base),
+                &mut files,
+            )?;
         }
-        for offset in &self.unsynced_snapshots {
+        let rest = unsynced.next().map(|(_, segment)| segment.base);
+        let limit = rest.unwrap_or(Offset(i64::MAX));
+        let snapshots: Vec<Offset> =
+            self.unsynced_snapshots.iter().copied().filter(|offset| *offset <= limit).collect();
+        for offset in &snapshots {
             let path = self.location.file(*offset, Suffix::Snapshot);
             // Truncation and retention may have removed it again.
             if self.producers.snapshots().contains(offset) {
@@ -114,10 +132,11 @@ impl Log {
                 .push(self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
         }
         Ok(Some(FlushTicket {
-            up_to: self.log_end_offset,
+            up_to: self.log_end_offset.min(limit),
+            rest,
             files,
-            snapshots: self.unsynced_snapshots.clone(),
-            indexes: self.unsynced_indexes.clone(),
+            snapshots,
+            indexes: self.unsynced_indexes.iter().copied().filter(|base| *base < limit).collect(),
             // An empty log is simply recreated if its directory is lost.
             needs_parent_sync: !self.is_dir_synced && !is_flushed,
             has_topic_id: self.has_unsynced_topic_id,
@@ -130,6 +149,7 @@ impl Log {
     pub fn directory_ticket(&self) -> FlushTicket {
         FlushTicket {
             up_to: self.flushed_offset,
+            rest: None,
             generation: self.generation.clone(),
             files: Vec::new(),
             snapshots: Vec::new(),
@@ -207,7 +227,7 @@ impl Log {
 
     /// Flushes synchronously, for shutdown and the metadata log.
     pub fn flush(&mut self) -> Result<(), StorageError> {
-        if let Some(ticket) = self.flush_ticket()? {
+        while let Some(ticket) = self.flush_ticket()? {
             ticket.sync()?;
             self.mark_flushed(&ticket);
         }

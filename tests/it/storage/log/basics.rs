@@ -161,3 +161,21 @@ fn a_recovered_segment_that_is_sealed_during_a_flush_needs_the_next_one() {
     log.flush().unwrap();
     assert_eq!(log.recovery_point(), log.log_end_offset());
 }
+
+#[test]
+fn a_flush_of_many_segments_opens_few_files_at_a_time() {
+    let world = World::on(RealDisk::with_files_max(3));
+    let mut log = world.create();
+    for _ in 0..30 {
+        append(&mut log, &sized(100));
+        log.roll(NOW).unwrap();
+    }
+    log.limit_open_files();
+    while let Some(ticket) = log.flush_ticket().unwrap() {
+        assert!(log.disk().stats().open_files() <= 20);
+        ticket.sync().unwrap();
+        log.mark_flushed(&ticket);
+        log.limit_open_files();
+    }
+    assert_eq!(log.recovery_point(), log.log_end_offset());
+}
