@@ -19,7 +19,7 @@ impl PartitionError {
             Self::NotLeader => ErrorCode::NotLeaderOrFollower,
             Self::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
             Self::NotEnoughReplicasAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
-            Self::Busy => ErrorCode::RequestTimedOut,
+            Self::Busy => ErrorCode::ReplicaNotAvailable,
             Self::Deleted => ErrorCode::UnknownTopicOrPartition,
             Self::Offline => ErrorCode::KafkaStorageError,
             Self::OffsetOutOfRange { .. } | Self::NotAtLogEnd { .. } => ErrorCode::OffsetOutOfRange,

@@ -168,9 +168,10 @@ impl Partition {
         }
     }
 
-    /// Whether a replica is in the ISR. Always `false` on a follower.
+    /// Whether a replica is in the ISR. Always `false` on a follower, and while the partition is busy.
     pub fn is_in_sync(&self, replica: i32) -> bool {
-        match &self.lock().role {
+        let Some(locked) = self.lock_unless_busy() else { return false };
+        match &locked.role {
             Role::Leader(leader) => leader.isr().contains(&replica),
             Role::Follower(_) => false,
         }

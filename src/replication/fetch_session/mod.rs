@@ -126,6 +126,10 @@ impl FetchContext {
         matches!(self.kind, Kind::Incremental { .. })
     }
 
+    pub fn creates_session(&self) -> bool {
+        matches!(self.kind, Kind::Full { .. })
+    }
+
     /// `None` unless this is the latest fetch of a session.
     fn with_session<T>(&self, action: impl FnOnce(&mut Session) -> T) -> Option<T> {
         let Kind::Incremental { session, epoch, .. } = &self.kind else { return None };

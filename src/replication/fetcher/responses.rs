@@ -60,7 +60,7 @@ impl ReplicaFetcher {
             (code, refetch) => {
                 self.refetches.extend(refetch.map(|refetch| (key, Mutex::new(refetch))));
                 debug!(partition = %partition.id(), leader = %self.leader, "the leader returned a fetch error for the partition: {}", code.name());
-                if is_leadership_error(code) {
+                if is_leadership_error(code) || code == ErrorCode::ReplicaNotAvailable {
                     return self.delay_for_leader_mismatch(key);
                 }
                 Ok(Next::BackOff)
@@ -110,6 +110,17 @@ impl ReplicaFetcher {
             return Ok(disk_job(move || truncate(&partition, &requested, &data, now_ms)));
         }
         let sent = fetched_data(&data);
+        if partition.lock_unless_busy().is_none() {
+            let is_caught_up = requested.fetch_offset >= sent.high_watermark;
+            return Ok(disk_job(move || {
+                if is_caught_up {
+                    return append(partition, &requested, &data, now_ms);
+                }
+                // These records may need a second log, so they are fetched again when the lock is free.
+                drop(partition.lock());
+                Ok(Next::Fetch)
+            }));
+        }
         if self.must_refetch(&partition, &requested, &sent, now_ms)?
             && let Some(directory) = self.context.directory_of(&partition)
         {

@@ -277,9 +277,9 @@ async fn a_follower_reports_records_that_need_a_flush_once_they_are_flushed() {
     eventually("the commit", async || pair.leader.connect().read_all("slow", 0).await.len() == 2).await;
 }
 
-async fn elect_first_of(pair: &GatedPair, replicas: &[i32]) {
+async fn elect_first_of(pair: &GatedPair, topic: &str, replicas: &[i32]) {
     let partitions = vec![ReassignablePartition { replicas: Some(replicas.to_vec()), ..Default::default() }];
-    let topics = vec![ReassignableTopic { name: "slow".into(), partitions, ..Default::default() }];
+    let topics = vec![ReassignableTopic { name: topic.into(), partitions, ..Default::default() }];
     // This node responds when it has applied the change.
     let mut client = pair.follower.connect();
     client.call_latest(&AlterPartitionReassignmentsRequest { topics, ..Default::default() }).await;
@@ -291,13 +291,35 @@ async fn a_truncation_does_not_delay_the_fetcher() {
     let pair = start().await;
     pair.create("slow", 1, BOTH, &[]).await;
     produce(&pair, "slow", 0, 0).await;
-    elect_first_of(&pair, &[2, 1]).await;
+    elect_first_of(&pair, "slow", &[2, 1]).await;
     // The follower must remove its own leader epoch, which has no records.
     let mut gate =
         pair.follower.hold(|operation, path| operation == "sync" && path.starts_with("slow-0/leader-epoch"));
-    elect_first_of(&pair, BOTH).await;
+    elect_first_of(&pair, "slow", BOTH).await;
     let held = next(&mut gate).await;
     use_other_partitions(&pair, &held.what).await;
     drop((gate, held));
     assert_eq!(completes("replication resumes", produce(&pair, "slow", 0, 0)).await, 1);
+}
+
+#[tokio::test]
+async fn a_new_fetch_session_does_not_wait_for_a_stalled_partition() {
+    let pair = start().await;
+    pair.create("slow", 1, BOTH, &[]).await;
+    pair.create("moved", 1, &[2, 1], &[]).await;
+    produce(&pair, "slow", 0, 0).await;
+    let mut gate = pair.leader.hold(|operation, path| operation == "write" && path.starts_with("slow"));
+    let others = async {
+        let held = next(&mut gate).await;
+        // A new leader makes the follower cancel its fetch.
+        elect_first_of(&pair, "moved", BOTH).await;
+        let is_written = async || {
+            pair.leader.connect().call(9, &record("moved", 0, 0)).await.responses[0].partition_responses[0]
+                .error_code
+                == 0
+        };
+        completes(&held.what, eventually("the new leader replicates", is_written)).await;
+        drop(gate);
+    };
+    assert_eq!(tokio::join!(produce(&pair, "slow", 0, 0), others).0, 1);
 }

@@ -226,7 +226,8 @@ impl Fetch {
             current_leader_epoch: item.current_leader_epoch,
             last_fetched_epoch: item.last_fetched_epoch,
             leader_only: self.call.version < RACKS_FROM,
-            skips_if_busy: self.context.is_incremental(),
+            skips_if_busy: self.context.is_incremental()
+                || (self.replica.is_some() && self.context.creates_session()),
         };
         let read = match self.replica {
             Some((replica, broker_epoch)) => {
@@ -241,7 +242,8 @@ impl Fetch {
             None if self.is_copier => partition.read_for_copier(&spec),
             None => partition.read(&spec),
         };
-        if matches!(read, Err(PartitionError::Busy)) {
+        // A full response cannot omit a partition, so the follower gets an error and retries.
+        if matches!(read, Err(PartitionError::Busy)) && self.context.is_incremental() {
             return Ok(None);
         }
         let mut outcome = read.map_err(|error| {
