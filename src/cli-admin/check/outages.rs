@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use klamm_client::{ClusterMetadata, Connection};
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
-use klamm_types::{BrokerId, plural, suggest};
+use klamm_types::{BrokerId, abbreviated_to, plural, suggest};
 
 /// Further partitions are only counted.
 const NAMED_MAX: usize = 10;
@@ -26,11 +26,9 @@ pub(super) async fn warnings(home: &Connection, metadata: &ClusterMetadata) -> V
     let mut warnings: Vec<String> = down.iter().map(of_broker).collect();
     if !offline.is_empty() {
         let count = plural(offline.len(), "offline partition");
-        let more = if offline.len() > NAMED_MAX { ", …" } else { "" };
-        offline.truncate(NAMED_MAX);
-        let names = offline.join(", ");
+        let names = abbreviated_to(NAMED_MAX, offline.iter());
         let describe = suggest!("topics describe --offline");
-        warnings.push(format!("{count}: {names}{more}; {describe} shows the replicas"));
+        warnings.push(format!("{count}: {names}; {describe} shows the replicas"));
     }
     warnings
 }
