@@ -28,7 +28,7 @@ pub fn disk_operation<T>(name: &str, path: &dyn Display, operation: impl FnOnce(
     let timer = Timer::start();
     let on_worker = OnWorker::begin();
     let result =
-        if on_worker.as_ref().is_some_and(|it| it.is_spare) { wait_for_disk(operation) } else { operation() };
+        if on_worker.as_ref().is_some_and(|it| it.is_last) { wait_for_disk(operation) } else { operation() };
     drop(on_worker);
     timer.stop(name, path);
     result
@@ -36,7 +36,7 @@ pub fn disk_operation<T>(name: &str, path: &dyn Display, operation: impl FnOnce(
 
 /// An operation that the watchdog knows of.
 struct OnWorker {
-    is_spare: bool,
+    is_last: bool,
 }
 
 impl OnWorker {
@@ -44,7 +44,7 @@ impl OnWorker {
         if !is_worker() {
             return None;
         }
-        with_thread(|thread| Self { is_spare: !thread.watchdog.begin_operation() })
+        with_thread(|thread| Self { is_last: !thread.watchdog.begin_operation() })
     }
 }
 

@@ -3,8 +3,8 @@
 //! | The wait | What keeps the other tasks running |
 //! |---|---|
 //! | Is expected, as in a read that has missed the page cache | [`wait_for_disk`] hands the worker to another thread |
-//! | Is for a lock whose holder may use the disk | [`DiskMutex`] does the same after a millisecond |
-//! | Cannot be foreseen, as in a write | [`disk_operation`] keeps spare workers free, and the watchdog wakes them |
+//! | Is for a lock whose holder may use the disk | [`DiskMutex`] does the same after 10 ms |
+//! | Cannot be foreseen, as in a write | [`disk_operation`] keeps a worker free, and the watchdog wakes it |
 
 mod disk;
 mod mutex;

@@ -5,7 +5,7 @@
 
 use std::cell::{Cell, OnceCell};
 use std::io;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::task::Waker;
 use std::thread::{self, Thread};
@@ -16,11 +16,12 @@ use tokio::runtime::{Builder, Handle, Runtime};
 
 use crate::stalls;
 
-/// The workers beyond one for each processor. So many are never in a disk operation.
+/// The workers beyond one for each processor.
 const SPARE_WORKERS: usize = 2;
 /// Each connection that waits for a stalled disk has a thread. At this limit, no worker can be handed over.
 const THREADS_MAX: usize = 16 << 10;
-const TICK: Duration = Duration::from_millis(10);
+/// A shorter wait may only mean that a thread has lost its processor, and a handover would then add to the load.
+pub(crate) const TICK: Duration = Duration::from_millis(10);
 /// The watchdog sleeps after so many ticks without a disk operation.
 const IDLE_TICKS_MAX: usize = 10;
 
@@ -62,7 +63,9 @@ impl DeferredWakers {
 
 #[derive(Default)]
 pub(crate) struct Watchdog {
-    processors: usize,
+    workers: usize,
+    /// All workers but one have stayed in disk operations for a tick.
+    is_stalled: AtomicBool,
     /// The disk operations in progress that have begun on workers.
     operations: AtomicUsize,
     ticks_left: AtomicUsize,
@@ -71,15 +74,29 @@ pub(crate) struct Watchdog {
 }
 
 impl Watchdog {
-    /// Returns `false` if the operation would take a spare worker.
+    /// Returns `false` if the operation would take the last worker, which must then be handed over.
     pub(crate) fn begin_operation(&self) -> bool {
-        let others = self.operations.fetch_add(1, Ordering::SeqCst);
+        self.operations.fetch_add(1, Ordering::SeqCst);
         if self.ticks_left.swap(IDLE_TICKS_MAX, Ordering::SeqCst) == 0
             && let Some(thread) = self.thread.get()
         {
             thread.unpark();
         }
-        others < self.processors
+        let mut waited = Duration::ZERO;
+        while self.operations.load(Ordering::SeqCst) >= self.workers {
+            if waited >= TICK || self.is_stalled() {
+                self.is_stalled.store(true, Ordering::Relaxed);
+                return false;
+            }
+            thread::park_timeout(TICK / 10);
+            waited += TICK / 10;
+        }
+        self.is_stalled.store(false, Ordering::Relaxed);
+        true
+    }
+
+    pub(crate) fn is_stalled(&self) -> bool {
+        self.is_stalled.load(Ordering::Relaxed)
     }
 
     pub(crate) fn end_operation(&self) {
@@ -124,10 +141,10 @@ fn has_busy_worker(runtime: &Handle) -> bool {
 /// Also makes the process report disk stalls. The watchdog lasts as long as the process.
 pub fn serving_runtime(processors: usize) -> io::Result<Runtime> {
     stalls::enable();
-    let watchdog = Arc::new(Watchdog { processors, ..Watchdog::default() });
+    let watchdog = Arc::new(Watchdog { workers: processors + SPARE_WORKERS, ..Watchdog::default() });
     let shared = Arc::clone(&watchdog);
     let runtime = Builder::new_multi_thread()
-        .worker_threads(processors + SPARE_WORKERS)
+        .worker_threads(watchdog.workers)
         .max_blocking_threads(THREADS_MAX)
         .thread_name("serve")
         .on_thread_start(move || THREAD.with(|thread| drop(thread.set(shared.add_thread()))))
