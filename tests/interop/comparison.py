@@ -1,4 +1,4 @@
-"""Measures the same rows on klamm, on an earlier klamm and on Apache Kafka. Only the brokers that are measured are running."""
+"""Measures the same rows on klamm, on an earlier klamm and on Apache Kafka."""
 
 import dataclasses
 import itertools
@@ -113,11 +113,14 @@ class Subject:
         return time.monotonic()
 
     def measure(self, row: str, run: Callable[..., Figures], *args: Any) -> None:
-        self.row = row
         for _ in range(self.plan.runs):
-            figures = run(*args)
-            self.plan.found.setdefault((row, self.name), []).append(figures)
-            note(f"result {row}, {self.name}: {'; '.join(f'{column} {shown(value)}' for column, value in figures.items())}")
+            self.measure_once(row, run, *args)
+
+    def measure_once(self, row: str, run: Callable[..., Figures], *args: Any) -> None:
+        self.row = row
+        figures = run(*args)
+        self.plan.found.setdefault((row, self.name), []).append(figures)
+        note(f"result {row}, {self.name}: {'; '.join(f'{column} {shown(value)}' for column, value in figures.items())}")
 
 
 def topic_of(partitions: Sequence[Partition]) -> str:

@@ -1,7 +1,7 @@
 """What `measure --only load` measures: three nodes with three replicas under the Java clients of drivers/PacedLoad.java.
 
-Each kind of broker gets a new JVM for all its rows, so that none inherits a client that another has warmed up. Latencies are
-comparable only in rows where both brokers keep the rate and the machine has idle time."""
+One JVM is the client of all brokers. Kafka runs first and alone. klamm and an earlier release take turns, because an idle
+cluster of theirs costs little. Latencies are comparable only in rows where both keep the rate and the machine has idle time."""
 
 import contextlib
 import functools
@@ -10,16 +10,19 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from comparison import Figures, Plan, Subject, java_client, topic_of
+from comparison import Figures, Plan, Subject, topic_of
 from exact_requests import Partition, batch
-from harness import Driver, wait_until
+from harness import Driver, build_java, wait_until
 from measured_cluster import PATIENCE, are_whole, cpu_seconds, note
 
-DEFAULTS = {"seconds": 8, "warm_up": 24, "partitions": 1_000}
+DEFAULTS = {"seconds": 8, "warm_up": 240, "partitions": 1_000}
 SETTINGS = ("log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=0")
 JVM = ("-Xms1g", "-Xmx1g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch")
 FEW, FULL_SPEED = 12, 0
 LEAD_IN_SECONDS = 2
+WARM_UP_STEP_SECONDS = 4
+# Above this idle share of the cores, no JVM is compiling.
+IDLE_MIN = 0.7
 # For each second at full speed.
 WARM_MEMORY_MIB = 250
 # Title, records a second, and what the topic of many partitions does. Once it is there, it stays.
@@ -60,7 +63,7 @@ def run(subject: Subject, client: Driver, rate: int, partitions: list[Partition]
     os.sync()
     if rate == FULL_SPEED:
         subject.command("bench", "consume", topic, "-t", "100ms", "--warm-memory", f"{WARM_MEMORY_MIB * min(seconds, 20):.0f}MiB")
-    client.start(topic=topic, partitions=len(partitions), rate=rate)
+    client.start(bootstrap=subject.bootstrap, topic=topic, partitions=len(partitions), rate=rate)
     time.sleep(min(LEAD_IN_SECONDS, seconds))
     client.begin()
     subject.announce()
@@ -80,34 +83,55 @@ def run_narrow(subject: Subject, client: Driver, rate: int) -> Figures:
         return run(subject, client, rate, partitions)
 
 
+def await_compilers(subject: Subject, client: Driver, deadline: float) -> float:
+    """Returns the seconds until the machine was idle."""
+    began = time.monotonic()
+    while time.monotonic() < deadline:
+        before = counters(subject, client)
+        time.sleep(0.5)
+        passed, _, _, idle = (now - then for now, then in zip(counters(subject, client), before))
+        if idle / passed > IDLE_MIN:
+            break
+    return time.monotonic() - began
+
+
 def warm_up(subject: Subject, client: Driver) -> None:
-    """A JVM compiles what it has run often. Full speed has many records, and a steady rate has many requests."""
-    note(f"warming up {subject.name} and the client")
+    """A JVM compiles what it has run often, but hardly gets to that on saturated cores. So loads alternate with pauses, until
+    they leave next to nothing to compile. Full speed has many records, and a steady rate has many requests."""
+    deadline = time.monotonic() + subject.plan.warm_up
     with narrow_topic(subject) as partitions:
-        for rate in FULL_SPEED, 2_000:
-            client.start(topic=topic_of(partitions), partitions=FEW, rate=rate)
-            client.begin()
-            time.sleep(subject.plan.warm_up / 2)
-            client.end()
-            client.finish()
+        while time.monotonic() < deadline:
+            for rate, steps in (FULL_SPEED, 1), (500, 4):
+                client.start(bootstrap=subject.bootstrap, topic=topic_of(partitions), partitions=FEW, rate=rate)
+                client.begin()
+                time.sleep(steps * WARM_UP_STEP_SECONDS)
+                client.end()
+                client.finish()
+            seconds = await_compilers(subject, client, deadline)
+            note(f"warming up {subject.name} and the client: compiled for {seconds:.0f} s after the load")
+            if seconds < 1:
+                break
 
 
-def measure(subject: Subject, client: Driver) -> None:
-    wide_topic = functools.cache(lambda: create(subject, subject.plan.partitions))
-    if subject.plan.warm_up:
-        warm_up(subject, client)
-    for row in subject.plan.chosen(ROWS):
+def measure(plan: Plan, subjects: list[Subject], client: Driver) -> None:
+    wide_topic = functools.cache(lambda subject: create(subject, plan.partitions))
+    warm_up(subjects[0], client)
+    for row in plan.chosen(ROWS):
         _, rate, wide = ROWS[row]
-        partitions = [] if wide == "absent" else wide_topic()
-        if wide == "loaded":
-            subject.measure(row, run, subject, client, rate, partitions)
-        else:
-            subject.measure(row, run_narrow, subject, client, rate)
+        for subject in subjects * plan.runs:
+            partitions = [] if wide == "absent" else wide_topic(subject)
+            if wide == "loaded":
+                subject.measure_once(row, run, subject, client, rate, partitions)
+            else:
+                subject.measure_once(row, run_narrow, subject, client, rate)
 
 
 def rows(plan: Plan) -> Iterator[str]:
     """The table, as lines."""
-    for name in plan.brokers:
-        with Subject(plan, name, 3, SETTINGS) as subject, contextlib.closing(java_client(subject, "PacedLoad", JVM)) as client:
-            measure(subject, client)
+    with contextlib.closing(Driver(["java", *JVM, "-cp", build_java("PacedLoad"), "PacedLoad"])) as client:
+        for names in ["kafka"], ["klamm", "earlier"]:
+            with contextlib.ExitStack() as running:
+                subjects = [running.enter_context(Subject(plan, name, 3, SETTINGS)) for name in names if name in plan.brokers]
+                if subjects:
+                    measure(plan, subjects, client)
     yield from plan.table("three nodes, acks=all", TITLES)

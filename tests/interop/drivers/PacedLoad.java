@@ -1,7 +1,5 @@
 // Four producers and two consumers of keyed records of 200 bytes, with acks=all and linger.ms=1. See harness.py, class Driver.
 //
-//     PacedLoad.java BOOTSTRAP
-//
 // `start` begins a load of `rate` records a second, or at full speed for 0. `begin` and `end` enclose the measured interval.
 // `finish` fails unless every record is acknowledged, and consumed once. It answers with the rate of consumption in the interval,
 // and with the latencies of the records that were due in it, however late they were sent or consumed.
@@ -24,9 +22,8 @@ public class PacedLoad {
     /// Latencies are counted by the natural logarithm of their nanoseconds, in steps of half a percent.
     static final int STEPS = 200, BUCKETS = 30 * STEPS;
     static final long PATIENCE_NS = 100_000_000_000L;
-    static String bootstrap;
 
-    final String topic;
+    final String bootstrap, topic;
     final int partitions, rate;
     final List<Sender> senders = new ArrayList<>();
     final List<Receiver> receivers = new ArrayList<>();
@@ -35,7 +32,6 @@ public class PacedLoad {
     volatile boolean isFinished;
 
     public static void main(String[] args) throws Exception {
-        bootstrap = args[0];
         Thread.setDefaultUncaughtExceptionHandler((thread, error) -> fail(error));
         var json = new ObjectMapper();
         var lines = new BufferedReader(new InputStreamReader(System.in));
@@ -61,6 +57,7 @@ public class PacedLoad {
     }
 
     PacedLoad(JsonNode request) {
+        bootstrap = request.get("bootstrap").asText();
         topic = request.get("topic").asText();
         partitions = request.get("partitions").asInt();
         rate = request.get("rate").asInt();
