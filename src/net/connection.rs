@@ -25,9 +25,6 @@ use super::socket::Socket;
 use super::tls::HandshakeError;
 use super::{Limits, Peer, Piece, Reply, RequestOutcome, Served, Service};
 
-/// A connection yields after this time. tokio's own budget counts reads and writes, however long their requests take.
-const TURN: Duration = Duration::from_millis(1);
-
 #[derive(Debug, Error)]
 pub enum Closed {
     #[error("the client closed the connection")]
@@ -168,7 +165,6 @@ impl<S: Service> Connection<S> {
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Closed> {
-        let _turn = Turn::begin();
         let begun = self.service.limits_time(&self.session).then(processor_time);
         let served = self.poll_serve(context);
         if let Some(begun) = begun {
@@ -184,7 +180,8 @@ impl<S: Service> Connection<S> {
 
     /// Reads, serves and writes until no progress is possible, or the turn is over.
     fn poll_serve(&mut self, context: &mut Context<'_>) -> Result<Poll<Closed>, Closed> {
-        let turn_end = self.watch.clock.elapsed() + TURN;
+        let turn = Turn::begin();
+        let turn_end = self.watch.clock.elapsed() + turn.length();
         let mut has_served = false;
         loop {
             self.collect_responses(context);

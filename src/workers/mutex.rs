@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, MutexGuard};
 
 use crate::disk::wait_for_disk;
-use crate::runtime::{TICK, with_thread};
+use crate::runtime::{HANDOVER_WAIT, with_thread};
 
 /// Longer than an append to the page cache takes.
 const BRIEF_WAIT: Duration = Duration::from_millis(1);
@@ -15,7 +15,7 @@ const BRIEF_WAIT: Duration = Duration::from_millis(1);
 #[derive(Debug, Default)]
 pub struct DiskMutex<T> {
     mutex: Mutex<T>,
-    /// A thread has waited a tick for the current holder, so the next need not.
+    /// A thread has waited in vain for the current holder, so the next is handed over at once.
     is_stalled: AtomicBool,
 }
 
@@ -32,7 +32,7 @@ impl<T> DiskMutex<T> {
     fn wait(&self) -> MutexGuard<'_, T> {
         if !self.is_stalled.load(Ordering::Relaxed)
             && !is_last_worker()
-            && let Some(held) = self.mutex.try_lock_for(TICK)
+            && let Some(held) = self.mutex.try_lock_for(HANDOVER_WAIT)
         {
             return held;
         }

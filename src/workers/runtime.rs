@@ -1,7 +1,8 @@
 //! The runtime of a serving node, and its watchdog.
 //!
 //! The worker that gets an event from `epoll` also runs its task, and no sleeping worker takes over `epoll` (tokio issue 4730).
-//! One blocked worker would therefore stop all sockets. While the workers use the disk, the watchdog wakes another one at each tick.
+//! One blocked worker would therefore stop all sockets. While the workers use the disk, the watchdog wakes another one if
+//! one of them stays busy for a tick. Any sooner, and each packet of a busy connection would wake the worker in `epoll` for nothing.
 
 use std::cell::{Cell, OnceCell};
 use std::io;
@@ -21,9 +22,10 @@ const SPARE_WORKERS: usize = 2;
 /// Each connection that waits for a stalled disk has a thread. At this limit, no worker can be handed over.
 const THREADS_MAX: usize = 16 << 10;
 /// A shorter wait may only mean that a thread has lost its processor, and a handover would then add to the load.
-pub(crate) const TICK: Duration = Duration::from_millis(10);
-/// The watchdog sleeps after so many ticks without a disk operation.
-const IDLE_TICKS_MAX: usize = 10;
+pub(crate) const HANDOVER_WAIT: Duration = Duration::from_millis(10);
+pub(crate) const TICK: Duration = Duration::from_millis(5);
+/// The watchdog sleeps after so many ticks without a disk operation. With one, it could miss an operation that is beginning.
+const IDLE_TICKS_MAX: usize = 2;
 
 thread_local! {
     static THREAD: OnceCell<RuntimeThread> = const { OnceCell::new() };
@@ -64,10 +66,11 @@ impl DeferredWakers {
 #[derive(Default)]
 pub(crate) struct Watchdog {
     workers: usize,
-    /// All workers but one have stayed in disk operations for a tick.
+    /// All workers but one have stayed in disk operations for [`HANDOVER_WAIT`].
     is_stalled: AtomicBool,
     /// The disk operations in progress that have begun on workers.
     operations: AtomicUsize,
+    pub(crate) turns: AtomicUsize,
     ticks_left: AtomicUsize,
     deferred: Mutex<Vec<Weak<DeferredWakers>>>,
     thread: OnceLock<Thread>,
@@ -84,12 +87,12 @@ impl Watchdog {
         }
         let mut waited = Duration::ZERO;
         while self.operations.load(Ordering::SeqCst) >= self.workers {
-            if waited >= TICK || self.is_stalled() {
+            if waited >= HANDOVER_WAIT || self.is_stalled() {
                 self.is_stalled.store(true, Ordering::Relaxed);
                 return false;
             }
-            thread::park_timeout(TICK / 10);
-            waited += TICK / 10;
+            thread::park_timeout(HANDOVER_WAIT / 10);
+            waited += HANDOVER_WAIT / 10;
         }
         self.is_stalled.store(false, Ordering::Relaxed);
         true
@@ -121,21 +124,26 @@ impl Watchdog {
             while self.ticks_left.load(Ordering::SeqCst) == 0 {
                 thread::park();
             }
+            let before = park_counts(runtime);
             thread::park_timeout(TICK);
             self.deferred.lock().iter().filter_map(Weak::upgrade).for_each(|wakers| wakers.wake());
-            if has_busy_worker(runtime) {
+            if before
+                .iter()
+                .zip(park_counts(runtime))
+                .any(|(before, now)| *before == now && now.is_multiple_of(2))
+            {
                 runtime.spawn(async {});
-            }
-            if self.operations.load(Ordering::SeqCst) == 0 {
+            } else if self.operations.load(Ordering::SeqCst) == 0 {
                 self.ticks_left.fetch_sub(1, Ordering::SeqCst);
             }
         }
     }
 }
 
-fn has_busy_worker(runtime: &Handle) -> bool {
+/// How often each worker has parked or woken up. The count of a busy one is even.
+fn park_counts(runtime: &Handle) -> Vec<u64> {
     let metrics = runtime.metrics();
-    (0..metrics.num_workers()).any(|worker| metrics.worker_park_unpark_count(worker).is_multiple_of(2))
+    (0..metrics.num_workers()).map(|worker| metrics.worker_park_unpark_count(worker)).collect()
 }
 
 /// Also makes the process report disk stalls. The watchdog lasts as long as the process.
