@@ -44,6 +44,8 @@ impl Partitions {
         });
         drop(map);
         let Some(removed) = removed else { return };
+        // This ends all of their flushes at once.
+        removed.online_partitions().for_each(|partition| partition.set_deleted());
         removed.online_partitions().for_each(|partition| self.discard(partition, removal));
         self.context.removed_traffic().forget(removed.id);
         self.directories.sync_entries();

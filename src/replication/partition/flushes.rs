@@ -59,7 +59,7 @@ impl Partition {
         let end = self.peek_log(Log::log_end_offset);
         while let Some(ticket) = self.with_log_unchecked(Log::flush_ticket)? {
             self.sync_ticket(&ticket)?;
-            if ticket.covers(end) {
+            if ticket.covers(end) || self.check_online().is_err() {
                 break;
             }
         }
@@ -67,7 +67,10 @@ impl Partition {
     }
 
     fn sync_ticket(&self, ticket: &FlushTicket) -> Result<(), StorageError> {
-        ticket.sync()?;
+        // The deletion of a partition waits for its flush, and all later metadata waits for the deletion.
+        if !ticket.sync_while(&|| self.check_online().is_ok())? {
+            return Ok(());
+        }
         let mut locked = self.lock();
         locked.log.mark_flushed(ticket);
         let has_advanced = self.maybe_increment_high_watermark(&mut locked);

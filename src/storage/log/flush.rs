@@ -69,21 +69,28 @@ impl FlushTicket {
 
     /// Blocks on the disk. An error takes the log directory offline; a failed sync is never retried.
     pub fn sync(&self) -> Result<(), StorageError> {
+        self.sync_while(&|| true).map(drop)
+    }
+
+    /// Like [`FlushTicket::sync`], but stops between two files unless it `is_needed`. Returns whether it was completed.
+    pub fn sync_while(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
         let dir = &self.location.dir;
         for file in &self.files {
             file.sync().map_err(StorageError::io("sync a file of", dir))?;
+            if !is_needed() {
+                return Ok(false);
+            }
         }
         if let Some(directory) = dir.parent().filter(|_| self.needs_parent_sync) {
             self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
         }
         if let Some(epochs) = &self.epochs {
             // This also syncs the directory.
-            return epochs.store(&self.location);
-        }
-        if self.needs_dir_sync {
+            epochs.store(&self.location)?;
+        } else if self.needs_dir_sync {
             self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
         }
-        Ok(())
+        Ok(true)
     }
 }
 

@@ -323,3 +323,27 @@ async fn a_new_fetch_session_does_not_wait_for_a_stalled_partition() {
     };
     assert_eq!(tokio::join!(produce(&pair, "slow", 0, 0), others).0, 1);
 }
+
+#[tokio::test]
+async fn the_deletion_of_a_topic_ends_its_flushes() {
+    let pair = start().await;
+    pair.create("slow", 1, &[1], &[("flush.messages", "1")]).await;
+    let mut gate = pair.leader.hold(|operation, path| operation == "sync" && path.starts_with("slow"));
+    let (mut producer, mut admin) = (pair.leader.connect(), pair.leader.connect());
+    producer.send(9, &record("slow", 0, 0)).await;
+    let first = next(&mut gate).await;
+    admin
+        .send(
+            5,
+            &DeleteTopicsRequest {
+                topic_names: vec!["slow".into()],
+                timeout_ms: NO_TIMEOUT_MS,
+                ..Default::default()
+            },
+        )
+        .await;
+    let response = completes("the producer's error", producer.receive::<ProduceRequest>()).await;
+    assert_ne!(response.responses[0].partition_responses[0].error_code, 0);
+    drop(first);
+    eventually("the removal", async || !has_entry(&pair.leader, "", "slow")).await;
+}
