@@ -25,11 +25,12 @@ use klamm_record::{TimestampType, ValidationRules};
 use klamm_storage::{AppendError, Log, LogOptions, ReadError, Region, StorageError};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicName, TopicPartition, Uuid};
 use klamm_workers::DiskMutex;
+use parking_lot::Mutex;
 use thiserror::Error;
 
 use self::context::ReplicaContext;
 use self::flushes::FlushState;
-use self::role::{Following, Locked, PartitionState, Role, offsets_of};
+use self::role::{FetchOffsets, Following, Locked, PartitionState, Role, offsets_of};
 use super::leader::{IsrParams, Leader};
 use super::settings::compression_of;
 use super::traffic::Traffic;
@@ -210,6 +211,8 @@ pub struct Partition {
     log: DiskMutex<PartitionState>,
     /// Someone has given up on the current holder of `log`.
     was_busy: AtomicBool,
+    /// As of the last release of `log`.
+    fetch_offsets: Mutex<FetchOffsets>,
     /// Consumers waiting for visible bytes, and acknowledgements waiting for the flushed offset.
     waiters: Waiters,
     /// Followers waiting for appended bytes, and acknowledgements waiting for the high watermark.
@@ -239,6 +242,7 @@ impl Partition {
         log.rely_on_flusher();
         let directory = log.directory();
         let role = Role::Follower(Following { leader: BrokerId::NONE, epoch: LeaderEpoch::UNKNOWN });
+        let state = PartitionState { log, role, mirror: None, election: None };
         Arc::new_cyclic(|this| Self {
             this: Weak::clone(this),
             context,
@@ -247,7 +251,8 @@ impl Partition {
             leader_epoch: AtomicI32::new(LeaderEpoch::UNKNOWN.0),
             state: AtomicU8::new(ONLINE),
             config: ArcSwap::new(config),
-            log: DiskMutex::new(PartitionState { log, role, mirror: None, election: None }),
+            fetch_offsets: Mutex::new(FetchOffsets::of(&state)),
+            log: DiskMutex::new(state),
             was_busy: AtomicBool::new(false),
             waiters: Waiters::default(),
             replication: Waiters::default(),

@@ -5,7 +5,7 @@ use klamm_storage::{Log, ReadError, ReadStart};
 use klamm_types::{LeaderEpoch, Offset};
 use klamm_workers::wait_for_disk;
 
-use super::role::{Locked, Role};
+use super::role::{FetchOffsets, Locked, Role};
 use super::{Isolation, Partition, PartitionError, ReadOutcome, ReadSpec};
 use crate::divergence::{Relation, relation};
 
@@ -21,6 +21,27 @@ impl Partition {
 
     /// Reads the records that a consumer may see. Followers serve this too, unless `spec.leader_only`.
     pub fn read(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
+        match self.read_locked(&ReadSpec { skips_if_busy: true, ..*spec }) {
+            Err(PartitionError::Busy) if !spec.skips_if_busy => {
+                self.read_at_end(spec).map_or_else(|| self.read_locked(spec), Ok)
+            }
+            read => read,
+        }
+    }
+
+    /// A consumer that has all records needs only the offsets, and so does not wait for a busy partition. `None` for any other.
+    fn read_at_end(&self, spec: &ReadSpec) -> Option<ReadOutcome> {
+        self.check_leader_epoch(spec.current_leader_epoch).ok()?;
+        let FetchOffsets { is_leader, start, last_stable, high_watermark, .. } = *self.fetch_offsets.lock();
+        let end = match spec.isolation {
+            Isolation::Uncommitted => high_watermark,
+            Isolation::Committed => last_stable,
+        };
+        (spec.from == end && (is_leader || !spec.leader_only))
+            .then(|| without_records(spec, start, last_stable, high_watermark))
+    }
+
+    fn read_locked(&self, spec: &ReadSpec) -> Result<ReadOutcome, PartitionError> {
         let end = |log: &Log| spec.isolation.limit_in(log);
         let (locked, start) = self.lock_to_read(spec, end)?;
         if spec.leader_only && !matches!(locked.role, Role::Leader(_)) {
@@ -57,6 +78,26 @@ impl Partition {
     }
 }
 
+fn without_records(
+    spec: &ReadSpec,
+    log_start_offset: Offset,
+    last_stable_offset: Offset,
+    high_watermark: Offset,
+) -> ReadOutcome {
+    ReadOutcome {
+        region: None,
+        left_out: 0,
+        high_watermark,
+        last_stable_offset,
+        log_start_offset,
+        diverging: None,
+        aborted: (spec.isolation == Isolation::Committed).then(Vec::new),
+        preferred_replica: None,
+        is_remote: false,
+        is_behind: false,
+    }
+}
+
 /// Reads up to `end`, and takes a consistent snapshot of the log's offsets.
 pub(crate) fn read_log(
     log: &Log,
@@ -64,18 +105,9 @@ pub(crate) fn read_log(
     start: ReadStart,
     end: Offset,
 ) -> Result<ReadOutcome, PartitionError> {
-    let mut outcome = ReadOutcome {
-        region: None,
-        left_out: 0,
-        high_watermark: log.high_watermark(),
-        last_stable_offset: log.last_stable_offset(),
-        log_start_offset: log.log_start_offset(),
-        diverging: None,
-        aborted: (spec.isolation == Isolation::Committed).then(Vec::new),
-        preferred_replica: None,
-        is_remote: false,
-        is_behind: spec.from < end,
-    };
+    let mut outcome =
+        without_records(spec, log.log_start_offset(), log.last_stable_offset(), log.high_watermark());
+    outcome.is_behind = spec.from < end;
     if spec.last_fetched_epoch >= 0 {
         outcome.diverging = diverging(log, spec)?;
         if outcome.diverging.is_some() {

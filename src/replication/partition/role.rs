@@ -78,17 +78,17 @@ pub(crate) fn offsets_of(log: &Log) -> LogOffsets {
 }
 
 /// What the response to a fetch at the end of the log depends on.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct FetchOffsets {
-    is_leader: bool,
-    start: Offset,
-    last_stable: Offset,
-    high_watermark: Offset,
-    end: Offset,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct FetchOffsets {
+    pub(super) is_leader: bool,
+    pub(super) start: Offset,
+    pub(super) last_stable: Offset,
+    pub(super) high_watermark: Offset,
+    pub(super) end: Offset,
 }
 
 impl FetchOffsets {
-    fn of(state: &PartitionState) -> Self {
+    pub(super) fn of(state: &PartitionState) -> Self {
         Self {
             is_leader: matches!(state.role, Role::Leader(_)),
             start: state.log.log_start_offset(),
@@ -175,6 +175,7 @@ impl<'a> Locked<'a> {
         if after == before {
             return;
         }
+        *self.partition.fetch_offsets.lock() = after;
         self.partition.replication.mark_changed();
         let is_only_appended = after.end > before.end && after == FetchOffsets { end: after.end, ..before };
         if !is_only_appended {

@@ -347,3 +347,17 @@ async fn the_deletion_of_a_topic_ends_its_flushes() {
     drop(first);
     eventually("the removal", async || !has_entry(&pair.leader, "", "slow")).await;
 }
+
+#[tokio::test]
+async fn a_fetch_without_a_session_does_not_wait_at_the_end_of_a_stalled_partition() {
+    let pair = start().await;
+    pair.create("slow", 1, &[1], &[]).await;
+    produce(&pair, "slow", 0, 0).await;
+    let mut gate = pair.leader.hold(|operation, path| operation == "write" && path.starts_with("slow"));
+    let consumer = async {
+        let held = next(&mut gate).await;
+        assert_eq!(completes(&held.what, pair.leader.connect().read_from("slow", 0, 1)).await, []);
+        drop(gate);
+    };
+    assert_eq!(tokio::join!(produce(&pair, "slow", 0, 0), consumer).0, 1);
+}
