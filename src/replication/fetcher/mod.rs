@@ -195,9 +195,9 @@ impl ReplicaFetcher {
     /// Ends early at a command, or at the result of a disk job.
     async fn wait_until(&mut self, deadline: Duration) {
         let finished = tokio::select! {
-                () = self.context.clock().wait_until(deadline) => return,
-                () = self.inbox.wake.notified() => return,
-                Some(finished) = self.disk_jobs.next() => finished,
+            () = self.context.clock().wait_until(deadline) => return,
+            () = self.inbox.wake.notified() => return,
+            Some(finished) = self.disk_jobs.next() => finished,
         };
         self.continue_with(finished.0, finished.1);
     }
