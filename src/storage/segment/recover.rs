@@ -274,6 +274,11 @@ impl Segment {
         while let Some(why) = self.check_batches(location, rules, rebuilt, replay)? {
             let bad = rebuilt.position;
             let expected = rebuilt.next_offset;
+            // A segment that was sealed at the recovery point may have its preallocated space again.
+            let is_complete = rules.end == Some(expected) && expected == rules.synced_to;
+            if is_complete && self.has_only_zeros_from(location, bad)? {
+                return Ok(None);
+            }
             if !rules.is_only_copy {
                 if expected < rules.saves_below && self.next_intact_batch(location, bad, expected)?.is_some()
                 {
@@ -309,6 +314,11 @@ impl Segment {
             rebuilt.next_offset = offset.max(expected);
         }
         Ok(None)
+    }
+
+    fn has_only_zeros_from(&self, location: &LogLocation, position: u64) -> Result<bool, StorageError> {
+        let mut scanner = Scanner::reading(&**self.log_file(location)?, position, self.size, SCAN_WINDOW);
+        scanner.has_only_zeros_from(position).map_err(|error| self.read_error(location, error))
     }
 
     /// Whether invalid bytes were written completely and corrupted later. A power failure instead leaves a short file,
