@@ -1,6 +1,7 @@
 //! From the words of a command line to its arguments, or to clap's error or help.
 
 use std::ffi::OsString;
+use std::io::Write as _;
 use std::process::ExitCode;
 
 use clap::error::{ContextValue, ErrorKind};
@@ -8,6 +9,7 @@ use clap::{ArgMatches, CommandFactory};
 use klamm_cli_base::UNOPTIMIZED;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_observe::journal::{self, Level};
 use klamm_observe::printable;
 
 use crate::{Cli, command, flag_aliases, help, scripts};
@@ -66,6 +68,9 @@ pub(crate) fn print_clap(mut error: clap::Error) -> ExitCode {
         }
     }
     // If printing fails, there is nowhere to report that.
+    if error.use_stderr() {
+        let _ = std::io::stderr().write_all(journal::priority(Level::ERROR).as_bytes());
+    }
     let _ = error.print();
     if let Some(note) = UNOPTIMIZED.filter(|_| error.kind() == ErrorKind::DisplayVersion) {
         Output::new().info(note);

@@ -7,6 +7,7 @@
 
 pub mod exporter;
 pub mod exposition;
+pub mod journal;
 mod rate_limit;
 pub mod shared;
 

@@ -23,7 +23,7 @@ use tracing_subscriber::fmt::time::{FormatTime as _, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::printable;
+use crate::{journal, printable};
 
 const WINDOW: Duration = Duration::from_secs(60);
 const REPEATS_MAX: usize = 5;
@@ -58,6 +58,7 @@ where
                 return Ok(());
             }
         }
+        writer.write_str(journal::priority(*event.metadata().level()))?;
         self.format.format_event(context, writer, event)
     }
 }
@@ -156,6 +157,7 @@ impl Site {
             1 => "1 line".to_owned(),
             count => format!("{count} lines"),
         };
+        reports.push_str(journal::priority(self.level));
         // Writing to a String cannot fail.
         let _ = SystemTime.format_time(&mut Writer::new(reports));
         let _ = writeln!(

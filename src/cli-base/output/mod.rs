@@ -18,6 +18,7 @@ use std::time::Duration;
 use anstyle::{AnsiColor, Style};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use klamm_directory::{Findings, Severity};
+use klamm_observe::journal::{self, Level};
 use klamm_observe::{acts, printable};
 use klamm_types::{Clock as _, SystemClock};
 use nix::fcntl::{FcntlArg, fcntl};
@@ -254,16 +255,16 @@ impl Output {
 
     /// Prints an informational message on stderr.
     pub fn info(&mut self, message: impl fmt::Display) {
-        self.emit("", Style::new(), &printable(&message.to_string()));
+        self.emit(Label::NONE, &printable(&message.to_string()));
     }
 
     pub fn warn(&mut self, message: impl fmt::Display) {
-        self.emit("warning: ", WARNING, &printable(&message.to_string()));
+        self.emit(Label::WARNING, &printable(&message.to_string()));
     }
 
     /// The caller is responsible for the exit code.
     pub fn error(&mut self, message: impl fmt::Display) {
-        self.emit("error: ", AnsiColor::Red.on_default().bold(), &printable(&message.to_string()));
+        self.emit(Label::ERROR, &printable(&message.to_string()));
         self.has_printed_error = true;
     }
 
@@ -305,17 +306,17 @@ impl Output {
     /// Prints an informational table on stderr.
     pub fn info_table(&mut self, table: &Table) {
         if !table.is_empty() {
-            self.emit("", Style::new(), table.render(screen_columns(io::stderr())).trim_end());
+            self.emit(Label::NONE, table.render(screen_columns(io::stderr())).trim_end());
         }
     }
 
     /// Flushes the data first, so that both streams appear in order on a shared terminal.
-    fn emit(&mut self, prefix: &str, style: Style, message: &str) {
+    fn emit(&mut self, label: Label, message: &str) {
         let _ = self.flush();
         if matches!(self.sink, Sink::Discard) {
             return;
         }
-        write_message(prefix, style, message);
+        write_message(label, message);
     }
 
     /// Returns `Ok` if the command continues without the data that stdout has refused.
@@ -359,16 +360,31 @@ impl Output {
     }
 }
 
-const WARNING: Style = AnsiColor::Yellow.on_default().bold();
+/// What a message begins with.
+#[derive(Clone, Copy)]
+struct Label {
+    prefix: &'static str,
+    style: Style,
+    level: Level,
+}
+
+impl Label {
+    const NONE: Self = Self { prefix: "", style: Style::new(), level: Level::INFO };
+    const NOTE: Self = Self { prefix: "note: ", style: Style::new().bold(), level: Level::INFO };
+    const WARNING: Self =
+        Self { prefix: "warning: ", style: AnsiColor::Yellow.on_default().bold(), level: Level::WARN };
+    const ERROR: Self =
+        Self { prefix: "error: ", style: AnsiColor::Red.on_default().bold(), level: Level::ERROR };
+}
 
 /// Like [`Output::warn`], for tasks that run while the [`Output`] is borrowed elsewhere.
 pub fn warn_directly(message: impl fmt::Display) {
-    write_message("warning: ", WARNING, &printable(&message.to_string()));
+    write_message(Label::WARNING, &printable(&message.to_string()));
 }
 
 /// Like [`Output::info`], for code that has no [`Output`].
 pub fn note_directly(message: impl fmt::Display) {
-    write_message("note: ", Style::new().bold(), &printable(&message.to_string()));
+    write_message(Label::NOTE, &printable(&message.to_string()));
 }
 
 /// The time for a [`klamm_types::MessageLimit`], in code that has no clock.
@@ -410,13 +426,13 @@ pub fn cut(text: &str, columns: usize) -> String {
     text.chars().take_while(fits(columns / 2)).chain(['…']).chain(end.into_iter().rev()).collect()
 }
 
-fn write_message(prefix: &str, style: Style, message: &str) {
+fn write_message(Label { prefix, style, level }: Label, message: &str) {
     // anstream strips the style if stderr is not a terminal or NO_COLOR is set. A write error is ignored, because there
     // is nowhere to report it.
     let screen = screen_columns(io::stderr()).filter(|_| !prefix.is_empty());
     let message = screen
         .map_or(message.into(), |screen| with_remedy_below(message, screen.saturating_sub(prefix.len())));
-    let _ = writeln!(anstream::stderr(), "{style}{prefix}{style:#}{message}");
+    let _ = writeln!(anstream::stderr(), "{}{style}{prefix}{style:#}{message}", journal::priority(level));
 }
 
 /// A message has its remedies after semicolons. If it does not fit a line, each gets a line of its own.

@@ -25,8 +25,16 @@ use super::Supervisor;
 use super::gateway::Gateway;
 
 /// The rest of the environment may hold passwords.
-const INHERITED_VARIABLES: &[&str] =
-    &["KLAMM_LOG", "NO_COLOR", "RUST_BACKTRACE", "LD_LIBRARY_PATH", "TZ", "SSL_CERT_FILE", "SSL_CERT_DIR"];
+const INHERITED_VARIABLES: &[&str] = &[
+    "KLAMM_LOG",
+    klamm_observe::journal::STREAM_VARIABLE,
+    "NO_COLOR",
+    "RUST_BACKTRACE",
+    "LD_LIBRARY_PATH",
+    "TZ",
+    "SSL_CERT_FILE",
+    "SSL_CERT_DIR",
+];
 
 /// A child that has not stopped after this time is killed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(3);
