@@ -30,7 +30,11 @@ pub enum StartError {
     /// The directories do not hold what this node had: serving them would lose records.
     #[error(transparent)]
     Incomplete(#[from] Incomplete),
-    #[error("the directory belongs to node {found}, but node {requested} is configured (--node, node.id)")]
+    #[error(
+        "the directory belongs to node {found}, but node {requested} is configured (--node, node.id); if it has never \
+        been used, as after installing a package, empty it; otherwise keep it as node {found}, and give node {requested} \
+        a new directory (see docs/growing.md)"
+    )]
     NodeId {
         /// In `meta.properties`.
         found: i32,
