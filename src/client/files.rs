@@ -134,7 +134,6 @@ impl ClientFiles {
             of_java.trust =
                 vec![("ssl.truststore.type", "PEM".to_owned()), ("ssl.truststore.certificates", trusted)];
             // kcat cannot read a line as long as a certificate.
-            let location = |path: &Path| fs::canonicalize(path).map(|path| path.display().to_string());
             of_librdkafka.trust = vec![("ssl.ca.location", location(authority).map_err(at(authority))?)];
             head += "\n# On another machine, copy the files that the ssl. lines name too, and write there where they are";
             if let ClientCertificate::Own(path) = certificate {
@@ -169,6 +168,13 @@ struct Tls {
     trust: Vec<(&'static str, String)>,
     /// Added if the file has no client certificate.
     key: Vec<(&'static str, String)>,
+}
+
+/// The absolute path of a file. A link stays a link, because its target in a mounted Secret changes with each update.
+fn location(file: &Path) -> io::Result<String> {
+    let file = std::path::absolute(file)?;
+    let dir = fs::canonicalize(file.parent().unwrap_or(&file))?;
+    Ok(dir.join(file.file_name().unwrap_or_default()).display().to_string())
 }
 
 fn first_of(chain: &str) -> &str {
