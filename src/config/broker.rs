@@ -417,7 +417,7 @@ fn inter_broker_listener(
     }
 }
 
-fn log_dirs(layers: &BrokerLayers) -> Result<Vec<PathBuf>, ConfigError> {
+pub(super) fn log_dirs(layers: &BrokerLayers) -> Result<Vec<PathBuf>, ConfigError> {
     let dirs = match layers.list("log.dirs")? {
         dirs if dirs.is_empty() => layers.list("log.dir")?,
         dirs => dirs,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 use super::bootstrap::{self, CertificateFiles};
-use super::broker::BrokerConfig;
+use super::broker::{BrokerConfig, log_dirs};
 use super::differences::missing_successors;
 use super::error::{ConfigError, Warning};
 use super::ineffective;
@@ -42,6 +42,16 @@ pub struct Layers {
     pub tls: Option<CertificateFiles>,
     /// `--user`: the listeners require SASL authentication, and these users are super users.
     pub users: Vec<String>,
+}
+
+impl Layers {
+    /// The log directories that [`BrokerConfig::load`] will choose; none if it will reject them.
+    pub fn log_dirs(&self) -> Vec<PathBuf> {
+        if !self.dirs.is_empty() {
+            return self.dirs.clone();
+        }
+        log_dirs(&BrokerLayers { fixed: merge(self).fixed, ..BrokerLayers::default() }).unwrap_or_default()
+    }
 }
 
 impl BrokerConfig {

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use anyhow::Context as _;
 use klamm_cli_base::exit::usage;
@@ -19,6 +19,8 @@ use klamm_security::jaas;
 use super::{BootstrapTopic, Ready, topics};
 
 const DATA: &str = "/var/lib/kafka/data";
+const LISTEN: &str = "0.0.0.0:9092";
+const ADVERTISE: &str = "localhost:9092";
 /// The directory of files that a variable names without one.
 const SECRETS: &str = "/etc/kafka/secrets";
 /// Bitnami's images use `KAFKA_CFG_`.
@@ -64,7 +66,7 @@ pub(super) struct EnvironmentArgs {
     /// '_' stands for a dot, '__' for an underscore, '___' for a dash. Values are read as in a properties file. They override --config, and --set overrides
     /// them. CLUSTER_ID is the id of a new cluster. KAFKA_CREATE_TOPICS lists topics to create, as
     /// NAME:PARTITIONS:REPLICAS[:CLEANUP_POLICY],… The policy may be compact,delete, so a topic named like a policy
-    /// needs its partition count after a comma: delete:1. By default the broker listens on port 9092 of all addresses
+    /// needs its partition count after a comma: delete:1. By default the broker listens on port 9092 of all IPv4 addresses
     /// and stores its data in /var/lib/kafka/data. When it is ready, it also prints Kafka's startup lines.
     #[arg(long)]
     pub environment: bool,
@@ -76,23 +78,56 @@ pub(super) struct Environment {
     pub settings: properties::Pairs,
     pub topics: Vec<BootstrapTopic>,
     pub cluster_id: Option<String>,
+    listeners: Listeners,
 }
 
-pub(super) fn add_to(layers: &mut Layers, topics: &mut Vec<BootstrapTopic>) -> anyhow::Result<()> {
+/// Where the listeners come from.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+enum Listeners {
+    #[default]
+    Given,
+    Advertised,
+    Default,
+}
+
+/// `is_secured`: by `--tls` or `--user`. Returns whether the addresses to listen on are defaults.
+pub(super) fn add_to(
+    layers: &mut Layers,
+    topics: &mut Vec<BootstrapTopic>,
+    is_secured: bool,
+) -> anyhow::Result<bool> {
     let environment = read(std::env::vars_os(), &layers.file)?;
     layers.file.extend(environment.settings);
+    let has_defaults = environment.listeners != Listeners::Given
+        && layers.listen.is_empty()
+        && !layers.flags.iter().any(|(key, _)| key == "listeners");
+    if is_secured && has_defaults && environment.listeners == Listeners::Default {
+        secure_default_listener(layers);
+    }
     topics.extend(environment.topics);
     if layers.cluster_id.is_none() {
         layers.cluster_id = environment.cluster_id.filter(|id| is_for(layers, id));
     }
-    Ok(())
+    Ok(has_defaults)
+}
+
+/// Gives the default listener the protocol of `--tls` and `--user`, unless a setting refers to it by its name.
+fn secure_default_listener(layers: &mut Layers) {
+    let mut settings = layers.file.iter().chain(&layers.flags);
+    if settings.any(|(key, _)| key == "listener.security.protocol.map")
+        || layers.flags.iter().any(|(key, _)| key == "advertised.listeners")
+    {
+        return;
+    }
+    layers.listen.push(LISTEN.to_owned());
+    if layers.advertise.is_empty() {
+        layers.advertise.push(ADVERTISE.to_owned());
+    }
 }
 
 /// Whether CLUSTER_ID applies. A formatted directory keeps its id, as in Kafka's images.
 fn is_for(layers: &Layers, id: &str) -> bool {
-    let named = layers.file.iter().rev().find(|(name, _)| name == "log.dirs" || name == "log.dir");
-    let named = named.and_then(|(_, dirs)| dirs.split(',').next()).map(|dir| PathBuf::from(dir.trim()));
-    let Some(dir) = layers.dirs.first().cloned().or(named) else { return true };
+    let Some(dir) = layers.log_dirs().into_iter().next() else { return true };
     let known = fs::read_to_string(dir.join("meta.properties")).ok();
     let known = known.and_then(|text| properties::parse(&text).ok()).unwrap_or_default();
     match known.iter().find(|(name, _)| name == "cluster.id") {
@@ -128,14 +163,14 @@ pub(super) fn read(
     find_secrets(&mut settings, Path::new(SECRETS))?;
     forget_zookeeper(&mut settings);
     forget_host_and_port(&mut settings);
-    add_defaults(&mut settings, file);
+    let listeners = add_defaults(&mut settings, file);
     let topics = variables.get("KAFKA_CREATE_TOPICS").map_or(Ok(Vec::new()), |list| {
         let separator = variables.get("KAFKA_CREATE_TOPICS_SEPARATOR").map_or("", String::as_str);
         topics::parse_list(list, separator).map_err(|why| usage(format!("KAFKA_CREATE_TOPICS: {why}")))
     })?;
     let cluster_id = variables.get("CLUSTER_ID").or(variables.get("KAFKA_KRAFT_CLUSTER_ID"));
     let cluster_id = cluster_id.map(|id| id.trim().to_owned()).filter(|id| !id.is_empty());
-    Ok(Environment { settings: settings.into_iter().collect(), topics, cluster_id })
+    Ok(Environment { settings: settings.into_iter().collect(), topics, cluster_id, listeners })
 }
 
 fn is_no_setting(rest: &str) -> bool {
@@ -215,7 +250,7 @@ fn forget_host_and_port(settings: &mut BTreeMap<String, String>) {
 }
 
 /// Adds the default listeners and log directory.
-fn add_defaults(settings: &mut BTreeMap<String, String>, file: &[(String, String)]) {
+fn add_defaults(settings: &mut BTreeMap<String, String>, file: &[(String, String)]) -> Listeners {
     // Images set these to the empty string.
     for name in ["listeners", "advertised.listeners"] {
         if settings.get(name).is_some_and(|value| value.trim().is_empty()) {
@@ -229,16 +264,20 @@ fn add_defaults(settings: &mut BTreeMap<String, String>, file: &[(String, String
     let listeners = message("listeners");
     let advertised = message("advertised.listeners");
     let has_directory = message("log.dirs").or(message("log.dir")).is_some();
-    match (listeners, advertised) {
-        (Some(_), _) => {}
-        (None, Some(advertised)) => drop(settings.insert("listeners".to_owned(), everywhere(&advertised))),
-        (None, None) => {
-            settings.insert("listeners".to_owned(), "PLAINTEXT://0.0.0.0:9092".to_owned());
-            settings.insert("advertised.listeners".to_owned(), "PLAINTEXT://localhost:9092".to_owned());
-        }
-    }
     if !has_directory {
         settings.insert("log.dirs".to_owned(), DATA.to_owned());
+    }
+    match (listeners, advertised) {
+        (Some(_), _) => Listeners::Given,
+        (None, Some(advertised)) => {
+            settings.insert("listeners".to_owned(), everywhere(&advertised));
+            Listeners::Advertised
+        }
+        (None, None) => {
+            settings.insert("listeners".to_owned(), format!("PLAINTEXT://{LISTEN}"));
+            settings.insert("advertised.listeners".to_owned(), format!("PLAINTEXT://{ADVERTISE}"));
+            Listeners::Default
+        }
     }
 }
 
@@ -354,6 +393,17 @@ mod tests {
         assert_eq!(read["listeners"], "IN://0.0.0.0:29092,OUT://0.0.0.0:9092");
         assert!(!read.contains_key("log.dirs"));
         assert!(settings(&[], &[("listeners", "A://:1"), ("log.dirs", "/d")]).is_empty());
+    }
+
+    #[test]
+    fn the_default_listener_takes_the_protocol_of_the_flags() {
+        let file = read_from(&[], &[]).settings;
+        let mut layers = Layers { file, users: vec!["anna".to_owned()], ..Layers::default() };
+        secure_default_listener(&mut layers);
+        let (config, _) = klamm_config::BrokerConfig::load(layers).unwrap();
+        let advertised = &config.advertised_listeners[0];
+        assert!(advertised.protocol.has_sasl());
+        assert_eq!(advertised.address.to_string(), ADVERTISE);
     }
 
     #[test]

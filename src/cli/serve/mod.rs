@@ -3,10 +3,11 @@
 //! It prints a line on stdout when it accepts connections, notifies systemd, and logs to stderr. SIGTERM, SIGHUP and
 //! SIGINT start a clean shutdown: requests that were read get their responses, logs are flushed, and the directory is
 //! marked clean. Further signals are ignored, as in Kafka, because `timeout` and some supervisors send more than one.
-//! Without a terminal, SIGHUP reloads the certificates instead, if there are any.
+//! Without a terminal, SIGHUP reloads the certificates instead, if there are any or if the broker is a service of systemd.
 
 mod environment;
 mod invalid_setting;
+mod ipv6;
 mod metadata_dir;
 mod metrics;
 mod references;
@@ -92,7 +93,8 @@ pub struct Args {
     quorum: Option<String>,
 
     /// Enable TLS, with certificates that klamm generates once. DIR stores them and the client properties files.
-    /// Listeners from --config or --set keep their protocol [default: the first log directory]
+    /// If DIR is read-only, new files go to the first log directory. Listeners from --config or --set keep their
+    /// protocol [default: the first log directory]
     #[arg(long, value_name = "DIR", num_args = 0..=1, require_equals = true)]
     tls: Option<Option<PathBuf>>,
 
@@ -181,15 +183,19 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let file = args.config.clone();
     let users = users::read(&args.users, |name| std::env::var(name).ok())?;
     let mut layers = args.layers(|name| std::env::var_os(name).filter(|value| !value.is_empty()))?;
-    if is_for_image {
-        environment::add_to(&mut layers, &mut topics)?;
-    }
+    let is_secured = tls.is_some() || !users.is_empty();
+    let has_default_listeners = is_for_image && environment::add_to(&mut layers, &mut topics, is_secured)?;
     references::resolve(&mut layers)?.iter().for_each(|warning| tracing::warn!("{warning}"));
     layers.dirs.iter().try_for_each(|dir| require_local(dir))?;
+    // Releases up to 0.4.0 took an address in a setting for a local directory.
+    layers.log_dirs().iter().filter(|dir| !dir.exists()).try_for_each(|dir| require_local(dir))?;
     metadata_dir::reconcile(&mut layers);
-    let tls = tls.map(|directory| bootstrap_certificates(directory.as_deref(), &layers)).transpose()?;
-    layers.tls = tls.as_ref().map(|own| own.certificates().clone());
     layers.users = users.iter().map(|user| user.name.clone()).collect();
+    let tls = tls.map(|directory| bootstrap_certificates(directory.as_deref(), &layers));
+    layers.tls = tls.as_ref().map(|own| own.certificates().clone());
+    if has_default_listeners {
+        ipv6::widen_defaults(&mut layers);
+    }
     references::add_jaas_file(&mut layers).iter().for_each(|warning| tracing::warn!("{warning}"));
     let registry = registry.map(|address| registry::configure(address, &mut layers)).transpose()?;
     let (config, warnings) = invalid_setting::load(layers, file.as_deref())?;
@@ -200,6 +206,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     config.tier.url.as_deref().map_or(Ok(()), check_tier)?;
     unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
     metrics::warn_if_public(&config);
+    ipv6::warn(&config);
     for dir in &config.log_dirs {
         check_path(dir)?.inspect(|warning| tracing::warn!("{warning}"));
         unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));
@@ -235,10 +242,19 @@ fn open_audit(target: &str, with_allowed: bool, config: &BrokerConfig) -> anyhow
     AuditLog::open(target, with_allowed).with_context(|| format!("cannot write the audit log to {location}"))
 }
 
-fn bootstrap_certificates(dir: Option<&Path>, layers: &Layers) -> anyhow::Result<BootstrapCertificates> {
-    let dir = dir.or(layers.dirs.first().map(PathBuf::as_path));
-    let dir = dir.ok_or_else(|| usage("'--tls' needs a directory: '--tls=DIR', or '-d DIR'"))?;
-    Ok(BootstrapCertificates::new(dir, layers.dirs.first().map_or(dir, PathBuf::as_path)))
+fn bootstrap_certificates(dir: Option<&Path>, layers: &Layers) -> BootstrapCertificates {
+    let log_dir = layers.log_dirs().into_iter().next().unwrap_or_default();
+    let mut own = BootstrapCertificates::new(dir.unwrap_or(&log_dir), &log_dir);
+    // The caller reports an invalid configuration.
+    if let Ok((config, _)) =
+        BrokerConfig::load(Layers { tls: Some(own.certificates().clone()), ..layers.clone() })
+    {
+        own.keep_given_trust(&config);
+        if layers.dirs.is_empty() {
+            own.keep_old_node_file(&config);
+        }
+    }
+    own
 }
 
 /// Generates the requested certificates and passwords that are missing.
@@ -247,7 +263,7 @@ fn prepare(
     tls: Option<BootstrapCertificates>,
     users: Vec<BootstrapUser>,
 ) -> anyhow::Result<(BrokerConfig, Startup)> {
-    let dir = tls.as_ref().map(|own| own.dir().to_owned());
+    let dir = tls.as_ref().map(|own| own.clients_dir().to_owned());
     let dir = dir.or_else(|| config.log_dirs.first().cloned()).unwrap_or_default();
     if !users.is_empty() {
         if config.client_listeners().next().is_some() && config.sasl.is_empty() {
@@ -274,7 +290,8 @@ fn prepare(
         return Ok((config, Startup { tls, dir, listeners, ..Startup::default() }));
     }
     let secrets = tls.as_ref().map(|tls| tls.secrets(&config)).transpose()?;
-    let users = BootstrapUsers::new(users, &dir, &secrets.unwrap_or_else(PasswordSecrets::random));
+    let given_dir = tls.as_ref().map_or(dir.as_path(), BootstrapCertificates::dir);
+    let users = BootstrapUsers::new(users, given_dir, &dir, &secrets.unwrap_or_else(PasswordSecrets::random));
     let config = config.with_inter_broker_password(users.inter_broker_password().reveal());
     Ok((config, Startup { tls, users: Some(users), dir, listeners, ..Startup::default() }))
 }
@@ -298,13 +315,13 @@ async fn serve(
     let mut signals = Signals::all()?;
     let (mut broker, mut holder) = tokio::select! {
         started = start(config, &mut *own) => started?,
-        exit = signals.next() => return Ok(exit),
+        exit = systemd::stop_signal(&mut signals) => return Ok(exit),
     };
     let audit = audit.and_then(|log| broker.write_audit(log));
     let mut registry = None;
     let started = tokio::select! {
         started = announce(&broker, own, &mut registry, output) => started.map(|()| None),
-        exit = signals.next() => Ok(Some(exit)),
+        exit = systemd::stop_signal(&mut signals) => Ok(Some(exit)),
     };
     let outcome = match started.transpose() {
         Some(outcome) => outcome,
@@ -312,7 +329,7 @@ async fn serve(
             tokio::select! {
                 exit = signals.next_of_service() => match exit {
                     // SIGHUP without a terminal reloads the certificates.
-                    None if broker.renew_certificates() => {}
+                    None if broker.renew_certificates() || systemd::is_service() => {}
                     exit => break Ok(exit.unwrap_or(Exit::Done)),
                 },
                 request = holder.next() => holder.handle(request, &mut broker),
@@ -489,6 +506,7 @@ impl Args {
                     ));
                 }
                 (Some(dir), None) => dirs.push(dir.into()),
+                (None, _) if self.settings.iter().any(|(key, _)| key == "log.dirs" || key == "log.dir") => {}
                 (None, _) => {
                     return Err(usage(
                         "no log directory was given: use '-d DIR', or '--config FILE' with log.dirs",
@@ -579,6 +597,8 @@ mod tests {
         assert!(args().layers(none).unwrap_err().is::<Usage>());
         let from_environment = |name: &str| (name == "KLAMM_DIR").then(|| OsString::from("/d"));
         assert_eq!(args().layers(from_environment).unwrap().dirs, [PathBuf::from("/d")]);
+        let set = Args { settings: vec![("log.dirs".to_owned(), "/set".to_owned())], ..args() };
+        assert_eq!(set.layers(none).unwrap().log_dirs(), [PathBuf::from("/set")]);
         let both = |_: &str| Some(OsString::from("x"));
         assert!(args().layers(both).unwrap_err().is::<Usage>());
         let flag = Args { dirs: vec!["/flag".into()], ..args() };

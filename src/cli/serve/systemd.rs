@@ -1,4 +1,4 @@
-//! Notifies systemd of the broker's state (sd_notify), if `NOTIFY_SOCKET` is set.
+//! Running under systemd: notifications of the broker's state (sd_notify), and `systemctl reload`.
 
 use std::ffi::OsStr;
 use std::io;
@@ -6,8 +6,26 @@ use std::os::linux::net::SocketAddrExt as _;
 use std::os::unix::ffi::OsStrExt as _;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
 
+use klamm_cli_base::exit::{Exit, Signals};
+
 pub(super) const READY: &str = "READY=1";
 pub(super) const STOPPING: &str = "STOPPING=1";
+
+/// The exit code for the next signal that stops a starting broker. A reload does not.
+pub(super) async fn stop_signal(signals: &mut Signals) -> Exit {
+    loop {
+        match signals.next_of_service().await {
+            None if is_service() => {}
+            exit => return exit.unwrap_or(Exit::Done),
+        }
+    }
+}
+
+/// Whether systemd runs this process as a service. `INVOCATION_ID` does not tell, because desktop sessions inherit it.
+pub(super) fn is_service() -> bool {
+    std::env::var_os("NOTIFY_SOCKET").is_some_and(|socket| !socket.is_empty())
+        || std::env::var("SYSTEMD_EXEC_PID").is_ok_and(|pid| pid.parse() == Ok(std::process::id()))
+}
 
 /// A failure is only logged; it explains why systemd keeps waiting.
 pub(super) fn notify(state: &str) {

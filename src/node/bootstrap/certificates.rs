@@ -10,6 +10,7 @@
 //! LOG DIRECTORY/
 //!   node.pem                this node's key and certificate
 //! ```
+//! If DIR is read-only, as a mounted secret is, it needs only the first two, and the others are in the log directory.
 
 use std::fs;
 use std::io;
@@ -23,7 +24,10 @@ use klamm_config::{
 use klamm_net::tls::{Authority, TlsError};
 use klamm_storage::disk::{create_dir_with_mode, create_secret_file, replace_with_mode};
 use klamm_types::{Clock as _, Order as _, SystemClock};
+use nix::errno::Errno;
+use nix::fcntl::{AT_FDCWD, AtFlags};
 use nix::ifaddrs::getifaddrs;
+use nix::unistd::{AccessFlags, faccessat};
 use thiserror::Error;
 use tracing::warn;
 
@@ -32,10 +36,13 @@ use crate::start::host_name;
 
 /// The subject of the client certificate. It is granted no permissions.
 const CLIENTS: &str = "klamm-client";
+const PUBLIC_FILE: &str = "ca.pem";
+const NODE_FILE: &str = "node.pem";
 
 #[derive(Debug, Clone)]
 pub struct BootstrapCertificates {
     dir: PathBuf,
+    clients_dir: PathBuf,
     certificates: CertificateFiles,
 }
 
@@ -43,6 +50,11 @@ pub struct BootstrapCertificates {
 pub enum BootstrapCertificatesError {
     #[error("{}: {error}", .path.display())]
     File { path: PathBuf, error: io::Error },
+    #[error(
+        "{0} is read-only and has no authority.pem; create that and cluster.secret with '--tls=DIR' in a writable DIR, \
+        and copy both"
+    )]
+    NoAuthority(String),
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
@@ -54,10 +66,44 @@ fn at(path: &Path) -> impl Fn(io::Error) -> BootstrapCertificatesError + '_ {
 }
 
 impl BootstrapCertificates {
-    /// The authority and the clients' files are in `dir`, this node's key in `log_dir`.
+    /// The authority is in `dir`, and this node's key in `log_dir`.
     pub fn new(dir: &Path, log_dir: &Path) -> Self {
-        let certificates = CertificateFiles { authority: dir.join("ca.pem"), node: log_dir.join("node.pem") };
-        Self { dir: dir.to_owned(), certificates }
+        let access = faccessat(AT_FDCWD, dir, AccessFlags::W_OK, AtFlags::AT_EACCESS);
+        let clients_dir = if matches!(access, Err(Errno::EROFS | Errno::EACCES)) { log_dir } else { dir };
+        let certificates =
+            CertificateFiles { authority: clients_dir.join(PUBLIC_FILE), node: log_dir.join(NODE_FILE) };
+        Self { dir: dir.to_owned(), clients_dir: clients_dir.to_owned(), certificates }
+    }
+
+    /// Uses the `ca.pem` of a read-only directory if `config` has only its own keys, for which none is derived.
+    pub fn keep_given_trust(&mut self, config: &BrokerConfig) {
+        if !has_key_file(config, &self.certificates.node) {
+            self.certificates.authority = self.dir.join(PUBLIC_FILE);
+        }
+    }
+
+    /// Uses a `node.pem` beside the authority, where releases up to 0.4.0 put it without `-d`, if `config` names it or
+    /// it still fits this node. Its renewal goes to the log directory, because other nodes may share the old place.
+    pub fn keep_old_node_file(&mut self, config: &BrokerConfig) {
+        let old = self.dir.join(NODE_FILE);
+        let fits = || {
+            let issued = fs::read_to_string(&old).ok()?;
+            let authority =
+                Authority::read(&fs::read_to_string(self.dir.join("authority.pem")).ok()?).ok()?;
+            Some(authority.still_holds(
+                &issued,
+                &hosts(config, addresses_of_machine),
+                SystemClock::new().now_ms(),
+            ))
+        };
+        if has_key_file(config, &old) || (!self.certificates.node.exists() && fits() == Some(true)) {
+            self.certificates.node = old;
+        }
+    }
+
+    /// Where the files for clients are written.
+    pub fn clients_dir(&self) -> &Path {
+        &self.clients_dir
     }
 
     /// The directory of the certificate authority.
@@ -71,9 +117,7 @@ impl BootstrapCertificates {
 
     /// Creates the missing files, if a listener of `config` uses them.
     pub fn prepare(&self, config: &BrokerConfig) -> Result<(), BootstrapCertificatesError> {
-        let own = Source::File(self.certificates.node.clone());
-        let stores = config.tls.values().filter_map(|tls| tls.settings.key_store.as_ref());
-        if !stores.into_iter().any(|store| store.key == own) {
+        if !has_key_file(config, &self.certificates.node) {
             return Ok(());
         }
         let now_ms = SystemClock::new().now_ms();
@@ -113,7 +157,7 @@ impl BootstrapCertificates {
             .map(|listener| listener.settings.trust_store.as_ref().map(|it| &it.certificates));
         let certificate = match trusted {
             None => ClientCertificate::Unneeded,
-            Some(Some(Source::File(path))) if *path == authority => {
+            Some(Some(Source::File(path))) if *path == authority || *path == self.dir.join(PUBLIC_FILE) => {
                 ClientCertificate::Own(self.client_certificate()?)
             }
             Some(_) => ClientCertificate::Foreign,
@@ -124,7 +168,7 @@ impl BootstrapCertificates {
     fn client_certificate(&self) -> Result<PathBuf, BootstrapCertificatesError> {
         let now_ms = SystemClock::new().now_ms();
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
-        let path = self.dir.join("client.pem");
+        let path = self.clients_dir.join("client.pem");
         if !authority.still_holds(&fs::read_to_string(&path).unwrap_or_default(), &[], now_ms) {
             replace_with_mode(&path, &authority.issue_to_client(CLIENTS, now_ms)?, 0o600)
                 .map_err(at(&path))?;
@@ -142,7 +186,10 @@ impl BootstrapCertificates {
     fn authority_text(&self, now_ms: i64) -> Result<String, BootstrapCertificatesError> {
         let path = self.dir.join("authority.pem");
         create_dir_with_mode(&self.dir, 0o777).map_err(at(&self.dir))?;
-        if !path.exists() {
+        if !path.try_exists().map_err(at(&path))? {
+            if self.clients_dir != self.dir {
+                return Err(BootstrapCertificatesError::NoAuthority(self.dir.display().to_string()));
+            }
             // The secret comes first, so that a node which finds the authority finds both.
             let secret = self.dir.join(secret::FILE);
             secret::create(&secret).map_err(at(&secret))?;
@@ -151,6 +198,12 @@ impl BootstrapCertificates {
         }
         fs::read_to_string(&path).map_err(at(&path))
     }
+}
+
+/// Whether a listener takes its key from this file.
+fn has_key_file(config: &BrokerConfig, file: &Path) -> bool {
+    let mut stores = config.tls.values().filter_map(|tls| tls.settings.key_store.as_ref());
+    stores.any(|store| matches!(&store.key, Source::File(path) if path == file))
 }
 
 /// Every name that clients may use for this node.
@@ -180,7 +233,12 @@ fn hosts(config: &BrokerConfig, addresses: impl FnOnce() -> Vec<IpAddr>) -> Vec<
 
 /// The addresses by which other machines may reach this one.
 fn addresses_of_machine() -> Vec<IpAddr> {
-    let interfaces = getifaddrs().inspect_err(|error| warn!("cannot list this machine's addresses: {error}"));
+    let interfaces = getifaddrs().inspect_err(|error| {
+        warn!(
+            "cannot list this machine's addresses ({error}), so its certificate may lack them, and clients must connect by \
+            name: under systemd, add AF_NETLINK to RestrictAddressFamilies"
+        );
+    });
     let addresses = interfaces.into_iter().flatten().filter_map(|interface| {
         let address = interface.address?;
         let v4 = address.as_sockaddr_in().map(|it| IpAddr::from(it.ip()));

@@ -57,10 +57,16 @@ pub struct BootstrapUserError {
 }
 
 impl BootstrapUsers {
-    /// The users' files are in `dir`.
-    pub fn new(requested: Vec<BootstrapUser>, dir: &Path, secrets: &PasswordSecrets) -> Self {
+    /// The users' files are written to `dir`. The passwords of those in `given_dir`, which may be read-only, come first.
+    pub fn new(
+        requested: Vec<BootstrapUser>,
+        given_dir: &Path,
+        dir: &Path,
+        secrets: &PasswordSecrets,
+    ) -> Self {
         let known: Vec<ClientLogin> = (requested.iter())
-            .flat_map(|user| [ClientFiles::of(dir, None), ClientFiles::of(dir, Some(&user.name))])
+            .flat_map(|user| [(given_dir, user), (dir, user)])
+            .flat_map(|(dir, user)| [ClientFiles::of(dir, None), ClientFiles::of(dir, Some(&user.name))])
             .filter_map(|files| files.login())
             .collect();
         let users = requested.into_iter().enumerate().map(|(position, BootstrapUser { name, password })| {

@@ -1,12 +1,13 @@
 //! `klamm serve --tls`: from nothing to an encrypted listener, alone and in a cluster.
 
 use std::collections::BTreeMap;
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::Path;
+use std::process::Command;
 use std::{fs, io};
 
 use crate::support::nodes::Nodes;
-use crate::support::{Server, klamm, run};
+use crate::support::{KLAMM, Server, klamm, run};
 
 fn serve_tls(dir: &Path, more: &[&str]) -> Server {
     Server::at(dir, &[&["--tls"], more].concat())
@@ -64,6 +65,57 @@ fn one_flag_makes_everything_once_and_a_second_start_changes_nothing() {
     renamed.stop();
     let verified = run(klamm().args(["verify", dir.to_str().unwrap()]));
     assert_eq!(verified.code, Some(0), "{verified:?}");
+}
+
+#[test]
+fn the_files_follow_a_log_directory_from_any_source() {
+    let root = tempfile::tempdir().unwrap();
+    let has = |path: &str| root.path().join(path).exists();
+    let serve = |arguments: &[&str]| {
+        let mut command = klamm();
+        command.current_dir(root.path()).env("KAFKA_LOG_DIRS", "first");
+        Server::of(command.args(["serve", "--listen=127.0.0.1:0"]).args(arguments)).stop();
+    };
+    serve(&["--environment", "--tls"]);
+    assert!(has("first/authority.pem") && has("first/client.properties"));
+    // A node.pem beside the authority is used while it fits, and never replaced there.
+    let old = fs::read(root.path().join("first/node.pem")).unwrap();
+    fs::write(root.path().join("file"), "log.dirs=second").unwrap();
+    serve(&["--config=file", "--tls=first"]);
+    assert!(!has("second/node.pem"));
+    serve(&["--config=file", "--tls=first", "--advertise=127.0.0.2:0"]);
+    assert!(has("second/node.pem") && !has("second/ca.pem"));
+    assert_eq!(fs::read(root.path().join("first/node.pem")).unwrap(), old);
+}
+
+#[test]
+fn a_read_only_directory_needs_only_the_authority_and_the_secret() {
+    let root = tempfile::tempdir().unwrap();
+    let [made, secret, data] = ["made", "secret", "data"].map(|name| root.path().join(name));
+    let set_mode = |mode| fs::set_permissions(&secret, fs::Permissions::from_mode(mode)).unwrap();
+    let arguments =
+        ["--listen=127.0.0.1:0", "--user=anna", "--set=listener.name.sasl_ssl.ssl.client.auth=required"];
+    let mut command = klamm();
+    if nix::unistd::geteuid().is_root() {
+        command = Command::new("setpriv");
+        command.args(["--bounding-set=-dac_override", "--inh-caps=-dac_override", KLAMM]);
+    }
+    command.args(["serve", &format!("--tls={}", secret.display()), "-d"]).arg(&data).args(arguments);
+    fs::create_dir(&secret).unwrap();
+    set_mode(0o555);
+    assert!(run(&mut command).failed(1).contains("is read-only and has no authority.pem"));
+    set_mode(0o755);
+    serve_tls(&made, &arguments).stop();
+    for name in ["authority.pem", "cluster.secret"] {
+        symlink(made.join(name), secret.join(name)).unwrap();
+    }
+    set_mode(0o555);
+    let server = Server::of(&mut command);
+    set_mode(0o755);
+    for file in [made.join("client.properties"), data.join("librdkafka.properties")] {
+        server.run(&["topics", "list", "-F", file.to_str().unwrap()]).succeeded();
+    }
+    assert_eq!(fs::read_dir(&secret).unwrap().count(), 2);
 }
 
 #[test]
