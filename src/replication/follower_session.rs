@@ -57,11 +57,11 @@ pub struct Session {
 }
 
 impl Session {
-    /// Makes the next request a full fetch, after the connection or the session was lost.
+    /// Makes the next request a full fetch, after the connection or the session was lost. That request names the old
+    /// session, which the leader would otherwise keep until its cache is full.
     pub fn reset(&mut self) {
         self.moved.extend(self.sent_positions.drain().map(|(key, _)| key));
         self.gone.clear();
-        self.id = 0;
         self.epoch = 0;
     }
 
@@ -146,6 +146,7 @@ impl Session {
             ErrorCode::FetchSessionIdNotFound
             | ErrorCode::InvalidFetchSessionEpoch
             | ErrorCode::FetchSessionTopicIdError => {
+                self.id = 0;
                 self.reset();
                 return SessionResponse::SessionEnded;
             }
@@ -172,11 +173,11 @@ impl Session {
                 }
             }
         }
+        self.id = response.session_id;
         if response.session_id == 0 {
             // The leader's session cache is full, so every request is a full fetch.
             self.reset();
         } else {
-            self.id = response.session_id;
             self.epoch = if self.epoch == i32::MAX { 1 } else { self.epoch + 1 };
         }
         SessionResponse::Partitions(responses)
@@ -297,5 +298,16 @@ mod tests {
         session.forget(key(1));
         assert!(session.is_empty());
         assert_eq!(named(&session.request(BrokerId(3), |key| at(key, 5))), Vec::<i32>::new());
+    }
+
+    #[test]
+    fn the_first_fetch_of_a_new_connection_closes_the_old_session() {
+        let mut session = Session::default();
+        session.touch(key(0));
+        session.request(LEADER, |key| at(key, 5));
+        handle_response(&mut session, fetch_response(&[0], 9));
+        session.reset();
+        let request = session.request(LEADER, |key| at(key, 5));
+        assert_eq!((named(&request), request.session_id, request.session_epoch), (vec![0], 9, 0));
     }
 }
