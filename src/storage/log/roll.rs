@@ -56,7 +56,7 @@ impl Log {
         self.segments[slot].seal(&self.location)?;
         if !self.has_flusher && self.flushed_offset >= self.log_end_offset {
             // The owner may never flush again.
-            self.sync_segment(slot)?;
+            self.segments[slot].sync(&self.location)?;
         } else {
             self.unsynced_indexes.push(self.segments[slot].base);
             self.request_flush(FlushKind::Background);
@@ -75,15 +75,6 @@ impl Log {
             self.assert_invariants();
         }
         Ok(())
-    }
-
-    fn sync_segment(&self, slot: usize) -> Result<(), StorageError> {
-        let mut files = Vec::with_capacity(4);
-        self.segments[slot].files_to_sync(&self.location, true, &mut files)?;
-        files
-            .iter()
-            .try_for_each(|file| file.sync())
-            .map_err(StorageError::io("sync a file of", &self.location.dir))
     }
 
     /// Takes the directory offline if another writer has continued this log in a new segment.

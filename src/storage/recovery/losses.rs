@@ -253,10 +253,7 @@ fn roll_with(
     if let Some(last) = loaded.segments.last_mut() {
         // No later recovery covers this segment.
         last.seal(location)?;
-        let mut files = Vec::new();
-        last.files_to_sync(location, true, &mut files)?;
-        let synced = files.iter().try_for_each(|file| file.sync());
-        synced.map_err(StorageError::io("sync a file of", &location.dir))?;
+        last.sync(location)?;
     }
     let path = location.file(base, Suffix::Log);
     let bytes = fill_offsets(base..end, loaded.epochs.entries(), &markers);

@@ -623,4 +623,14 @@ impl Segment {
         }
         Ok(())
     }
+
+    /// Syncs the log and its indexes.
+    pub(super) fn sync(&self, location: &LogLocation) -> Result<(), StorageError> {
+        let mut files = Vec::new();
+        self.files_to_sync(location, true, &mut files)?;
+        files
+            .iter()
+            .try_for_each(|file| file.sync())
+            .map_err(StorageError::io("sync a file of", &location.dir))
+    }
 }
