@@ -165,7 +165,7 @@ impl Partition {
     }
 }
 
-fn last_epoch(log: &Log) -> LeaderEpoch {
+pub(super) fn last_epoch(log: &Log) -> LeaderEpoch {
     log.leader_epochs().latest().unwrap_or(LeaderEpoch::UNKNOWN)
 }
 

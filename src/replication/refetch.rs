@@ -14,7 +14,7 @@ use klamm_types::{LeaderEpoch, Offset, random};
 use klamm_workers::SyncException;
 use tracing::{error, info, warn};
 
-use super::follower::{FetchPosition, FetchedData, append_to};
+use super::follower::{FetchPosition, FetchedData, append_to, last_epoch};
 use super::partition::{Partition, PartitionError};
 
 /// Dropping it deletes the second log.
@@ -80,11 +80,7 @@ impl Refetch {
     /// The position in the second log. `None` if the leader epoch has changed, which ends the attempt.
     pub(super) fn position(&self, own: FetchPosition) -> Option<FetchPosition> {
         let log = self.log.as_ref().filter(|_| own.leader_epoch == self.leader_epoch)?;
-        Some(FetchPosition {
-            fetch_offset: log.log_end_offset(),
-            last_fetched_epoch: log.leader_epochs().latest().unwrap_or(LeaderEpoch::UNKNOWN),
-            ..own
-        })
+        Some(FetchPosition { fetch_offset: log.log_end_offset(), last_fetched_epoch: last_epoch(log), ..own })
     }
 
     pub(super) fn paused_ms(&self, now_ms: i64) -> i64 {

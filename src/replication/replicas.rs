@@ -189,18 +189,18 @@ impl Partition {
         }
     }
 
-    /// The followers that can serve a consumer at `fetch_offset`, and the leader's log end offset.
-    pub fn readable_replicas(&self, fetch_offset: Offset) -> (Vec<ReadableReplica>, Offset) {
-        let locked = self.lock();
-        let end = locked.log.log_end_offset();
-        let Role::Leader(leader) = &locked.role else { return (Vec::new(), end) };
+    /// The followers that can serve a consumer at `fetch_offset`. There are none while the partition is busy, because the
+    /// fetch has other partitions to serve.
+    pub fn readable_replicas(&self, fetch_offset: Offset) -> Vec<ReadableReplica> {
+        let Some(locked) = self.lock_unless_busy() else { return Vec::new() };
+        let Role::Leader(leader) = &locked.role else { return Vec::new() };
         let replicas = leader.readable_replicas(fetch_offset);
         let replicas = replicas.map(|(node, log_end_offset, caught_up_ms)| ReadableReplica {
             node,
             log_end_offset,
             caught_up_ms,
         });
-        (replicas.collect(), end)
+        replicas.collect()
     }
 
     /// The lowest log start offset of all live replicas; `None` if one has not reported it.

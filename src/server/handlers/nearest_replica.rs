@@ -29,7 +29,7 @@ pub fn choose(core: &Core, partition: &Partition, fetch_offset: Offset, rack: &s
     if is_near(core.id.0) {
         return None;
     }
-    let (replicas, _) = partition.readable_replicas(fetch_offset);
+    let replicas = partition.readable_replicas(fetch_offset);
     best(replicas.into_iter().filter(|replica| is_near(replica.node)))
 }
 
