@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-use klamm_config::ConfigSource;
+use klamm_config::{ConfigSource, InternalTopic};
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
 use klamm_types::shipping::POSITIONS_TOPIC;
@@ -14,17 +14,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::{ConfigResource, NewTopic};
 use crate::{ClientError, Cluster, ConsumeError, Consumer, ConsumerEvent, Fetched, Mark, ReadState};
-
-/// Small segments keep the topic short, and so the start of a run. Only the first setting is required.
-const SETTINGS: [(&str, &str); 5] = [
-    ("cleanup.policy", "compact"),
-    ("segment.bytes", "1048576"),
-    ("flush.messages", "1"),
-    ("min.compaction.lag.ms", "0"),
-    ("delete.retention.ms", "86400000"),
-];
-/// That of Kafka's internal topics.
-const REPLICAS: i16 = 3;
 
 /// The last lines that a position covers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,24 +172,25 @@ pub fn evidence_of(value: &[u8]) -> Evidence {
 
 /// Creates the topic, with as many replicas as the cluster's internal topics have.
 pub async fn create_topic(cluster: &Cluster) -> Result<(), ClientError> {
-    let brokers = i16::try_from(cluster.latest().brokers.len().max(1)).unwrap_or(i16::MAX);
+    let topic = InternalTopic::Positions;
     let configs = cluster.broker_configs().await;
     let mut configured = configs.values_from(ConfigSource::StaticBrokerConfig);
-    let of_offsets = configured.find(|(key, _)| *key == "offsets.topic.replication.factor");
-    let replicas = of_offsets.and_then(|(_, value)| value.parse().ok()).unwrap_or(REPLICAS).min(brokers);
+    let of_offsets = configured.find(|(key, _)| Some(*key) == topic.replication_key());
+    let of_offsets = of_offsets.and_then(|(_, value)| value.parse().ok());
+    let replicas = topic.replicas(of_offsets, cluster.broker_count().await);
     let by_default = configs.value("default.replication.factor").and_then(|value| value.parse::<i16>().ok());
-    let new_topic = |settings: &[(&str, &str)], replication_factor| NewTopic {
+    let new_topic = |configs, replication_factor| NewTopic {
         name: POSITIONS_TOPIC.to_owned(),
         partitions: Some(1),
         replication_factor,
-        configs: settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect(),
+        configs,
         ..NewTopic::default()
     };
     let replicas = Some(replicas).filter(|replicas| by_default.is_none_or(|default| default < *replicas));
-    match cluster.create_topic(new_topic(&SETTINGS, replicas), false).await {
+    match cluster.create_topic(new_topic(topic.fixed_settings(), replicas), false).await {
         // Managed clusters restrict most settings.
         Err(error) if error.code().is_some_and(is_restriction) => {
-            cluster.create_topic(new_topic(&SETTINGS[..1], None), false).await?;
+            cluster.create_topic(new_topic(topic.required_settings(), None), false).await?;
         }
         created => created?,
     }

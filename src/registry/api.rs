@@ -9,6 +9,7 @@ use hyper::body::Incoming;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Response, StatusCode};
 use klamm_client::Cluster;
+use klamm_config::SCHEMA_RECORD_BYTES_MAX;
 use klamm_net::http::server::{BodyError, BodyReader, Handler, HttpLimits, HttpPeer, HttpServer};
 use klamm_net::http::{HttpRequest, Url};
 use klamm_net::tls::{TlsClient, TlsServer};
@@ -21,7 +22,6 @@ use tokio::sync::Mutex;
 use super::auth::{CachingAuthenticator, Credentials};
 use super::election::{Election, Leader};
 use super::log::Log;
-use super::topic::RECORD_BYTES_MAX;
 use super::{RegistryError, WriteFailure};
 
 /// Far above any schema that fits into a record.
@@ -190,7 +190,7 @@ impl Api {
                 let remedy = suggest!(
                     "configs set topic:{} max.message.bytes={} -b HOST:PORT",
                     topic,
-                    RECORD_BYTES_MAX
+                    SCHEMA_RECORD_BYTES_MAX
                 );
                 ApiError::new(
                     42209,

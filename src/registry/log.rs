@@ -8,6 +8,7 @@ use klamm_client::{
     AppendError, Cluster, ConsumerEvent, Delivery, DeliveryCause, NewRecord, Producer, ProducerOptions,
     ReadState, TopicHandle,
 };
+use klamm_config::SCHEMA_RECORD_BYTES_MAX;
 use klamm_protocol::ErrorCode;
 use klamm_schemas::registry::{Key, Record, State};
 use parking_lot::{RwLock, RwLockReadGuard};
@@ -52,7 +53,7 @@ impl Log {
         let unreadable = |why: String| RegistryError::Unreadable { topic: topic.to_owned(), why };
         let options = ProducerOptions {
             create_topics: false,
-            request_bytes_max: topic::RECORD_BYTES_MAX,
+            request_bytes_max: SCHEMA_RECORD_BYTES_MAX,
             delivery_timeout: DELIVERY_TIMEOUT,
             ..ProducerOptions::default()
         };

@@ -2,16 +2,11 @@
 
 use klamm_client::admin::{ConfigResource, NewTopic};
 use klamm_client::{Assignment, Cluster, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, Topics};
-use klamm_config::CLEANUP_POLICY;
+use klamm_config::{CLEANUP_POLICY, InternalTopic};
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition, Uuid, suggest};
 
 use super::{RegistryError, WriteFailure};
-
-/// Confluent's default. A smaller cluster gets one replica per broker.
-const REPLICAS: usize = 3;
-/// Above the limit of a schema, because its stored text may be longer than the one that was sent.
-pub(super) const RECORD_BYTES_MAX: usize = 8 << 20;
 
 pub(super) fn partition(topic: &str) -> Result<TopicPartition, RegistryError> {
     let name = TopicName::new(topic)
@@ -69,7 +64,7 @@ pub(super) async fn prepare(cluster: &Cluster, topic: &str) -> Result<(), Regist
             Err(RegistryError::Partitions { topic: topic.to_owned(), count: found.partitions.len() })
         }
         Some(_) => check_policy(cluster, topic).await,
-        None => create(cluster, topic, found.brokers.len()).await,
+        None => create(cluster, topic).await,
     }
 }
 
@@ -91,15 +86,12 @@ async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryErro
     }
 }
 
-async fn create(cluster: &Cluster, topic: &str, brokers: usize) -> Result<(), RegistryError> {
+async fn create(cluster: &Cluster, topic: &str) -> Result<(), RegistryError> {
     let new = NewTopic {
         name: topic.to_owned(),
         partitions: Some(1),
-        replication_factor: i16::try_from(brokers.clamp(1, REPLICAS)).ok(),
-        configs: vec![
-            (CLEANUP_POLICY.to_owned(), "compact".to_owned()),
-            ("max.message.bytes".to_owned(), RECORD_BYTES_MAX.to_string()),
-        ],
+        replication_factor: Some(InternalTopic::Schemas.replicas(None, cluster.broker_count().await)),
+        configs: InternalTopic::Schemas.fixed_settings(),
         ..NewTopic::default()
     };
     // If it exists, another process was faster.

@@ -2,6 +2,7 @@
 //! whether a node can be replaced.
 
 mod connect;
+mod internal_topics;
 mod outages;
 mod replace;
 mod report;
@@ -24,7 +25,8 @@ use self::report::Report;
 ///
 /// The steps are those of a client: name resolution, TCP connection, TLS handshake and SASL authentication, then a
 /// connection to each broker's advertised address. Exit 4 if a step fails; its line gives the reason, and the next line
-/// a remedy. A fenced broker or an offline partition gets a warning, which does not change the exit code.
+/// a remedy. A fenced broker, an offline partition, or an internal topic that can lose its state gets a warning, which
+/// does not change the exit code.
 ///
 /// With --replace, it lists every obstacle to stopping a node now and starting klamm on its directories: in its
 /// settings, key stores and logs, and in the running cluster. Run it on the node's machine, as the broker's user and with
@@ -115,7 +117,16 @@ pub fn run(
             resources::group(&home.connection, group, &reached, &options, &mut report).await?;
         }
         match &all {
-            Ok(all) => outages::warnings(&home.connection, all).await.iter().for_each(|it| report.warn(it)),
+            Ok(all) => {
+                let mut warnings = outages::warnings(&home.connection, all).await;
+                let address = home.connection.peer().parse()?;
+                match internal_topics::warnings(address, reached.keys().next().copied(), all, &options).await
+                {
+                    Ok(more) => warnings.extend(more),
+                    Err(error) => warnings.push(format!("cannot check the internal topics: {error}")),
+                }
+                warnings.iter().for_each(|warning| report.warn(warning));
+            }
             Err(error) => report.warn(&format!("cannot list the topics: {error}")),
         }
         Ok(report.exit())

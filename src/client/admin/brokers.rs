@@ -43,6 +43,12 @@ pub enum UpgradeType {
 }
 
 impl Cluster {
+    /// Includes those that are down, if the cluster tells of them.
+    pub async fn broker_count(&self) -> usize {
+        let registered = self.describe_cluster().await.map_or(0, |response| response.brokers.len());
+        registered.max(self.latest().brokers.len())
+    }
+
     /// Returns the cluster id and the brokers by id, including those that are down. Clusters before Kafka 2.8 have no
     /// DescribeCluster, so their live brokers are taken from the metadata. Retries failed requests.
     pub async fn registered_brokers(&self) -> Result<(String, BTreeMap<i32, RegisteredBroker>), ClientError> {

@@ -8,11 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_metadata::Image;
-use klamm_protocol::messages::create_topics_request::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
 use klamm_protocol::messages::create_topics_response::CreatableTopicResult;
-use klamm_protocol::{ErrorCode, Str};
 use klamm_server::Core;
 use klamm_types::{TopicName, plural, suggest};
 use thiserror::Error;
@@ -153,17 +151,11 @@ fn exists(
 }
 
 fn creatable(core: &Core, topic: &BootstrapTopic) -> CreatableTopic {
-    let (partitions, replicas) = core.config().new_topic_size();
-    let setting = |(name, value): (&String, &String)| CreatableTopicConfig {
-        name: name.as_str().into(),
-        value: Some(Str::from(value.as_str())),
-        ..CreatableTopicConfig::default()
-    };
+    let settings = Vec::from_iter(topic.settings.iter().map(|(key, value)| (key.as_str(), value.as_str())));
+    let default = core.new_topic(topic.name.as_str(), &settings);
     CreatableTopic {
-        name: topic.name.as_str().into(),
-        num_partitions: topic.partitions.unwrap_or(partitions),
-        replication_factor: topic.replicas.unwrap_or(replicas),
-        configs: topic.settings.iter().map(setting).collect(),
-        ..CreatableTopic::default()
+        num_partitions: topic.partitions.unwrap_or(default.num_partitions),
+        replication_factor: topic.replicas.unwrap_or(default.replication_factor),
+        ..default
     }
 }

@@ -10,6 +10,7 @@ use klamm_client::{Channel, ClientError, Cluster, Coordinator};
 use klamm_protocol::frame::{self, RequestHeader};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
+use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_configs_request::DescribeConfigsRequest;
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
@@ -99,6 +100,7 @@ impl Gateway {
         match ApiKey::from_key(incoming.header.api_key) {
             Some(ApiKey::ApiVersions) => self.to_any(incoming, |_: &ApiVersionsRequest| true).await,
             Some(ApiKey::Metadata) => self.metadata(incoming).await,
+            Some(ApiKey::DescribeCluster) => self.to_any(incoming, |_: &DescribeClusterRequest| true).await,
             Some(ApiKey::InitProducerId) => {
                 self.to_any(incoming, |request: &InitProducerIdRequest| request.transactional_id.is_none())
                     .await

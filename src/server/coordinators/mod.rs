@@ -32,7 +32,6 @@ use parking_lot::RwLock;
 pub use shard::{Effects, Shard, ShardContext, ShardRequest, Step};
 pub use slot::{Slot, code_of as code_for_clients};
 use tokio::sync::Notify;
-pub use topics::MIN_IN_SYNC;
 use tracing::info;
 
 use crate::core::Core;

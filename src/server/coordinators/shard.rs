@@ -7,7 +7,6 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_coordinator::{Client, LogError, Now, Token, TopicChanges};
 use klamm_metadata::Image;
-use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::Slot;
@@ -28,9 +27,6 @@ pub trait Shard: Default + Send + Sized + 'static {
     type SideEffect: Send + 'static;
     /// The other parts of the broker that its steps and side effects use.
     type Services: Send + Sync + 'static;
-
-    /// The topic to create. `replicas` is the replication factor to use if none is configured.
-    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic;
 
     /// Applies the complete batches in `bytes` from offset `from` on. Returns the offset after the last one.
     fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError>;

@@ -1,28 +1,20 @@
 //! Creates a coordinator's internal topic, with Kafka's settings, when the first request needs it.
 
-use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
 use tracing::{info, warn};
 
 use super::{Coordinators, Shard};
-
-/// The default replication factor, if the cluster has enough brokers.
-const REPLICAS: usize = 3;
-/// The default `min.insync.replicas`, if the topic has enough replicas.
-pub const MIN_IN_SYNC: i32 = 2;
 
 impl<S: Shard> Coordinators<S> {
     /// Creates the internal topic if it is missing, and starts the shards that this broker leads. After a failure the
     /// topic is still missing from the image, and the client is told to retry.
     pub async fn ensure_topic(&self) {
         let core = &self.core;
-        let image = core.image();
-        if image.topic(S::TOPIC).is_some() {
+        if core.image().topic(S::TOPIC).is_some() {
             return;
         }
-        // Fenced brokers count too: the topic outlives their downtime.
-        let replicas = i16::try_from(image.brokers().len().clamp(1, REPLICAS)).unwrap_or(1);
-        let topic = CreatableTopic { name: Str::from_static(S::TOPIC), ..S::topic(&core.config(), replicas) };
+        let topic = core.new_topic(S::TOPIC, &[]);
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
         let response = core.controller.create_topics(request).await;
         for result in &response.topics {

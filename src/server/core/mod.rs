@@ -3,7 +3,9 @@
 
 pub(crate) mod acknowledgement;
 mod failures;
+mod new_topics;
 pub(crate) mod remote;
+pub(crate) mod suggestions;
 pub(crate) mod validation;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,12 +6,10 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_coordinator::{LogError, Request, Response, StateReport, StateTask, StepContext, replay};
 use klamm_metadata::authorization::named;
-use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_types::{OFFSETS_TOPIC, Offset, random, task};
 
 use super::share_state_changes;
 use crate::coordinators::{Coordinators, Effects, Shard, ShardContext, ShardRequest, Slot, Step, codec_of};
-use crate::inter_broker::internal_producer::setting;
 use crate::share::Persister;
 
 pub type GroupCoordinator = Coordinators<klamm_coordinator::Shard>;
@@ -25,19 +23,6 @@ impl Shard for klamm_coordinator::Shard {
     type Event = StateReport;
     type SideEffect = StateTask;
     type Services = Persister;
-
-    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
-        CreatableTopic {
-            num_partitions: config.groups.offsets_topic_partitions,
-            replication_factor: config.offsets_topic_replication_factor.unwrap_or(replicas),
-            configs: vec![
-                setting("compression.type", "producer"),
-                setting("cleanup.policy", "compact"),
-                setting("segment.bytes", &config.groups.offsets_topic_segment_bytes),
-            ],
-            ..CreatableTopic::default()
-        }
-    }
 
     fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
         replay(self, bytes, from)

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use klamm_protocol::messages::create_topics_request::{CreatableTopic, CreateTopicsRequest};
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
 use klamm_types::TopicName;
 use tracing::{info, warn};
 
@@ -13,14 +13,7 @@ use crate::request::call::Call;
 /// Creates topics with the broker's defaults. A topic that could not be created is still missing from the image, which
 /// the response then reports.
 pub async fn create_automatically(core: &Arc<Core>, call: &Call, names: Vec<TopicName>) {
-    let (num_partitions, replication_factor) = core.config().new_topic_size();
-    let topic = |name: TopicName| CreatableTopic {
-        name: Str::from(name.as_str()),
-        num_partitions,
-        replication_factor,
-        ..CreatableTopic::default()
-    };
-    let topics = names.into_iter().map(topic).collect();
+    let topics = names.iter().map(|name| core.new_topic(name.as_str(), &[])).collect();
     let request = CreateTopicsRequest { topics, ..CreateTopicsRequest::default() };
     let response = call.controller(&core.controller).create_topics(request).await;
     for result in &response.topics {

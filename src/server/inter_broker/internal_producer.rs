@@ -3,9 +3,7 @@
 use std::collections::HashMap;
 
 use bytes::Bytes;
-use klamm_protocol::messages::create_topics_request::{
-    CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
-};
+use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
 use klamm_protocol::messages::produce_response::ProduceResponse;
 use klamm_protocol::{ApiError, ErrorCode, Records, Str};
@@ -58,14 +56,7 @@ async fn write_here(core: &Core, topic: &str, index: i32, mut records: Bytes) ->
 
 /// Creates a topic with these settings and the broker's defaults. An existing topic is not an error.
 pub async fn ensure_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -> Result<(), ErrorCode> {
-    let (num_partitions, replication_factor) = core.config().new_topic_size();
-    let topic = CreatableTopic {
-        name: topic.into(),
-        configs: settings.iter().map(|(name, value)| setting(name, value)).collect(),
-        num_partitions,
-        replication_factor,
-        ..CreatableTopic::default()
-    };
+    let topic = core.new_topic(topic, settings);
     let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
     let response = core.controller.create_topics(request).await;
     let codes = response.topics.iter().map(|topic| ErrorCode::from_wire(topic.error_code));
@@ -75,15 +66,6 @@ pub async fn ensure_topic(core: &Core, topic: &str, settings: &[(&str, &str)]) -
             core.metadata_applied().await;
             Ok(())
         }
-    }
-}
-
-/// One configuration entry of a new topic.
-pub fn setting(name: &str, value: &(impl ToString + ?Sized)) -> CreatableTopicConfig {
-    CreatableTopicConfig {
-        name: name.into(),
-        value: Some(Str::from(value.to_string())),
-        ..CreatableTopicConfig::default()
     }
 }
 

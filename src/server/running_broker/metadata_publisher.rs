@@ -11,9 +11,10 @@ use klamm_security::quotas::AddressRates;
 use tokio::task::spawn_blocking;
 use tracing::{error, warn};
 
-use super::promises::PromiseWarnings;
+use super::{internal_topics, promises};
 use crate::access::connection_limits;
 use crate::broker::Broker;
+use crate::core::Core;
 use crate::tasks::fetcher_sources::BrokerFetcherContext;
 
 /// Applies dynamic configuration first, then partitions, then coordinators. When the broker begins to stop, it finishes
@@ -23,7 +24,7 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
     let fetchers = Fetchers::new(Arc::new(BrokerFetcherContext(Arc::clone(&broker.core))));
     let mut previous: Option<Arc<Image>> = None;
     let mut reported = BTreeSet::new();
-    let mut promise_warnings = PromiseWarnings::default();
+    let mut warnings = BTreeSet::new();
     loop {
         let image = Arc::clone(&changes.borrow_and_update());
         // An idle cluster has a new image for every no-op record.
@@ -70,7 +71,7 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
         if let Err(error) = applied.await {
             error!("cannot apply the metadata: {error}");
         }
-        promise_warnings.follow(&broker.core, &published);
+        log_new_warnings(&broker.core, &published, &mut warnings);
         fetchers.follow(&broker.core.partitions.take_changed());
         tokio::select! {
             changed = changes.changed() => if changed.is_err() { break },
@@ -78,6 +79,14 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
         }
     }
     fetchers.close().await;
+}
+
+/// Logs each warning when it begins to apply.
+fn log_new_warnings(core: &Core, image: &Image, logged: &mut BTreeSet<String>) {
+    let mut current = promises::warnings(core, &core.config(), image);
+    current.extend(internal_topics::warnings(core, image));
+    current.difference(logged).for_each(|warning| warn!("{warning}"));
+    *logged = current;
 }
 
 /// Warns once about each key, however many topics or groups set it.

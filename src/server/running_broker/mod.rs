@@ -3,6 +3,7 @@
 
 mod absent_directory;
 mod assemble;
+mod internal_topics;
 mod maintenance;
 mod metadata_publisher;
 mod promises;

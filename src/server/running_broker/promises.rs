@@ -1,27 +1,14 @@
-//! Logs the promises to keep records that a broker takes over from its cluster, and the brokers that cannot keep them.
+//! Warns of the promises to keep records that a broker takes over from its cluster, and the brokers that cannot keep them.
 
 use std::collections::BTreeSet;
 
 use klamm_config::{BrokerConfig, Hold};
 use klamm_metadata::Image;
 use klamm_types::suggest;
-use tracing::warn;
 
 use crate::core::Core;
 
-/// The warnings that apply. Each is logged when it begins to.
-#[derive(Default)]
-pub(super) struct PromiseWarnings(BTreeSet<String>);
-
-impl PromiseWarnings {
-    pub(super) fn follow(&mut self, core: &Core, image: &Image) {
-        let current = warnings(core, &core.config(), image);
-        current.difference(&self.0).for_each(|warning| warn!("{warning}"));
-        self.0 = current;
-    }
-}
-
-fn warnings(core: &Core, config: &BrokerConfig, image: &Image) -> BTreeSet<String> {
+pub(super) fn warnings(core: &Core, config: &BrokerConfig, image: &Image) -> BTreeSet<String> {
     let promises = image.promises();
     let is_held = promises.hold() == Hold::Held;
     let mut warnings = BTreeSet::new();

@@ -9,17 +9,14 @@ use klamm_config::BrokerConfig;
 use klamm_coordinator::LogError;
 use klamm_coordinator::share::state::{self, Request, Response, StepContext, batches_of, replay};
 use klamm_metadata::authorization::named;
-use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_replication::PartitionError;
 use klamm_storage::Log;
 use klamm_types::{Offset, SHARE_STATE_TOPIC};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use crate::coordinators::{
-    Coordinators, Effects, MIN_IN_SYNC, PendingOutcome, Shard, ShardContext, ShardRequest, Slot, Step,
-    codec_of,
+    Coordinators, Effects, PendingOutcome, Shard, ShardContext, ShardRequest, Slot, Step, codec_of,
 };
-use crate::inter_broker::internal_producer::setting;
 
 pub type ShareCoordinator = Coordinators<state::Shard>;
 
@@ -70,27 +67,6 @@ impl Shard for state::Shard {
     type Event = SnapshotAll;
     type SideEffect = Prune;
     type Services = ();
-
-    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
-        let settings = &config.groups.share.coordinator;
-        let replicas = settings.topic_replication_factor.unwrap_or(replicas);
-        let min_isr = settings.topic_min_isr.unwrap_or_else(|| MIN_IN_SYNC.min(replicas.into()));
-        CreatableTopic {
-            num_partitions: settings.topic_partitions,
-            replication_factor: replicas,
-            configs: vec![
-                setting("compression.type", "producer"),
-                // Updates share one key and none supersedes another: only the coordinator knows what can be deleted.
-                setting("cleanup.policy", "delete"),
-                setting("retention.ms", &-1),
-                // Kafka leaves this at the broker's default, which can delete state that is in use.
-                setting("retention.bytes", &-1),
-                setting("min.insync.replicas", &min_isr),
-                setting("segment.bytes", &settings.topic_segment_bytes),
-            ],
-            ..CreatableTopic::default()
-        }
-    }
 
     fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
         replay(self, bytes, from)

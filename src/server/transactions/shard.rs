@@ -10,17 +10,13 @@ use klamm_coordinator::transactions::{
 };
 use klamm_metadata::authorization::named;
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_types::shipping::is_shipper;
 use klamm_types::{Offset, TRANSACTION_STATE_TOPIC, task};
 
 use super::marker_sender::MarkerSender;
 use super::producer_ids::ProducerIds;
-use crate::coordinators::{
-    Coordinators, Effects, MIN_IN_SYNC, Shard, ShardContext, ShardRequest, Slot, Step,
-};
+use crate::coordinators::{Coordinators, Effects, Shard, ShardContext, ShardRequest, Slot, Step};
 use crate::groups::GroupCoordinator;
-use crate::inter_broker::internal_producer::setting;
 
 pub type TransactionCoordinator = Coordinators<transactions::Shard>;
 
@@ -54,24 +50,6 @@ impl Shard for transactions::Shard {
     type Event = Vec<MarkerResponse>;
     type SideEffect = SideEffect;
     type Services = TransactionServices;
-
-    fn topic(config: &BrokerConfig, replicas: i16) -> CreatableTopic {
-        let settings = &config.transactions;
-        let replicas = settings.topic_replication_factor.unwrap_or(replicas);
-        let min_isr = settings.topic_min_isr.unwrap_or_else(|| MIN_IN_SYNC.min(replicas.into()));
-        CreatableTopic {
-            num_partitions: settings.topic_partitions,
-            replication_factor: replicas,
-            configs: vec![
-                setting("compression.type", "uncompressed"),
-                setting("cleanup.policy", "compact"),
-                setting("min.insync.replicas", &min_isr),
-                setting("segment.bytes", &settings.topic_segment_bytes),
-                setting("unclean.leader.election.enable", &false),
-            ],
-            ..CreatableTopic::default()
-        }
-    }
 
     fn replay(&mut self, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
         replay(self, bytes, from)

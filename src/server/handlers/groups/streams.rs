@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use klamm_config::InternalTopic;
 use klamm_coordinator::{MISSING_INTERNAL_TOPICS, Request, Response, summarize};
 use klamm_metadata::Authorization;
 use klamm_net::Reply;
@@ -99,10 +100,19 @@ fn check_topics(
         let internal = it.repartition_source_topics.iter().chain(&it.state_changelog_topics);
         it.source_topics.iter().chain(&it.repartition_sink_topics).chain(internal.map(|topic| &topic.name))
     });
+    let is_created = |name: &str| {
+        let subtopologies = request.topology.iter().flat_map(|topology| &topology.subtopologies);
+        let mut created = subtopologies
+            .flat_map(|it| it.repartition_source_topics.iter().chain(&it.state_changelog_topics));
+        created.any(|topic| topic.name == name)
+    };
     let names: BTreeSet<&Str> = names.collect();
     for name in &names {
         let why = match TopicName::new(name) {
             Ok(name) if name.is_internal() => format!("a topology must not use the internal topic {name}"),
+            Ok(name) if InternalTopic::named(name.as_str()).is_some() && is_created(name.as_str()) => {
+                format!("a topology must not keep its state in the internal topic {name}")
+            }
             Ok(_) => continue,
             Err(error) => error.to_string(),
         };

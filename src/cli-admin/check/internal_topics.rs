@@ -1,0 +1,44 @@
+//! Finds internal topics that can lose their state. Clients work until they do, so that is no failed step.
+
+use klamm_client::admin::ConfigResource;
+use klamm_client::{Address, Bootstrap, ClientError, ClientOptions, Cluster, ClusterMetadata};
+use klamm_config::{InternalTopic, InternalTopicState, RETENTION_KEYS};
+use klamm_types::BrokerId;
+
+/// `metadata` has all topics, and `broker` is reachable. Settings that the user may not describe are not checked.
+pub(super) async fn warnings(
+    address: Address,
+    broker: Option<BrokerId>,
+    metadata: &ClusterMetadata,
+    options: &ClientOptions,
+) -> Result<Vec<String>, ClientError> {
+    let existing = Vec::from_iter(metadata.topics.values().filter_map(|topic| {
+        let internal = InternalTopic::named(&topic.name)?;
+        Some((internal, topic.partitions.iter().map(|partition| partition.replicas.len()).min()?))
+    }));
+    let mut warnings = Vec::new();
+    if existing.is_empty() {
+        return Ok(warnings);
+    }
+    let cluster = Cluster::connect(Bootstrap::Addresses(vec![address]), options.clone()).await?;
+    let brokers = cluster.broker_count().await;
+    let of_broker = match broker {
+        Some(id) => cluster.configs_of(broker, ConfigResource::broker(id)).await.ok(),
+        None => None,
+    };
+    for (internal, replicas) in existing {
+        let resource = ConfigResource::topic(internal.name()).only(&RETENTION_KEYS);
+        let settings = cluster.describe_configs(None, &[resource]).await?.pop().unwrap_or_default();
+        let is_limit = |key| settings.value(key).is_some_and(|value| !value.starts_with('-'));
+        let configured = of_broker.as_ref().and_then(|configs| configs.value(internal.replication_key()?));
+        let state = InternalTopicState {
+            policy: settings.cleanup_policy(),
+            has_retention: is_limit("retention.ms") || is_limit("retention.bytes"),
+            replicas,
+            configured_replicas: configured.and_then(|value| value.parse().ok()),
+            brokers,
+        };
+        warnings.extend(internal.warnings(&state, &options.target_flags));
+    }
+    Ok(warnings)
+}
