@@ -50,6 +50,7 @@ pub mod transaction_versions;
 pub use address::Bootstrap;
 pub use admin::{ShareOffset, ShareOffsets};
 pub use assignor::Assignor;
+pub use cluster::identity::check_broker;
 pub use cluster::{Channel, Cluster};
 pub use config::{
     Acks, ClientConfig, ConfigError, ConsumerOptions, GroupOptions, GroupProtocol, IsolationLevel,

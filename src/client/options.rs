@@ -43,6 +43,8 @@ pub struct ClientOptions {
     pub metadata_age_max: Duration,
     /// `connections.max.idle.ms`: a connection that has been idle for longer is replaced before its next use.
     pub idle_max: Duration,
+    /// `metadata.cluster.check.enable`: whether a broker is told which cluster and node the client expects.
+    pub checks_nodes: bool,
     /// Set by [`crate::ClientConfig::secure`].
     pub tls: Option<Arc<TlsClient>>,
     /// How a suggested command reaches this cluster.
@@ -69,6 +71,7 @@ impl Default for ClientOptions {
             metadata_age_max: Duration::from_secs(300),
             // Azure drops a connection in silence after four minutes.
             idle_max: Duration::from_secs(180),
+            checks_nodes: true,
             tls: None,
             target_flags: TargetFlags::of_process(),
             clock: SystemClock::new(),
@@ -116,6 +119,7 @@ impl ClientOptions {
             receive_bytes_max: self.receive_bytes_max,
             tls: self.tls.clone(),
             login: self.login.clone(),
+            expected: None,
             traffic: None,
             clock: Arc::clone(&self.clock),
         }

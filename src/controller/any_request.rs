@@ -4,10 +4,10 @@ use std::any::Any;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_protocol::{AnyMessage, ApiError, ApiKey, DecodeError, Request};
+use klamm_net::outgoing::{Connection, ConnectionError};
+use klamm_protocol::{AnyMessage, ApiError, ApiKey, Request};
 
 use super::decision::{Context, Decision, DecisionResponse};
-use super::envelope::decode_response;
 
 type Decide = dyn Fn(&mut Context<'_>) -> Decision<AnyResponse> + Send + Sync;
 
@@ -17,7 +17,7 @@ pub(super) struct AnyRequest {
     /// Handles the request on this node.
     pub(super) decide: Arc<Decide>,
     /// Decodes another node's response frame in the given version.
-    pub(super) read: fn(Bytes, i16) -> Result<AnyResponse, DecodeError>,
+    pub(super) read: fn(&Connection, Bytes, i16) -> Result<AnyResponse, ConnectionError>,
 }
 
 impl AnyRequest {
@@ -33,7 +33,9 @@ impl AnyRequest {
                 let Decision { records, response } = decide(context, &request);
                 Decision { records, response: AnyResponse(Box::new(response)) }
             }),
-            read: |frame, version| Ok(AnyResponse(Box::new(decode_response::<R>(frame, version)?))),
+            read: |connection, frame, version| {
+                Ok(AnyResponse(Box::new(connection.decode::<R>(frame, version)?)))
+            },
         }
     }
 }

@@ -6,12 +6,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_metadata::Origin;
-use klamm_protocol::frame::{ResponseHeader, SIZE_PREFIX, encode_any_request, join};
+use klamm_protocol::frame::{SIZE_PREFIX, encode_any_request, join};
 use klamm_protocol::messages::default_principal::DefaultPrincipal;
 use klamm_protocol::messages::envelope_request::EnvelopeRequest;
-use klamm_protocol::{
-    AnyMessage, ApiKey, DecodeError, Decoder, EncodeError, ErrorCode, Message, Request, Str, encode_to_bytes,
-};
+use klamm_protocol::{AnyMessage, ApiKey, Decoder, EncodeError, ErrorCode, Message, Str, encode_to_bytes};
 use klamm_security::Principal;
 
 /// A serialized principal starts with its version.
@@ -52,13 +50,6 @@ pub(super) fn wrap_in_envelope(
         client_host_address: address,
         ..EnvelopeRequest::default()
     })
-}
-
-/// Decodes a response frame, including its header.
-pub(super) fn decode_response<R: Request>(response: Bytes, version: i16) -> Result<R::Response, DecodeError> {
-    let mut decoder = Decoder::new(response);
-    ResponseHeader::decode(&mut decoder, R::KEY, version)?;
-    R::Response::decode(&mut decoder, version)
 }
 
 /// The principal and address of the client whose request is in the envelope. Fails with

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
-use klamm_protocol::{AnyMessage, ApiKey, DecodeError, ErrorCode, Request};
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, ExpectedNode};
+use klamm_protocol::{AnyMessage, ApiKey, ErrorCode, Request};
 use klamm_security::Principal;
 use klamm_types::{Boxed, Clock};
 use tokio::sync::oneshot;
@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use super::Controller;
 use super::any_request::{AnyRequest, AnyResponse};
 use super::decision::{Context, Decision, DecisionResponse, RequiredAcl, on_behalf_of};
-use super::envelope::{Client, decode_response, wrap_in_envelope};
+use super::envelope::{Client, wrap_in_envelope};
 use super::job::Pending;
 use super::own_keys::{KeyCheck, SetsTopicKeys};
 use super::quorum::Endpoint;
@@ -30,7 +30,13 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 
-type Slot = Arc<tokio::sync::Mutex<Option<(Endpoint, Connection)>>>;
+type Slot = Arc<tokio::sync::Mutex<Option<(Destination, Connection)>>>;
+
+#[derive(Clone, PartialEq)]
+struct Destination {
+    node: ExpectedNode,
+    address: Address,
+}
 
 /// The connections to the active controller: one for each API that this node calls, where all clients' requests count as
 /// Envelope. Apache Kafka handles a connection's requests one at a time, so a slow one would hold up the heartbeats.
@@ -61,7 +67,7 @@ impl Channel {
         &self.options.clock
     }
 
-    async fn connection(&self, to: &Endpoint, api: ApiKey) -> Result<Connection, ConnectionError> {
+    async fn connection(&self, to: &Destination, api: ApiKey) -> Result<Connection, ConnectionError> {
         let slot = Arc::clone(self.connections.lock().entry(api).or_default());
         let mut known = slot.lock().await;
         if let Some((location, connection)) = &*known
@@ -70,8 +76,7 @@ impl Channel {
         {
             return Ok(connection.clone());
         }
-        let address = Address::Tcp { host: to.host.clone(), port: to.port };
-        let connection = Connection::connect(&address, &self.options).await?;
+        let connection = Connection::connect(&to.address, &self.options.expecting(to.node.clone())).await?;
         *known = Some((to.clone(), connection.clone()));
         Ok(connection)
     }
@@ -80,11 +85,11 @@ impl Channel {
     /// in the negotiated version.
     async fn call<A>(
         &self,
-        to: &Endpoint,
+        to: &Destination,
         client: Option<&Client>,
         api: ApiKey,
         request: &(dyn AnyMessage + Sync),
-        read: fn(Bytes, i16) -> Result<A, DecodeError>,
+        read: fn(&Connection, Bytes, i16) -> Result<A, ConnectionError>,
     ) -> Result<A, ConnectionError> {
         let connection = self.connection(to, if client.is_some() { ApiKey::Envelope } else { api }).await?;
         let peer = connection.peer().into();
@@ -102,7 +107,7 @@ impl Channel {
                 }
             }
         };
-        read(frame, version).map_err(|source| ConnectionError::Decode { peer, api, version, source })
+        read(&connection, frame, version)
     }
 }
 
@@ -272,9 +277,8 @@ impl Controller {
     pub async fn pass_on<R: Request + Sync>(&self, request: &R) -> Option<R::Response> {
         let mut changes = self.leader();
         let leader = changes.borrow_and_update().clone();
-        let endpoint = leader.endpoint.filter(|_| self.forwards && leader.id != Some(self.node_id))?;
-        let call =
-            self.channel.call(&endpoint, self.client.as_deref(), R::KEY, request, decode_response::<R>);
+        let to = self.destination(&leader)?;
+        let call = self.channel.call(&to, self.client.as_deref(), R::KEY, request, Connection::decode::<R>);
         tokio::select! {
             response = call => response.ok(),
             _ = changes.wait_for(|known| known.epoch != leader.epoch) => None,
@@ -294,14 +298,20 @@ impl Controller {
         if leader.is_active {
             return self.decide_here(request).await.ok_or_else(unavailable);
         }
-        match &leader.endpoint {
-            Some(endpoint) if self.forwards && leader.id != Some(self.node_id) => {
-                self.channel
-                    .call(endpoint, self.client.as_deref(), request.key, &*request.message, request.read)
-                    .await
-            }
-            _ => Err(unavailable()),
-        }
+        let to = self.destination(leader).ok_or_else(unavailable)?;
+        self.channel.call(&to, self.client.as_deref(), request.key, &*request.message, request.read).await
+    }
+
+    /// `None` unless requests are forwarded to `leader`.
+    fn destination(&self, leader: &Leader) -> Option<Destination> {
+        let id = leader.id.filter(|id| self.forwards && *id != self.node_id)?;
+        let Endpoint { host, port, .. } = leader.endpoint.clone()?;
+        Some(Destination { node: self.expected_node(id), address: Address::Tcp { host, port } })
+    }
+
+    /// The node of this cluster with that ID.
+    pub fn expected_node(&self, id: i32) -> ExpectedNode {
+        ExpectedNode::new(&self.cluster_id, id)
     }
 }
 
@@ -321,7 +331,8 @@ mod tests {
             noted.lock().push(request.connection);
             request.respond_api_versions()
         });
-        let to = Endpoint { name: String::new(), host: "127.0.0.1".to_owned(), port: address.await.port() };
+        let address = address.await.to_string().parse().unwrap();
+        let to = Destination { node: ExpectedNode::new("cluster", 2), address };
         let channel = Channel::new(1, SystemClock::new(), ConnectionOptions::default());
         let mut used = Vec::new();
         for api in

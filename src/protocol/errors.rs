@@ -185,6 +185,26 @@ impl ErrorCode {
         self.row().1
     }
 
+    /// Whether a node denies the role that the request assumes. Then either some metadata is stale, or the request has
+    /// reached another node or cluster.
+    pub fn is_role_error(self) -> bool {
+        matches!(
+            self,
+            Self::NotLeaderOrFollower
+                | Self::NotCoordinator
+                | Self::NotController
+                | Self::ReplicaNotAvailable
+                | Self::FencedLeaderEpoch
+                | Self::UnknownLeaderEpoch
+                | Self::UnknownTopicId
+                | Self::UnknownTopicOrPartition
+                | Self::InvalidVoterKey
+                | Self::InconsistentClusterId
+                | Self::StaleBrokerEpoch
+                | Self::BrokerIdNotRegistered
+        )
+    }
+
     /// Whether a client may send the same request again.
     pub fn is_retriable(self) -> bool {
         self.row().2

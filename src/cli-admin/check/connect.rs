@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use klamm_client::{
-    Address, BrokerMetadata, ClientOptions, ClusterMetadata, Connection, ConnectionCheck, FailedStep,
-    ReachedBroker, Step,
+    Address, BrokerMetadata, ClientOptions, ClusterMetadata, Connection, ConnectionCheck, ConnectionError,
+    FailedStep, ReachedBroker, Step, check_broker,
 };
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_types::BrokerId;
@@ -69,10 +69,18 @@ pub(super) async fn check_brokers(
         let end = ends.remove(id).flatten().map(|approach| approach.end);
         let other =
             end.as_ref().map(|end| end.as_ref().map(|arrival| arrival.metadata.cluster_id.as_deref()));
-        report.add(&evaluate(*id, broker, other, cluster.cluster_id.as_deref()))?;
+        let mut finding = evaluate(*id, broker, other, cluster.cluster_id.as_deref());
         if let Some(Ok(arrival)) = end {
+            if finding.is_ok
+                && options.checks_nodes
+                && let Err(error @ ConnectionError::WrongNode { .. }) =
+                    check_broker(&arrival.connection, cluster, *id).await
+            {
+                finding = Finding::failed(finding.step, error.to_string(), None);
+            }
             reached.insert(*id, arrival.connection);
         }
+        report.add(&finding)?;
     }
     Ok(reached)
 }

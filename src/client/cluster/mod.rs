@@ -3,13 +3,17 @@
 //! A request goes to any broker, a specific broker, the controller or a partition leader. A request that was certainly
 //! not sent is retried elsewhere; if it may have been processed, the caller decides. Every wait has a deadline.
 
+pub(crate) mod identity;
 mod staleness;
 
 use std::collections::HashMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions, Pending, Target};
+use klamm_net::outgoing::{
+    Address, Connection, ConnectionError, ConnectionOptions, ExpectedNode, Pending, Target,
+};
 use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::{ApiKey, ErrorCode, Request};
 use klamm_types::{Boxed, BrokerId, Clock, LeaderEpoch, Order as _, TopicPartition};
@@ -519,14 +523,7 @@ impl Cluster {
             if let Some(connection) = slot.as_ref().filter(is_kept).filter(|it| self.is_usable(it)) {
                 return Ok(connection.clone());
             }
-            let address = match self.address_of(broker) {
-                Some(address) => address,
-                None => {
-                    self.metadata(Topics::None).await?;
-                    self.address_of(broker).ok_or(ClientError::NoSuchBroker(broker))?
-                }
-            };
-            let connection = self.open(&address).await?;
+            let connection = self.open_broker(broker).await?;
             *slot = Some(connection.clone());
             Ok(connection)
         })
@@ -587,7 +584,7 @@ impl Cluster {
                     let now = self.clock().elapsed();
                     let left = u32::try_from(candidates.len() - tried).unwrap_or(u32::MAX);
                     let share = until.saturating_sub(now) / left;
-                    match self.open_until(address, now + share.max(LAST_ATTEMPT)).await {
+                    match self.open_until(address, None, now + share.max(LAST_ATTEMPT)).await {
                         Ok(connection) => return Ok(any_connection.insert(connection).clone()),
                         // Other brokers have the same credentials, and a directory has only one broker.
                         Err(ClientError::Connection(
@@ -646,7 +643,11 @@ impl Cluster {
         candidates
     }
 
-    async fn open(&self, address: &Address) -> Result<Connection, ClientError> {
+    async fn open(
+        &self,
+        address: &Address,
+        expected: Option<ExpectedNode>,
+    ) -> Result<Connection, ClientError> {
         let peer = address.to_string();
         self.check_outage(&peer)?;
         let now = self.clock().elapsed();
@@ -655,19 +656,32 @@ impl Cluster {
             let waited = self.outage(&peer).map_or(Duration::ZERO, |outage| now.saturating_sub(outage.since));
             timeout = timeout.min(limit.saturating_sub(waited).max(LAST_ATTEMPT));
         }
-        self.open_until(address, now + timeout).await
+        self.open_until(address, expected, now + timeout).await
     }
 
-    async fn open_until(&self, address: &Address, deadline: Duration) -> Result<Connection, ClientError> {
+    async fn open_until(
+        &self,
+        address: &Address,
+        expected: Option<ExpectedNode>,
+        deadline: Duration,
+    ) -> Result<Connection, ClientError> {
         let target = match &self.inner.bootstrap {
             Bootstrap::Dial(dial) => Target::Dial(dial.as_ref()),
             Bootstrap::Addresses(_) => Target::Address(address),
         };
-        let options = self.inner.options.connection_options();
+        let options = ConnectionOptions { expected, ..self.inner.options.connection_options() };
         let peer = address.to_string();
         let since = self.outage(&peer).map_or_else(|| self.clock().elapsed(), |outage| outage.since);
         let connect = || async { Ok(Connection::connect_until(&target, &options, deadline).await?) };
-        let opened = self.across_takeovers(connect).await;
+        let opened = self.across_takeovers(connect).await.map_err(|error| match error {
+            // The client's TLS settings have worked with this cluster.
+            ClientError::Connection(ConnectionError::Security { peer, why, may_pass: true })
+                if !self.latest().brokers.is_empty() =>
+            {
+                ConnectionError::Connect { peer, source: Arc::new(io::Error::other(&*why)) }.into()
+            }
+            error => error,
+        });
         match &opened {
             Err(ClientError::Connection(error)) if error.is_retriable() => {
                 self.record_failure(&peer, since, error);

@@ -42,6 +42,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
     ),
     (&["socket.connection.setup.timeout.ms"], Sets(|c, v| millis(v).map(|d| c.client.connect_timeout = d))),
     (&["connections.max.idle.ms"], Sets(|c, v| idle_limit(v).map(|d| c.client.idle_max = d))),
+    (&["metadata.cluster.check.enable"], Sets(|c, v| boolean(v).map(|b| c.client.checks_nodes = b))),
     // It is always on.
     (&["socket.keepalive.enable"], Sets(|_, _| Ok(()))),
     (&["retry.backoff.ms"], Sets(|c, v| millis(v).map(|d| c.backoff_mut().first = d))),

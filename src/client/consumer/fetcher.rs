@@ -85,14 +85,15 @@ pub(super) async fn run(
             Ok(response) => handle_response(&context, &mut states, response).await,
             Err(error) => {
                 states.drain(..).for_each(|state| retry_elsewhere(&context, state, &error));
-                if connection.broken().is_some() {
-                    return return_all(&context, inbox, &error).await;
-                }
                 Ok(())
             }
         };
         if outcome.is_err() {
             return;
+        }
+        if let Some(error) = connection.broken() {
+            states.into_iter().for_each(|state| reroute(&context, state));
+            return return_all(&context, inbox, &error.into()).await;
         }
     }
 }

@@ -232,15 +232,17 @@ impl Member {
         self.note_other_nodes();
         self.send_outputs();
         self.publish_leader();
+        let state = self.quorum.voter_state();
+        self.shared.voter_state.send_if_modified(|known| std::mem::replace(known, state) != state);
     }
 
     fn send_outputs(&mut self) {
         for output in self.quorum.take_outputs() {
             match output {
-                Output::Send { call, endpoint, request, .. } => {
+                Output::Send { call, target, endpoint, request } => {
                     if let Some((peers, _)) = &self.peers {
                         // The receiver outlives this thread.
-                        let _ = peers.send(Outgoing { call, endpoint, request });
+                        let _ = peers.send(Outgoing { call, target, endpoint, request });
                     }
                 }
                 Output::Respond { token, mut response } => {

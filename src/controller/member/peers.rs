@@ -1,19 +1,20 @@
 //! Sends requests to other quorum nodes. It has its own thread and runtime, so that a stalled disk or client load
-//! cannot cause an election. There is one connection per endpoint, and a request that cannot be sent fails immediately.
+//! cannot cause an election. There is one connection per node, and a request that cannot be sent fails immediately.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
+use klamm_net::outgoing::{
+    Address, Connection, ConnectionError, ConnectionOptions, ExpectedNode, api_versions_request,
+};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
-use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_cluster_response::DescribeClusterResponse;
 use klamm_protocol::messages::fetch_request::FetchRequest;
@@ -32,12 +33,16 @@ const REPLICA_STATE_FROM: i16 = 15;
 /// How often within its timeout a request is checked for a response that arrives slowly.
 const PROGRESS_CHECKS: u32 = 3;
 
+/// The time between log lines about an address that leads to the wrong node.
+const WRONG_NODE_INTERVAL_MS: i64 = 60_000;
 /// The DescribeCluster endpoint type for controllers.
 const CONTROLLER_ENDPOINTS: i8 = 2;
 
 #[derive(Debug)]
 pub(super) struct Outgoing {
     pub call: u64,
+    /// The node id; negative if only the endpoint is known.
+    pub target: i32,
     pub endpoint: Endpoint,
     pub request: Request,
 }
@@ -84,16 +89,16 @@ async fn run(
     cluster_id: Arc<str>,
     responses: ResponseSender,
 ) {
-    let mut slots: HashMap<(String, u16), Slot> = HashMap::new();
-    let is_foreign = Arc::new(AtomicBool::new(false));
+    let mut slots: HashMap<(i32, String, u16), Slot> = HashMap::new();
+    let report_at = Arc::new(AtomicI64::new(0));
     let mut calls = JoinSet::new();
-    while let Some(Outgoing { call, endpoint, request }) = outgoing.recv().await {
-        let slot = slots.entry((endpoint.host.clone(), endpoint.port)).or_default();
+    while let Some(Outgoing { call, target, endpoint, request }) = outgoing.recv().await {
+        let slot = slots.entry((target, endpoint.host.clone(), endpoint.port)).or_default();
         let slot = Arc::clone(slot);
-        let options = options.clone();
+        let options = options.expecting(ExpectedNode::new(&cluster_id, target));
         let cluster_id = Arc::clone(&cluster_id);
         let responses = Weak::clone(&responses);
-        let is_foreign = Arc::clone(&is_foreign);
+        let report_at = Arc::clone(&report_at);
         while calls.try_join_next().is_some() {}
         calls.spawn(async move {
             let result = tokio::select! {
@@ -101,10 +106,14 @@ async fn run(
                 result = send_request(&slot, &endpoint, &options, &cluster_id, &request) => result,
                 never = report_progress(&slot, call, &options, &responses) => match never {},
             };
-            let is_rejected =
-                result.as_ref().is_ok_and(|response| response.error() == ErrorCode::InconsistentClusterId);
-            if is_rejected && !is_foreign.swap(true, Ordering::Relaxed) {
-                report_other_cluster(&slot, &endpoint, &cluster_id).await;
+            let is_wrong_node = match &result {
+                Ok(response) => response.error() == ErrorCode::InconsistentClusterId,
+                Err(error) => matches!(error, ConnectionError::WrongNode { .. }),
+            };
+            let now_ms = options.clock.elapsed_ms();
+            if is_wrong_node && report_at.load(Ordering::Relaxed) <= now_ms {
+                report_at.store(now_ms + WRONG_NODE_INTERVAL_MS, Ordering::Relaxed);
+                report_wrong_node(&endpoint, &options, &cluster_id, result.as_ref().err()).await;
             }
             if let Err(error) = &result {
                 tracing::debug!(%error, "request to a quorum peer failed");
@@ -118,6 +127,7 @@ async fn run(
                 ConnectionError::Encode { .. } | ConnectionError::UnsupportedVersion { .. } => {
                     CallFailure::Unsupported
                 }
+                ConnectionError::WrongNode { .. } => CallFailure::WrongNode,
                 _ => CallFailure::Lost,
             });
             report(&responses, MemberCommand::Response { call, result });
@@ -149,17 +159,29 @@ async fn report_progress(
     }
 }
 
-/// Logs a cluster id mismatch, which retrying will never resolve.
-async fn report_other_cluster(slot: &Slot, endpoint: &Endpoint, cluster_id: &str) {
-    let Some(connection) = slot.lock().await.clone() else { return };
-    let described = describe_cluster(&connection).await.ok().filter(|response| response.error_code == 0);
-    let theirs = described.map(|response| format!(", {}", response.cluster_id)).unwrap_or_default();
-    let host = &endpoint.host;
-    let port = endpoint.port;
+/// Without an `error` of the connection, the peer has rejected the cluster id of a request.
+async fn report_wrong_node(
+    endpoint: &Endpoint,
+    options: &ConnectionOptions,
+    cluster_id: &str,
+    error: Option<&ConnectionError>,
+) {
+    let address = Address::Tcp { host: endpoint.host.clone(), port: endpoint.port };
+    let options = ConnectionOptions { expected: None, ..options.clone() };
+    let described = async { describe_cluster(&Connection::connect(&address, &options).await?).await };
+    let other = described
+        .await
+        .ok()
+        .filter(|response| response.error_code == 0 && *response.cluster_id != *cluster_id);
+    if let (None, Some(error)) = (&other, error) {
+        return tracing::warn!("cannot reach a controller: {error}");
+    }
+    let theirs = other.map(|response| format!(", {}", response.cluster_id)).unwrap_or_default();
     tracing::error!(
         code = ErrorCode::InconsistentClusterId.name(),
-        "the quorum at {host}:{port} belongs to another cluster{theirs}; this node's directory belongs to cluster \
-        {cluster_id}. Check --quorum. To join that cluster, start this node on an empty directory"
+        "the quorum at {address} belongs to another cluster{theirs}; this node's directory belongs to cluster \
+        {cluster_id}. Check --quorum and the addresses of its names. To join that cluster, start this node on an \
+         empty directory"
     );
 }
 
@@ -224,13 +246,7 @@ async fn send_request(
             Ok(add::from_response(&pending.response().await?))
         }
         Request::ApiVersions => {
-            // Some servers reject a request without a client software name.
-            let request = ApiVersionsRequest {
-                client_software_name: "klamm".into(),
-                client_software_version: env!("CARGO_PKG_VERSION").into(),
-                ..ApiVersionsRequest::default()
-            };
-            let response = connection.call(&request).await?;
+            let response = connection.call(&api_versions_request(None)).await?;
             let supported =
                 response.supported_features.iter().find(|feature| &*feature.name == "kraft.version");
             let kraft_versions = supported.map_or((0, 0), |known| (known.min_version, known.max_version));

@@ -73,6 +73,7 @@ fn unreachable_voter(voter: &Voter, listener: &str, failure: CallFailure) -> Str
     let address = endpoint.map(|it| format!("{}:{}", it.host, it.port)).unwrap_or_default();
     let what = match failure {
         CallFailure::Rejected => "nothing listens",
+        CallFailure::WrongNode => "another node is responding",
         CallFailure::Lost | CallFailure::Unsupported => "no controller is responding",
     };
     format!(

@@ -102,6 +102,8 @@ pub enum CallFailure {
     Rejected,
     /// A network error or a timeout.
     Lost,
+    /// The address leads to another node or cluster.
+    WrongNode,
     /// The peer supports no version of the API that can carry the request.
     Unsupported,
 }
@@ -141,6 +143,19 @@ pub enum RoleName {
     Resigned,
 }
 
+/// What a node contributes to the quorum. The loss of a leader does not change it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub enum VoterState {
+    /// Its log may lack committed records.
+    #[default]
+    CatchingUp,
+    /// It has no controller listener, and is not meant to vote.
+    BrokerOnly,
+    /// A controller whose directory is not among the committed voters.
+    Observer,
+    Voter,
+}
+
 /// One node of the quorum.
 #[derive(Debug)]
 pub struct Quorum<L> {
@@ -163,6 +178,8 @@ pub struct Quorum<L> {
     met: std::collections::BTreeMap<i32, ReplicaKey>,
     role: Role,
     high_watermark: Option<Offset>,
+    /// Whether the log had all committed records when this process last fetched or led.
+    is_caught_up: bool,
     random: SeededRandom,
     calls: Calls,
     /// A further limit on the size of a fetch, which is low after a slow response.
@@ -190,6 +207,7 @@ impl<L: QuorumLog> Quorum<L> {
             met: std::collections::BTreeMap::new(),
             role: Role::Unattached { election_deadline_ms: 0 },
             high_watermark: None,
+            is_caught_up: false,
             random: SeededRandom::new(options.seed),
             calls: Calls::default(),
             link_bytes_max: usize::MAX,
@@ -467,6 +485,22 @@ impl<L: QuorumLog> Quorum<L> {
         self.may_vote && (self.membership.voters().contains(&self.local) || is_leaving())
     }
 
+    pub fn voter_state(&self) -> VoterState {
+        let Some(high_watermark) = self.high_watermark.filter(|_| self.is_caught_up) else {
+            return VoterState::CatchingUp;
+        };
+        // Static voters are not in the log.
+        let is_committed =
+            self.membership.voters_before(high_watermark).is_none_or(|voters| voters.contains(&self.local));
+        if self.may_vote && is_committed && self.membership.voters().contains(&self.local) {
+            VoterState::Voter
+        } else if self.endpoints.is_empty() {
+            VoterState::BrokerOnly
+        } else {
+            VoterState::Observer
+        }
+    }
+
     fn respond(&mut self, token: u64, response: Response) {
         self.outputs.push(Output::Respond { token, response });
     }
@@ -541,6 +575,7 @@ impl<L: QuorumLog> Quorum<L> {
     }
 
     fn raise_high_watermark(&mut self, offset: Offset) {
+        self.is_caught_up |= matches!(self.role, Role::Leader(_));
         let offset = offset.min(self.log.end_offset());
         if self.high_watermark.is_none_or(|known| known < offset) {
             self.high_watermark = Some(offset);

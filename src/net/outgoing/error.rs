@@ -13,9 +13,18 @@ use thiserror::Error;
 pub enum ConnectionError {
     #[error("cannot connect to {peer}: {source}")]
     Connect { peer: Arc<str>, source: Arc<io::Error> },
-    /// TLS or the security protocol does not match. A retry fails the same way.
+    /// TLS or the security protocol does not match.
     #[error("cannot connect to {peer}: {why}")]
-    Security { peer: Arc<str>, why: Arc<str> },
+    Security {
+        peer: Arc<str>,
+        why: Arc<str>,
+        /// Whether a stale name or a restart fails like this too, with the right settings.
+        may_pass: bool,
+    },
+    #[error(
+        "{peer} leads to {found}, not to node {expected}; check the name's address, and what the node advertises"
+    )]
+    WrongNode { peer: Arc<str>, expected: i32, found: Arc<str> },
     /// A log directory cannot be used, or the process that holds it does not respond.
     #[error("{why}")]
     Directory { why: Arc<str> },
@@ -54,7 +63,10 @@ impl ConnectionError {
     /// Whether the same call may succeed later on a new connection.
     pub fn is_retriable(&self) -> bool {
         match self {
-            Self::Connect { .. } | Self::Disconnected { .. } | Self::TimedOut { .. } => true,
+            Self::Connect { .. }
+            | Self::Disconnected { .. }
+            | Self::TimedOut { .. }
+            | Self::WrongNode { .. } => true,
             // A controller that has yet to learn its cluster id.
             Self::Rejected { code: ErrorCode::BrokerNotAvailable, .. } => true,
             Self::Rejected { code, .. } => code.is_retriable(),
@@ -68,6 +80,7 @@ impl ConnectionError {
             self,
             Self::Connect { .. }
                 | Self::Security { .. }
+                | Self::WrongNode { .. }
                 | Self::Directory { .. }
                 | Self::Encode { .. }
                 | Self::UnsupportedVersion { .. }

@@ -6,6 +6,7 @@
 mod address;
 mod connection;
 mod error;
+mod expected;
 mod frames;
 mod login;
 mod options;
@@ -17,6 +18,7 @@ mod versions;
 pub use address::{Address, InvalidAddress};
 pub use connection::{Connection, Pending, Written};
 pub use error::ConnectionError;
+pub use expected::{ExpectedNode, api_versions_request};
 pub use login::{Entered, Entry, Login};
 pub use options::ConnectionOptions;
 pub use stream::{Dial, Dialed, Target, probe_port};

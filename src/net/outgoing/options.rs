@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use klamm_types::{Clock, SystemClock};
 
+use super::expected::ExpectedNode;
 use super::login::Login;
 use super::traffic::Traffic;
 use crate::tls::TlsClient;
@@ -25,6 +26,8 @@ pub struct ConnectionOptions {
     pub tls: Option<Arc<TlsClient>>,
     /// The SASL credentials.
     pub login: Option<Arc<Login>>,
+    /// `None` if any node will do.
+    pub expected: Option<ExpectedNode>,
     pub traffic: Option<Arc<Traffic>>,
     pub clock: Arc<dyn Clock>,
 }
@@ -39,9 +42,17 @@ impl Default for ConnectionOptions {
             receive_bytes_max: 256 << 20,
             tls: None,
             login: None,
+            expected: None,
             traffic: None,
             clock: SystemClock::new(),
         }
+    }
+}
+
+impl ConnectionOptions {
+    #[must_use]
+    pub fn expecting(&self, node: ExpectedNode) -> Self {
+        Self { expected: Some(node), ..self.clone() }
     }
 }
 

@@ -49,6 +49,18 @@ pub enum ConnectError {
 }
 
 impl ConnectError {
+    /// Whether another node at the address, or a proxy whose node is down, would cause it.
+    pub(crate) fn may_pass(&self) -> bool {
+        match self {
+            Self::Closed => true,
+            Self::Tls(Error::InvalidCertificate(why)) => matches!(
+                why,
+                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
+            ),
+            Self::Tls(_) => false,
+        }
+    }
+
     /// Without advice, for a client of something else than Kafka.
     pub fn cause(&self) -> String {
         match self {

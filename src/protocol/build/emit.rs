@@ -207,6 +207,9 @@ impl Emitter<'_> {
                     format!("d.{method}({flexible}, \"{name}\")")
                 }
             }
+            FieldType::Scalar(Scalar::Int16) if field.name.ends_with("ErrorCode") => {
+                "d.error_code()".to_owned()
+            }
             FieldType::Scalar(scalar) => format!("d.{}()", method(*scalar)),
             FieldType::ScalarArray(scalar) => {
                 let unwrap = if is_nullable { "" } else { ".unwrap_or_default()" };

@@ -10,6 +10,7 @@ use thiserror::Error;
 
 use super::Records;
 use super::tags::{Tags, UnknownTags};
+use crate::ErrorCode;
 use crate::text::Str;
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -78,6 +79,7 @@ pub struct Decoder {
     /// The memory left for collections.
     allowance: usize,
     error: Option<(usize, DecodeErrorKind)>,
+    has_role_error: bool,
 }
 
 impl Decoder {
@@ -90,7 +92,7 @@ impl Decoder {
     /// Decoded collections may use `allowance` bytes of memory.
     pub fn with_allowance(bytes: Bytes, allowance: usize) -> Self {
         let end = bytes.len();
-        Self { bytes, position: 0, end, allowance, error: None }
+        Self { bytes, position: 0, end, allowance, error: None, has_role_error: false }
     }
 
     /// The memory allowance for a frame of `len` bytes: 64 KiB, plus 32 bytes per byte up to 8 MiB, and 4 per byte
@@ -173,6 +175,19 @@ impl Decoder {
 
     pub fn int16(&mut self) -> i16 {
         i16::from_be_bytes(self.array_of())
+    }
+
+    pub(crate) fn error_code(&mut self) -> i16 {
+        let code = self.int16();
+        if code != 0 && ErrorCode::from_wire(code).is_role_error() {
+            self.has_role_error = true;
+        }
+        code
+    }
+
+    /// Whether any error code that was read, at any depth, is a [role error](ErrorCode::is_role_error).
+    pub fn has_role_error(&self) -> bool {
+        self.has_role_error
     }
 
     pub fn uint16(&mut self) -> u16 {

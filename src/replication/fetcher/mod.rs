@@ -58,7 +58,7 @@ pub(super) struct Inbox {
 pub trait FetcherContext: Send + Sync + 'static {
     /// The inter-broker address of `broker`.
     fn address(&self, broker: BrokerId) -> Option<Address>;
-    fn connection_options(&self) -> ConnectionOptions {
+    fn connection_options(&self, _leader: BrokerId) -> ConnectionOptions {
         ConnectionOptions::default()
     }
     fn config(&self) -> Arc<BrokerConfig>;
@@ -379,7 +379,7 @@ impl ReplicaFetcher {
         let options = ConnectionOptions {
             client_id: format!("broker-{}-fetcher", self.context.identity().0).into(),
             clock: Arc::clone(self.context.clock()),
-            ..self.context.connection_options()
+            ..self.context.connection_options(self.leader)
         };
         let Some(address) = self.context.address(self.leader) else {
             return Err(ConnectionError::Disconnected {

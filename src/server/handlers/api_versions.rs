@@ -50,18 +50,24 @@ pub fn handle(
     })
 }
 
-/// ApiVersions on the controller listener. As in Kafka, the expected cluster and node are not compared there.
+/// ApiVersions on the controller listener. Kafka does not compare the expected cluster and node there, so only
+/// klamm's are compared with `own`.
 pub fn of_controller(
     apis: impl Iterator<Item = &'static Api>,
     controller: &Controller,
+    own: (&str, i32),
     session: &mut Session,
     call: &Call,
 ) -> Result<Reply, DecodeError> {
     let request: ApiVersionsRequest = call.decode()?;
     // Quorum nodes send no software name, so it is not validated.
     session.set_software(&request.client_software_name, &request.client_software_version);
-    if let Err(code) = goal_of(&request) {
-        return Ok(rejected(call, code));
+    match goal_of(&request) {
+        Err(code) => return Ok(rejected(call, code)),
+        Ok(Some(goal)) if goal != own && request.client_software_name == "klamm" => {
+            return Ok(rejected(call, ErrorCode::RebootstrapRequired));
+        }
+        Ok(_) => {}
     }
     let features = supported_features().map(|(name, min_version, max_version)| SupportedFeatureKey {
         name: name.into(),

@@ -68,7 +68,7 @@ impl<G: Batched> BrokerChannels<G> {
         let options = ConnectionOptions {
             client_id: format!("broker-{}-{}", core.id.0, G::PURPOSE).into(),
             request_timeout: duration_of_ms(config.request_timeout_ms),
-            ..core.inter_broker_options.clone()
+            ..core.inter_broker_options.expecting(core.controller.expected_node(broker.id))
         };
         let end = Destination { broker: broker.id, epoch: broker.epoch, address };
         self.channel(end).call(&options, core.controller.changes(), question).await

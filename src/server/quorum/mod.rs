@@ -79,7 +79,8 @@ static APIS: ApiTable<ControllerService> = ApiTable::new(&[
     needs::<FetchRequest, _>(Operation::ClusterAction, peers::fetch),
     anyone(ApiKey::SaslHandshake, |_, _, call| sasl::handshake(&call)),
     anyone(ApiKey::ApiVersions, |service, session, call| {
-        api_versions::of_controller(APIS.served(), &service.controller, session, &call)
+        let own = (service.cluster_id.as_str(), service.node_id);
+        api_versions::of_controller(APIS.served(), &service.controller, own, session, &call)
     }),
     decided::<CreateTopicsRequest, _>(),
     decided::<DeleteTopicsRequest, _>(),

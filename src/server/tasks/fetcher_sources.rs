@@ -20,8 +20,8 @@ impl FetcherContext for BrokerFetcherContext {
         inter_broker_address(&self.0.config(), image.broker(broker.0)?)
     }
 
-    fn connection_options(&self) -> ConnectionOptions {
-        self.0.inter_broker_options.clone()
+    fn connection_options(&self, leader: BrokerId) -> ConnectionOptions {
+        self.0.inter_broker_options.expecting(self.0.controller.expected_node(leader.0))
     }
 
     fn config(&self) -> Arc<BrokerConfig> {

@@ -35,7 +35,7 @@ pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: Con
             changed = leader.changed() => if changed.is_err() { return },
             () = clock.wait(PAUSES[PAUSES.len().min(lines + 1) - 1]) => {
                 lines += 1;
-                match silent(quorum, config.node_id, &calls).await {
+                match silent(&controller, quorum, config.node_id, &calls).await {
                     names if names.is_empty() => warn!("waiting for the quorum to elect a leader; all controllers are reachable"),
                     names => warn!("waiting for the quorum: {}", names.join("; ")),
                 }
@@ -45,12 +45,17 @@ pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: Con
 }
 
 /// The unreachable controllers, each with its error.
-async fn silent(quorum: &QuorumConfig, own: Option<i32>, calls: &ConnectionOptions) -> Vec<String> {
+async fn silent(
+    controller: &Controller,
+    quorum: &QuorumConfig,
+    own: Option<i32>,
+    calls: &ConnectionOptions,
+) -> Vec<String> {
     let named = quorum.voters.iter().filter(|(id, _)| Some(*id) != own);
-    let mut controllers: Vec<(String, &ControllerAddress)> =
-        named.map(|(id, address)| (format!("{id}@"), address)).collect();
+    let mut controllers: Vec<(Option<i32>, &ControllerAddress)> =
+        named.map(|(id, address)| (Some(*id), address)).collect();
     if quorum.voters.is_empty() {
-        controllers.extend(quorum.bootstrap.iter().map(|address| (String::new(), address)));
+        controllers.extend(quorum.bootstrap.iter().map(|address| (None, address)));
     }
     let options = ConnectionOptions {
         client_id: "klamm-waiting".into(),
@@ -61,7 +66,10 @@ async fn silent(quorum: &QuorumConfig, own: Option<i32>, calls: &ConnectionOptio
     let mut silent = Vec::new();
     for (id, ControllerAddress { host, port }) in controllers {
         let address = Address::Tcp { host: host.clone(), port: *port };
+        let options =
+            ConnectionOptions { expected: id.map(|id| controller.expected_node(id)), ..options.clone() };
         if let Err(error) = Connection::connect(&address, &options).await {
+            let id = id.map(|id| format!("{id}@")).unwrap_or_default();
             silent.push(format!("{id}{host}:{port} is unreachable ({})", reason(error)));
         }
     }
@@ -76,6 +84,7 @@ pub fn reason(error: ConnectionError) -> String {
             source.kind().to_string()
         }
         ConnectionError::Connect { source, .. } => source.to_string(),
+        ConnectionError::WrongNode { found, .. } => format!("it leads to {found}"),
         error => error.to_string(),
     }
 }

@@ -28,9 +28,11 @@ use tokio::task::{AbortHandle, JoinSet};
 
 use super::address::Address;
 use super::error::ConnectionError;
+use super::expected::{RoleErrors, api_versions_request};
 use super::options::ConnectionOptions;
 use super::stream::{self, Dial, Dialed, Endpoint, ReadHalf, Target, WriteHalf};
 use super::versions::ApiVersions;
+use crate::tls::ConnectError;
 
 /// After at most this time, the next address of a host is tried in parallel.
 const FALLBACK_DELAY_MAX: Duration = Duration::from_secs(1);
@@ -75,6 +77,7 @@ struct Queue {
     used_at: Duration,
     progress_at: Duration,
     broken: Option<ConnectionError>,
+    role_errors: RoleErrors,
     /// Requests that are held back during reauthentication.
     held: Option<Vec<(Outgoing, Option<Waiting>)>>,
 }
@@ -145,7 +148,7 @@ impl Connection {
             Some(requests) => (Box::new(stream) as ReadHalf, WriteHalf::InProcess(requests)),
             None => stream::split_unix(stream),
         };
-        let options = ConnectionOptions { login: None, ..options.clone() };
+        let options = ConnectionOptions { login: None, expected: None, ..options.clone() };
         let connection = tokio::select! {
             opened = Self::open(Arc::clone(&peer), halves, options) => opened?,
             () = &mut unresponsive => return Err(ConnectionError::Disconnected { peer, why: UNRESPONSIVE.into() }),
@@ -222,7 +225,7 @@ impl Connection {
             }
             ConnectionError::FrameSize { peer, size, .. } if size >> 16 == TLS_ALERT => {
                 let why = format!("its listener uses TLS: set security.protocol={protocol}").into();
-                ConnectionError::Security { peer, why }
+                ConnectionError::Security { peer, why, may_pass: false }
             }
             error => error,
         })?;
@@ -244,6 +247,7 @@ impl Connection {
             used_at: options.clock.elapsed(),
             progress_at: Duration::ZERO,
             broken: None,
+            role_errors: RoleErrors::default(),
             held: None,
         };
         let shared = Arc::new(Shared {
@@ -276,9 +280,19 @@ impl Connection {
         self.versions().choose(R::KEY, at_most, &self.shared.peer)
     }
 
-    /// Why the connection is broken, if it is.
+    /// Why the connection must be replaced, if it must. One that may lead to the wrong node counts only while no request is in
+    /// flight, so that the next connection cannot overtake it.
     pub fn broken(&self) -> Option<ConnectionError> {
-        self.shared.queue.lock().broken.clone()
+        let queue = self.shared.queue.lock();
+        if queue.broken.is_none() && queue.role_errors.persist() && queue.waiting.is_empty() {
+            return Some(self.shared.disconnected("it keeps denying its role, and may be another node"));
+        }
+        queue.broken.clone()
+    }
+
+    /// Decodes the frame of a response to [`Connection::call_any`], or one in an Envelope.
+    pub fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response, ConnectionError> {
+        self.shared.decode::<R>(frame, version)
     }
 
     /// For how long nothing has been sent or awaited.
@@ -378,11 +392,8 @@ impl Connection {
 
     /// Sends ApiVersions in the highest version, and retries in an older one if the broker does not support it.
     async fn negotiate(&self) -> Result<ApiVersions, ConnectionError> {
-        let request = ApiVersionsRequest {
-            client_software_name: "klamm".into(),
-            client_software_version: env!("CARGO_PKG_VERSION").into(),
-            ..Default::default()
-        };
+        let expected = self.shared.options.expected.as_ref();
+        let request = api_versions_request(expected);
         let mut version = ApiKey::ApiVersions.api().highest;
         loop {
             let timeout = self.shared.options.connect_timeout;
@@ -394,9 +405,15 @@ impl Connection {
                 version = theirs.map_or(0, |range| (*range.end()).clamp(0, version - 1));
                 continue;
             }
-            return match ErrorCode::from_wire(response.error_code) {
-                ErrorCode::None => Ok(ApiVersions::new(&response)),
-                code => Err(ConnectionError::Rejected { peer: Arc::clone(&self.shared.peer), code }),
+            let peer = Arc::clone(&self.shared.peer);
+            return match (code, expected) {
+                (ErrorCode::None, _) => Ok(ApiVersions::new(&response)),
+                (ErrorCode::RebootstrapRequired, Some(expected)) => Err(ConnectionError::WrongNode {
+                    peer,
+                    expected: expected.node_id,
+                    found: "another node or cluster".into(),
+                }),
+                _ => Err(ConnectionError::Rejected { peer, code }),
             };
         }
     }
@@ -410,7 +427,7 @@ impl Connection {
         let code = frame.get(4..6).map_or(0, |mut bytes| bytes.get_i16());
         let code = ErrorCode::from_wire(code);
         let body_version = if code == ErrorCode::UnsupportedVersion { 0 } else { version };
-        let response = decode::<ApiVersionsRequest>(&self.shared.peer, frame.clone(), body_version)?;
+        let response = self.decode::<ApiVersionsRequest>(frame.clone(), body_version)?;
         Ok((code, response))
     }
 }
@@ -446,10 +463,10 @@ impl<R: Request> Pending<R> {
         self,
         start: Option<Boxed<'static, ()>>,
     ) -> Result<R::Response, ConnectionError> {
-        let peer = Arc::clone(&self.in_flight.shared.peer);
+        let shared = Arc::clone(&self.in_flight.shared);
         let version = self.version();
         let frame = self.in_flight.frame(start).await?;
-        decode::<R>(&peer, frame, version)
+        shared.decode::<R>(frame, version)
     }
 }
 
@@ -598,6 +615,24 @@ impl Shared {
         }
     }
 
+    fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response, ConnectionError> {
+        let error =
+            |source| ConnectionError::Decode { peer: Arc::clone(&self.peer), api: R::KEY, version, source };
+        let mut decoder = Decoder::new(frame);
+        ResponseHeader::decode(&mut decoder, R::KEY, version).map_err(error)?;
+        let response = R::Response::decode(&mut decoder, version).map_err(error)?;
+        self.record_role_error(&decoder);
+        Ok(response)
+    }
+
+    fn record_role_error(&self, decoder: &Decoder) {
+        if self.options.expected.is_some() {
+            let mut queue = self.queue.lock();
+            let now = queue.used_at;
+            queue.role_errors.record(decoder.has_role_error(), now);
+        }
+    }
+
     fn abort_tasks(&self) {
         for task in self.tasks.get().into_iter().flatten().chain(self.keeper.get()) {
             task.abort();
@@ -620,14 +655,8 @@ fn connect_error(peer: &Arc<str>, error: io::Error) -> ConnectionError {
 
 /// TLS errors arrive as `InvalidData`.
 fn insecure(peer: &Arc<str>, error: &io::Error) -> ConnectionError {
-    ConnectionError::Security { peer: Arc::clone(peer), why: error.to_string().into() }
-}
-
-fn decode<R: Request>(peer: &Arc<str>, frame: Bytes, version: i16) -> Result<R::Response, ConnectionError> {
-    let error = |source| ConnectionError::Decode { peer: Arc::clone(peer), api: R::KEY, version, source };
-    let mut decoder = Decoder::new(frame);
-    ResponseHeader::decode(&mut decoder, R::KEY, version).map_err(error)?;
-    R::Response::decode(&mut decoder, version).map_err(error)
+    let may_pass = error.get_ref().and_then(|cause| cause.downcast_ref()).is_some_and(ConnectError::may_pass);
+    ConnectionError::Security { peer: Arc::clone(peer), why: error.to_string().into(), may_pass }
 }
 
 #[cfg(test)]

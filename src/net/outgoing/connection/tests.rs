@@ -3,12 +3,13 @@
 use bytes::BytesMut;
 use klamm_protocol::messages::api_versions_response::ApiVersion;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
-use klamm_protocol::messages::metadata_response::MetadataResponse;
+use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseTopic};
 use klamm_test_support::mock_broker::{self, MockRequest, MockResponse};
 use klamm_types::ManualClock;
 use tokio::io::AsyncWriteExt as _;
 
 use super::*;
+use crate::outgoing::ExpectedNode;
 use crate::outgoing::frames::{READ_STEP_BYTES, read_frame};
 
 /// The mock broker implements `Dial` of this crate as a dependency, which is another trait than the one under test.
@@ -147,5 +148,35 @@ async fn a_silent_broker_costs_a_timeout_and_the_connection() {
     clock.advance(Duration::from_secs(31));
     let error = call.await.unwrap().unwrap_err();
     assert!(matches!(error, ConnectionError::TimedOut { api: ApiKey::Metadata, .. }), "{error}");
+    assert!(connection.broken().is_some());
+}
+
+#[tokio::test]
+async fn only_lasting_role_errors_replace_a_connection_and_only_between_requests() {
+    let address = mock_broker::listen_tcp(|mut request| match request.key() {
+        ApiKey::Metadata if request.read::<MetadataRequest>().allow_auto_topic_creation => {
+            let topic =
+                MetadataResponseTopic { error_code: ErrorCode::UnknownTopicId.code(), ..Default::default() };
+            request.respond(&MetadataResponse { topics: vec![topic], ..Default::default() })
+        }
+        _ => usual(&request),
+    });
+    let clock = ManualClock::new(0);
+    let options =
+        ConnectionOptions { clock: clock.clone(), ..Default::default() }.expecting(ExpectedNode::new("c", 1));
+    let connection =
+        Connection::connect(&address.await.to_string().parse().unwrap(), &options).await.unwrap();
+    let request = |fails| MetadataRequest { allow_auto_topic_creation: fails, ..Default::default() };
+    let election = [(0, true), (0, true), (0, true), (1, true), (60, false)];
+    let wrong_node = [(0, true), (1, false), (0, true), (1, false), (0, true)];
+    for (seconds, fails) in [election, election, wrong_node].concat() {
+        assert!(connection.broken().is_none());
+        clock.advance(Duration::from_secs(seconds));
+        connection.call(&request(fails)).await.unwrap();
+    }
+    assert!(connection.broken().is_some());
+    let pending = connection.start(&request(true), 12, Duration::MAX).unwrap();
+    assert!(connection.broken().is_none());
+    pending.response().await.unwrap();
     assert!(connection.broken().is_some());
 }

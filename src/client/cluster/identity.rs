@@ -1,0 +1,155 @@
+//! Makes sure that a broker's address leads to that broker (KIP-1242).
+//!
+//! A proxy may show its clients other IDs than the brokers have, and these then reject all of them. So a rejection counts only
+//! if the peer turns out to be another cluster, or another broker with an address of its own.
+
+use std::sync::Arc;
+
+use klamm_net::outgoing::{Connection, ConnectionError, ExpectedNode, api_versions_request};
+use klamm_protocol::ErrorCode;
+use klamm_types::BrokerId;
+
+use super::Cluster;
+use crate::error::ClientError;
+use crate::metadata::{ClusterMetadata, Topics};
+
+impl Cluster {
+    pub(super) async fn open_broker(&self, broker: BrokerId) -> Result<Connection, ClientError> {
+        if self.address_of(broker).is_some() {
+            match self.open_checked(broker).await {
+                // The broker may have moved, or a new cluster may have replaced the old one.
+                Err(ClientError::Connection(ConnectionError::WrongNode { .. })) => {}
+                opened => return opened,
+            }
+        }
+        self.metadata(Topics::None).await?;
+        self.open_checked(broker).await
+    }
+
+    async fn open_checked(&self, broker: BrokerId) -> Result<Connection, ClientError> {
+        let address = self.address_of(broker).ok_or(ClientError::NoSuchBroker(broker))?;
+        let latest = self.latest();
+        let cluster_id = latest.cluster_id.as_deref().filter(|_| self.options().checks_nodes);
+        let expected = ExpectedNode { cluster_id: cluster_id.map(Arc::from), node_id: broker.0 };
+        match self.open(&address, Some(expected)).await {
+            Err(ClientError::Connection(ConnectionError::WrongNode { .. })) => {
+                let unchecked = ExpectedNode { cluster_id: None, node_id: broker.0 };
+                let connection = self.open(&address, Some(unchecked)).await?;
+                check_broker(&connection, &latest, broker).await?;
+                Ok(connection)
+            }
+            opened => opened,
+        }
+    }
+}
+
+/// Fails with [`ConnectionError::WrongNode`] if `connection` is known to lead elsewhere than to this broker of `cluster`.
+pub async fn check_broker(
+    connection: &Connection,
+    cluster: &ClusterMetadata,
+    broker: BrokerId,
+) -> Result<(), ConnectionError> {
+    let Some(cluster_id) = &cluster.cluster_id else { return Ok(()) };
+    if accepts(connection, cluster_id, broker).await? {
+        return Ok(());
+    }
+    let wrong = |found: String| {
+        Err(ConnectionError::WrongNode {
+            peer: connection.peer().into(),
+            expected: broker.0,
+            found: found.into(),
+        })
+    };
+    let theirs = ClusterMetadata::new(&connection.call(&Topics::None.to_request()).await?);
+    if let Some(other) = theirs.cluster_id.as_ref().filter(|id| *id != cluster_id) {
+        return wrong(format!("another cluster ({other})"));
+    }
+    let address = cluster.brokers.get(&broker).and_then(|broker| broker.address.as_ref());
+    for (&id, other) in &theirs.brokers {
+        if other.address.as_ref() != address && accepts(connection, cluster_id, id).await? {
+            return wrong(format!("node {id}"));
+        }
+    }
+    Ok(())
+}
+
+async fn accepts(
+    connection: &Connection,
+    cluster_id: &str,
+    broker: BrokerId,
+) -> Result<bool, ConnectionError> {
+    let request = api_versions_request(Some(&ExpectedNode::new(cluster_id, broker.0)));
+    Ok(connection.call(&request).await?.error_code != ErrorCode::RebootstrapRequired.code())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use klamm_net::outgoing::Address;
+    use klamm_protocol::ApiKey;
+    use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+    use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
+    use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
+    use klamm_test_support::mock_broker::listen;
+
+    use super::*;
+    use crate::{Bootstrap, ClientOptions};
+
+    /// Serves the address of broker `at`. It accepts the IDs `own`, and its metadata has `shown` as the cluster's.
+    fn serve(directory: &Path, at: i32, own: (&'static str, i32), shown: &'static str) {
+        let path = |id: i32| directory.join(id.to_string());
+        let broker = |id| MetadataResponseBroker {
+            node_id: id,
+            host: path(id).to_str().unwrap().into(),
+            ..Default::default()
+        };
+        let metadata = MetadataResponse {
+            brokers: vec![broker(1), broker(2)],
+            cluster_id: Some(shown.into()),
+            ..Default::default()
+        };
+        listen(&path(at), move |mut request| {
+            if request.key() == ApiKey::Metadata {
+                return request.respond(&metadata);
+            }
+            let expected: ApiVersionsRequest = request.read();
+            if expected.cluster_id.as_deref().is_none_or(|id| (id, expected.node_id) == own) {
+                return request.respond_api_versions();
+            }
+            let error_code = ErrorCode::RebootstrapRequired.code();
+            request.respond(&ApiVersionsResponse { error_code, ..Default::default() })
+        });
+    }
+
+    async fn open(
+        own: (&'static str, i32),
+        shown: &'static str,
+        checks_nodes: bool,
+    ) -> Result<(), ClientError> {
+        let directory = tempfile::tempdir().unwrap();
+        serve(directory.path(), 1, ("ours", 1), "ours");
+        serve(directory.path(), 2, own, shown);
+        let bootstrap = Bootstrap::Addresses(vec![Address::Unix(directory.path().join("1"))]);
+        let cluster =
+            Cluster::connect(bootstrap, ClientOptions { checks_nodes, ..Default::default() }).await.unwrap();
+        cluster.open_broker(BrokerId(2)).await.map(drop)
+    }
+
+    #[tokio::test]
+    async fn another_node_or_cluster_is_dropped_and_named() {
+        open(("ours", 2), "ours", true).await.unwrap();
+        for (own, found) in [(("ours", 1), "node 1"), (("theirs", 2), "another cluster (theirs)")] {
+            let error = open(own, own.0, true).await.unwrap_err();
+            assert!(error.to_string().contains(&format!("leads to {found}, not to node 2")), "{error}");
+            assert!(error.is_retriable() && error.is_before_sending());
+            open(own, own.0, false).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn a_proxy_may_show_other_ids_than_its_brokers_have() {
+        open(("hidden", 2), "ours", true).await.unwrap();
+        open(("ours", 102), "ours", true).await.unwrap();
+    }
+}
