@@ -18,6 +18,7 @@ use super::job::Job;
 use super::metrics::ControllerMetrics;
 use super::quorum::{
     CallFailure, Endpoint, ReplicaProgress, Request, Response, RoleName, Voter, VoterChangeRequest,
+    VoterState,
 };
 use super::snapshots::{SnapshotInfo, SnapshotJob};
 
@@ -29,6 +30,7 @@ pub(super) struct Shared {
     /// The newest snapshot, published after retention has been applied.
     pub snapshot: watch::Sender<Option<SnapshotId>>,
     pub leader: watch::Sender<Leader>,
+    pub voter_state: watch::Sender<VoterState>,
     /// 0 with static voters, 1 with voters stored in the log.
     pub kraft_version: AtomicI16,
     pub voter_ids: Mutex<Vec<i32>>,
@@ -49,6 +51,7 @@ impl Shared {
             changes: watch::Sender::new(image),
             snapshot: watch::Sender::new(snapshot),
             leader: watch::Sender::default(),
+            voter_state: watch::Sender::default(),
             kraft_version: AtomicI16::new(kraft_version),
             voter_ids: Mutex::default(),
             tally: ControllerMetrics::default(),

@@ -51,5 +51,5 @@ pub use self::request::call::Call;
 pub use self::running_broker::{AbsentDirectory, BrokerError, BrokerOptions, RunningBroker, Stopped, Work};
 pub use self::schema_check::{NamedSchema, SchemaValidator};
 pub use self::tasks::housekeeping::Expiry;
-pub use self::tasks::leaderless;
+pub use self::tasks::{leaderless, observer};
 pub use self::transactions::verifier::{PendingVerification, VerifyTransactions};

@@ -5,7 +5,7 @@ use klamm_config::{BrokerConfig, METRICS_LISTENER};
 #[derive(Debug, Default, clap::Args)]
 #[group(skip)]
 pub(super) struct Args {
-    /// Serve Prometheus metrics at http://HOST:PORT/metrics, and /health and /ready; port 0 chooses a free port
+    /// Serve Prometheus metrics at http://HOST:PORT/metrics, and /health, /ready and /in-sync; port 0 chooses a free port
     #[arg(long, value_name = "HOST:PORT")]
     metrics: Option<String>,
 }

@@ -24,6 +24,7 @@ use super::super::thread::{Command, ControllerThread, Leader, MemberCommand, Quo
 use super::super::{CommandSlot, Controller, ControllerOptions, incarnation};
 use super::log::{Opened, ReplicaLog};
 use super::{Member, peers};
+use crate::quorum::VoterState;
 
 /// Additional options for a node of a cluster, or a standalone node that others may join.
 #[derive(Clone, Debug)]
@@ -240,6 +241,10 @@ impl Controller {
     /// Subscribes to the quorum leader.
     pub fn leader(&self) -> tokio::sync::watch::Receiver<Leader> {
         self.shared.leader.subscribe()
+    }
+
+    pub fn voter_state(&self) -> tokio::sync::watch::Receiver<VoterState> {
+        self.shared.voter_state.subscribe()
     }
 
     /// Handles another node's request, which arrived on `listener`. `None` if this node accepts no other nodes, or has

@@ -136,6 +136,7 @@ impl<L: QuorumLog> Quorum<L> {
             Content::Snapshot(snapshot) => {
                 if self.high_watermark.is_none_or(|known| known <= snapshot.end_offset) {
                     following.download = Some((snapshot, 0));
+                    self.is_caught_up = false;
                 }
             }
             Content::Records(records) => {
@@ -175,7 +176,8 @@ impl<L: QuorumLog> Quorum<L> {
             return Ok(());
         }
         self.raise_high_watermark(leaders);
-        if !self.may_vote && self.log.end_offset() >= leaders {
+        self.is_caught_up = self.log.end_offset() >= leaders;
+        if !self.may_vote && self.is_caught_up {
             self.log.allow_vote()?;
             self.may_vote = true;
         }

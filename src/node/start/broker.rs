@@ -5,7 +5,7 @@ use std::sync::Arc;
 use klamm_metadata::Image;
 use klamm_net::listener::Listener;
 use klamm_net::quotas::ConnectionLimits;
-use klamm_server::{BrokerOptions, RunningBroker, crash_detector, leaderless};
+use klamm_server::{BrokerOptions, RunningBroker, crash_detector, leaderless, observer};
 use tokio::sync::watch;
 
 use super::metadata::{Opened, registration};
@@ -70,6 +70,12 @@ pub(super) async fn start(
         let (unfenced, mut is_unfenced) = watch::channel(is_alone);
         broker.spawn(crash_detector::watch(core.controller.clone(), node_id));
         broker.spawn(leaderless::watch(core.controller.clone(), core.config(), controller_options));
+        broker.spawn(observer::watch(
+            core.controller.clone(),
+            core.config(),
+            node_id,
+            Arc::clone(&core.clock),
+        ));
         let clock = Arc::clone(&core.clock);
         broker.spawn(lifecycle::register_controller(core.controller.clone(), registration.clone(), clock));
         broker.spawn_worker(lifecycle::run(core, registration.clone(), unfenced));

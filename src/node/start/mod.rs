@@ -22,7 +22,7 @@ use klamm_config::BrokerConfig;
 use klamm_metadata::BrokerEndpoint;
 use klamm_server::{
     Certificates, ControllerListener, ControllerService, MetricsListener, MetricsSource, OutgoingOptions,
-    SaslConfig, connection_limits, leaderless,
+    SaslConfig, connection_limits, leaderless, observer,
 };
 use klamm_storage::{Disk, LogDirectories, RealDisk};
 use klamm_types::{Boxed, Clock, SystemClock};
@@ -203,11 +203,12 @@ async fn run_controller(
         let source = MetricsSource::of_controller(node_id, cluster_id, controller, directories, certificates);
         metrics_listener.show(source);
     }
+    let observing = observer::watch(controller.clone(), Arc::clone(&config), node_id, Arc::clone(&clock));
     let waiting = leaderless::watch(controller.clone(), config, calls.controllers);
     let settings = Arc::clone(&certificates).follow_metadata(controller.clone());
     let certificates = certificates.watch(Arc::clone(&clock));
     let background = async move {
-        tokio::join!(waiting, authenticator.refresh_keys(), certificates, settings);
+        tokio::join!(waiting, observing, authenticator.refresh_keys(), certificates, settings);
     };
     Ok(RunningController::start(registration, controller, background, listener, &clock, metrics_listener))
 }

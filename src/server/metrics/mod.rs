@@ -1,9 +1,10 @@
-//! The monitoring endpoints: `/metrics` for Prometheus, `/health` and `/ready` for supervisors. `/metrics` is
-//! `/metrics/broker` followed by `/metrics/clients`, the metrics that clients have pushed.
+//! The monitoring endpoints: `/metrics` for Prometheus, `/health`, `/ready` and `/in-sync` for supervisors.
+//! `/metrics` is `/metrics/broker` followed by `/metrics/clients`, the metrics that clients have pushed.
 //!
 //! [`table`] has a row for each metric. Request handling only increments counters. Everything else is computed per
 //! scrape, on a thread that serves no clients, and concurrent scrapes share one page.
 
+mod in_sync;
 mod process;
 mod reading;
 mod recent;
@@ -87,6 +88,7 @@ struct PageServer {
     started: Duration,
     broker_page: Shared<Page>,
     clients_page: Shared<Page>,
+    in_sync_page: Shared<Page>,
     unread: Arc<Unread>,
 }
 
@@ -108,6 +110,7 @@ impl MetricsListener {
             started: Duration::from_millis(clock.now_ms().unsigned_abs()),
             broker_page: Shared::default(),
             clients_page: Shared::default(),
+            in_sync_page: Shared::default(),
             unread: Arc::default(),
         });
         let serving = task::spawn(serve(listener, Arc::clone(&pages), Arc::clone(clock)));
@@ -151,6 +154,7 @@ impl Pages for PageServer {
                 None => Page::line(200, "ready"),
                 Some(why) => Page::line(503, why),
             }),
+            "/in-sync" => Some(self.in_sync_page.get(self.in_sync()).await),
             _ => None,
         }
     }
@@ -169,6 +173,18 @@ impl PageServer {
         let is_fenced =
             broker.core.image().broker(broker.core.id.0).is_none_or(|registration| registration.fenced);
         is_fenced.then_some("the broker is fenced")
+    }
+
+    async fn in_sync(&self) -> Page {
+        if let Some(why) = self.unready() {
+            return Page::line(503, why);
+        }
+        let subject = self.subject.load_full();
+        match spawn_blocking(move || subject.as_deref().map(in_sync::missing)).await {
+            Ok(Some(missing)) if missing.is_empty() => Page::line(200, "in sync"),
+            Ok(Some(missing)) => Page::line(503, missing.join("\n")),
+            _ => Page::line(503, "the node has stopped"),
+        }
     }
 
     async fn metrics(&self) -> Page {

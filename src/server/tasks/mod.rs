@@ -8,6 +8,7 @@ pub(crate) mod housekeeping;
 pub(crate) mod isr;
 pub mod leaderless;
 pub(crate) mod mover;
+pub mod observer;
 mod partition_queue;
 pub(crate) mod replica_directories;
 pub(crate) mod tier;

@@ -10,6 +10,7 @@ mod cordons;
 mod elections;
 mod features;
 mod foreign_nodes;
+mod in_sync;
 mod joining;
 mod leaderless;
 mod losses;
@@ -23,6 +24,7 @@ mod share_groups;
 mod share_states;
 mod sole_voter;
 mod transactions;
+mod wrong_nodes;
 
 use crate::support::eventually;
 use crate::support::nodes::Nodes;
