@@ -1,5 +1,5 @@
-"""Faults that outlast the default timeouts: long outages, disks that stay full, and slow links. Each gets three nodes with default
-settings, and is followed by the phase of `convergence`."""
+"""Faults that outlast the default timeouts: long outages, disks that stay full, slow links, and stale names. Each gets three
+nodes with default settings, and is followed by the phase of `convergence`."""
 
 import random
 import subprocess
@@ -15,6 +15,8 @@ from nodes import CLIENTS, PATIENCE, Cluster
 OUTAGE_SECONDS = 45
 # Longer than request.timeout.ms.
 TRANSFER_SECONDS = 35
+# What CoreDNS caches by default.
+STALE_SECONDS = 30
 DISK_MIB = 128
 RESERVE_BYTES = (DISK_MIB << 20) // 16
 LINE_BYTES = 500
@@ -84,6 +86,27 @@ class LongFaults:
         code, out, _ = self.cluster.run("check")
         expect(f"check, which said {out.decode()}", (code, b"disagree" in out), (4, True))
         self.convergence.await_clients()
+
+    def stale_name(self) -> None:
+        """a partition becomes writable after its leader's name has led to another node"""
+        cluster, network = self.cluster, self.cluster.network
+        cluster.must("topics", "create", "t", "--replica-assignment", "1:2:3", "--config", "min.insync.replicas=2")
+        cluster.nodes[1].stop()
+        network.publish(network.addresses | {1: network.address(2)})
+        cluster.nodes[1].start()
+        wait_until("it leads again", lambda: cluster.run("cluster", "elect-leaders") and cluster.leader("t", 0) == 1, PATIENCE)
+        time.sleep(STALE_SECONDS)
+        network.mend()
+        self.once("produce", "t", given=b"line\n")
+
+    def exchanged_addresses(self) -> None:
+        """all nodes restart with each other's addresses"""
+        cluster, network = self.cluster, self.cluster.network
+        cluster.stop_all()
+        network.move({number: network.address(number % 3 + 1) for number in cluster.nodes})
+        for node in cluster.nodes.values():
+            node.start()
+        time.sleep(STALE_SECONDS)
 
     def full_disk(self) -> None:
         """partitions stay writable while one disk stays full"""
@@ -159,11 +182,12 @@ class LongFaults:
 
 
 FAULTS = [LongFaults.lost_majority, LongFaults.broken_link, LongFaults.isolated_bootstrap, LongFaults.full_disk, LongFaults.full_follower,
-          LongFaults.full_disks, LongFaults.slow_shipper, LongFaults.slow_reader, LongFaults.slow_replica]
+          LongFaults.full_disks, LongFaults.slow_shipper, LongFaults.slow_reader, LongFaults.slow_replica, LongFaults.stale_name,
+          LongFaults.exchanged_addresses]
 
 
 def run(folder: Path, fault: Callable[[LongFaults], None], seed: int) -> None:
-    cluster = Cluster(folder / f"{fault.__name__}-{seed}", disk_mib=DISK_MIB)
+    cluster = Cluster(folder / f"{fault.__name__}-{seed}", disk_mib=DISK_MIB, has_names=True)
     convergence = Convergence(cluster)
     try:
         if why := cluster.why_no_networks or cluster.why_no_disks or cluster.network.why_no_slow_links():

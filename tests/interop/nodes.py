@@ -90,14 +90,17 @@ class Networks:
     def address(self, node):
         return f"10.211.7.{node + 1}"
 
+    def host(self, node):
+        return self.address(node)
+
     def listener(self, node):
-        return f"{self.address(node)}:9092"
+        return f"{self.host(node)}:9092"
 
     def controller(self, node):
-        return f"{self.address(node)}:9093"
+        return f"{self.host(node)}:9093"
 
     def inter_broker(self, node):
-        return f"{self.address(node)}:9094"
+        return f"{self.host(node)}:9094"
 
     def inside(self, node):
         return ["nsenter", f"--net=/run/netns/{self.space(node)}"]
@@ -132,6 +135,47 @@ class Networks:
     def close(self):
         for node in self.nodes:
             command("ip", "netns", "del", self.space(node), check=False)
+
+
+class NamedNetworks(Networks):
+    """Nodes are known by names, and their addresses can change. Each namespace has a hosts file of its own. As in a pod, that always
+    has the node's own address, and the others' as they were last published."""
+
+    def __init__(self, count: int, folder: Path) -> None:
+        self.folder = folder
+        self.addresses = {node: Networks.address(self, node) for node in range(count + 1)}
+        self.publish(self.addresses)
+        super().__init__(count)
+
+    def address(self, node: int) -> str:
+        return self.addresses[node]
+
+    def host(self, node: int) -> str:
+        return f"node{node}"
+
+    def inside(self, node: int) -> list[str]:
+        mount = 'mount --bind "$0" /etc/hosts && exec "$@"'
+        return [*super().inside(node), "unshare", "--mount", "sh", "-c", mount, str(self.folder / f"hosts-{node}")]
+
+    def publish(self, addresses: dict[int, str]) -> None:
+        self.published = dict(addresses)
+        for reader, own in self.addresses.items():
+            lines = [f"{address} {self.host(node)}\n" for node, address in (addresses | {reader: own}).items()]
+            (self.folder / f"hosts-{reader}").write_text("".join(["127.0.0.1 localhost\n", *lines]))
+
+    def move(self, addresses: dict[int, str]) -> None:
+        """Gives stopped nodes other addresses. Their names stay as they are until `mend`."""
+        self.addresses |= addresses
+        for node, address in addresses.items():
+            command("ip", "-n", self.space(node), "addr", "flush", "dev", "eth0")
+            command("ip", "-n", self.space(node), "addr", "add", f"{address}/24", "dev", "eth0")
+        for node in self.nodes:
+            command("ip", "-n", self.space(node), "neigh", "flush", "dev", "eth0")
+        self.publish(self.published)
+
+    def mend(self) -> None:
+        super().mend()
+        self.publish(self.addresses)
 
 
 class Node:
@@ -247,13 +291,13 @@ class Cluster:
     env: dict[str, str] | None = None
     topic_flags: tuple[str, ...] = ()
 
-    def __init__(self, folder, count=3, voters=3, settings=(), disk_mib=None, is_apart=True):
+    def __init__(self, folder, count=3, voters=3, settings=(), disk_mib=None, is_apart=True, has_names=False):
         self.folder = Path(folder)
         self.folder.mkdir(parents=True)
         self.settings = settings
         self.why_no_networks = self.why_no_disks = None
         self.disks = []
-        self.network = self.make_network(count) if is_apart else Loopback(count)
+        self.network = self.make_network(count, has_names) if is_apart else Loopback(count)
         self.quorum = ",".join(f"{node}@{self.network.controller(node)}" for node in range(1, voters + 1))
         self.voters = voters
         self.nodes = {number: self.make_node(number) for number in range(1, count + 1)}
@@ -266,9 +310,9 @@ class Cluster:
     def make_node(self, number):
         return Node(self, number)
 
-    def make_network(self, count):
+    def make_network(self, count, has_names):
         try:
-            return Networks(count)
+            return NamedNetworks(count, self.folder) if has_names else Networks(count)
         except OSError as error:
             self.why_no_networks = str(error)
             return Loopback(count)
