@@ -3,8 +3,8 @@
 #
 #   broker.sh KLAMM [ARGUMENT…]     the arguments are those of `klamm serve`
 #
-# It runs while standard input is open, on a free port of 127.0.0.1 and in a temporary directory, which is removed then. Its
-# `ready` line comes on stdout. Start it as the leader of a session of its own: at the end it stops its process group.
+# It runs until standard input ends or has a line, on a free port of 127.0.0.1 and in a temporary directory, which is removed then.
+# Its `ready` line comes on stdout. Start it as the leader of a session of its own: at the end it stops its process group.
 klamm=$1
 shift
 directory=$(mktemp -d) || exit

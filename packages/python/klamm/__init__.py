@@ -10,6 +10,7 @@ With pytest, the fixture `klamm_bootstrap` has the address of one broker for the
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
 import subprocess
@@ -55,6 +56,7 @@ class Broker:
     def __init__(self, topics: Mapping[str, int] | None = None, settings: Mapping[str, object] | None = None) -> None:
         klamm = program()
         arguments = [f"--set={key}={written(value)}" for key, value in (settings or {}).items()]
+        self._owner = os.getpid()
         self._process = subprocess.Popen(
             ["/bin/sh", str(Path(__file__).with_name("broker.sh")), klamm, *arguments],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, start_new_session=True,
@@ -82,6 +84,10 @@ class Broker:
 
     def _end(self) -> int:
         assert self._process.stdin and self._process.stdout, "both are pipes"
+        # A forked worker keeps the pipe open, so a line has to end the broker. Such a worker must not send it.
+        if os.getpid() == self._owner and not self._process.stdin.closed:
+            with contextlib.suppress(BrokenPipeError):
+                os.write(self._process.stdin.fileno(), b"\n")
         self._process.stdin.close()
         self._process.stdout.close()
         return self._process.wait()

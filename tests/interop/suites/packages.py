@@ -11,6 +11,9 @@ from typing import Any
 from harness import ROOT, Book, Mismatch, World, expect, expect_in, klamm, shorten, stripped_klamm, wait_until
 
 PYTEST = """
+import multiprocessing
+import signal
+
 import klamm
 import pytest
 from confluent_kafka import Consumer, Producer
@@ -30,6 +33,17 @@ def test_fixture(klamm_bootstrap, turn):
 
 def test_broker_of_its_own():
     with klamm.Broker(topics={"orders": 3}, settings={"auto.create.topics.enable": False}) as broker:
+        exchange(broker.bootstrap)
+
+def test_a_forked_worker_does_not_hold_up_the_stop():
+    with klamm.Broker():
+        multiprocessing.get_context("fork").Process(target=signal.pause, daemon=True).start()
+
+def test_a_forked_worker_does_not_stop_the_broker():
+    with klamm.Broker() as broker:
+        worker = multiprocessing.get_context("fork").Process(target=broker.stop)
+        worker.start()
+        worker.join()
         exchange(broker.bootstrap)
 
 def test_mistake(capfd):
@@ -59,6 +73,12 @@ test("a record goes there and back", async () => {
   await Promise.all([producer.disconnect(), consumer.disconnect()]);
 });
 test("a mistake is an error", () => assert.rejects(startBroker({ topics: { "a/b": 1 } }), /illegal/));
+test("a child process does not hold up the stop", async () => {
+  const own = await startBroker();
+  const child = require("node:child_process").spawn("cat");
+  await own.stop();
+  child.kill();
+});
 test("one that is forgotten holds up no test", async () => { await startBroker(); });
 """
 
@@ -107,7 +127,7 @@ def wheel(package: Path, folder: Path) -> None:
     run(home / "bin/python", "-c", "import klamm; klamm.Broker().stop()")  # without pytest
     run(home / "bin/pip", "-q", "--disable-pip-version-check", "install", "pytest", "pytest-xdist", "confluent-kafka", "mypy")
     (home / "test_orders.py").write_text(PYTEST)
-    run(home / "bin/pytest", "-q", "test_orders.py", cwd=home, env=OF_A_USER)
+    run(home / "bin/pytest", "-q", "test_orders.py", cwd=home, env=OF_A_USER, timeout=600)
     run(home / "bin/pytest", "-q", "-n", "2", "test_orders.py", cwd=home, env=OF_A_USER)
     run(home / "bin/mypy", "--strict", "-c", "import klamm\nwith klamm.Broker() as broker: print(broker.bootstrap.upper())", cwd=home)
     ends_with_its_process([home / "bin/python", "-c", HOLDERS["python"]], home)
@@ -121,7 +141,7 @@ def npm(package: Path, folder: Path) -> None:
     first_message(home / "node_modules/.bin/klamm", folder / "node-logs")
     expect_in("npx", "klamm ", run("npx", "--no", "--", "klamm", "--version", cwd=home))
     (home / "orders.test.cjs").write_text(NODE)
-    run("node", "--test", "orders.test.cjs", cwd=home, env=OF_A_USER)
+    run("node", "--test", "orders.test.cjs", cwd=home, env=OF_A_USER, timeout=600)
     ends_with_its_process(["node", "-e", HOLDERS["node"]], home)
 
 
