@@ -16,6 +16,8 @@ use klamm_client::ClusterMetadata;
 use klamm_types::{Order as _, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
+use super::log_dirs::Directories;
+
 /// The target replicas of each partition, preferred leader first.
 pub(super) type Targets = BTreeMap<TopicPartition, Vec<i32>>;
 
@@ -84,6 +86,7 @@ impl FromStr for Source {
 pub(super) struct RequestedAssignments {
     targets: Targets,
     inline: Vec<InlineAssignment>,
+    pub(super) directories: Directories,
 }
 
 impl RequestedAssignments {
@@ -100,7 +103,8 @@ impl RequestedAssignments {
                 Source::File(path) => (path.as_str(), path.as_str()),
             };
             let text = text_file::read(Path::new(path))?;
-            let read = parse(&text).map_err(|why| bad_file(format!("{name}: {why}")))?;
+            let read = parse_with(&text, &mut requested.directories)
+                .map_err(|why| bad_file(format!("{name}: {why}")))?;
             for (partition, replicas) in read {
                 requested.add(partition, replicas).map_err(|why| bad_file(format!("{name}: {why}")))?;
             }
@@ -177,6 +181,11 @@ fn document(text: &str) -> serde_json::Result<Document> {
 
 /// Parses Kafka's reassignment JSON.
 pub fn parse(text: &str) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
+    parse_with(text, &mut Directories::default())
+}
+
+/// Also adds the paths in `log_dirs` to `paths`.
+fn parse_with(text: &str, paths: &mut Directories) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
     let document = document(text).map_err(|error| {
         format!(
             "{error}: {{\"version\":1,\"partitions\":[{{\"topic\":T,\"partition\":P,\"replicas\":[1,2,3]}},…]}} is expected"
@@ -199,11 +208,9 @@ pub fn parse(text: &str) -> Result<Vec<(TopicPartition, Vec<i32>)>, String> {
                 "{partition}: {replicas} replicas but {directories} log_dirs; each replica needs one"
             ));
         }
-        if let Some(directory) = entry.log_dirs.iter().find(|directory| *directory != ANY_DIRECTORY) {
-            return Err(format!(
-                "{partition}: cannot assign log directory {directory}: use 'klamm log-dirs move' for that; only \
-                 \"{ANY_DIRECTORY}\" is supported here"
-            ));
+        for (&broker, path) in entry.replicas.iter().zip(entry.log_dirs).filter(|(_, it)| it != ANY_DIRECTORY)
+        {
+            paths.insert(broker, partition.clone(), path);
         }
         Ok((partition, entry.replicas))
     };
@@ -285,7 +292,6 @@ mod tests {
             (entry(r#""partition":0,"replicas":[]"#), "a-0: the replica list is empty"),
             (entry(r#""partition":0,"replicas":[-1]"#), "-1 is not a broker"),
             (entry(r#""partition":-1,"replicas":[1]"#), "negative"),
-            (entry(r#""partition":0,"replicas":[1],"log_dirs":["/x"]"#), "log-dirs move"),
             (entry(r#""partition":0,"replicas":[1],"log_dirs":["any","any"]"#), "1 replicas but 2 log_dirs"),
         ];
         for (text, why) in cases {

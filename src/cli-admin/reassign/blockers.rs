@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use klamm_types::{ByteSize, TopicPartition};
+use klamm_types::{BrokerId, ByteSize, TopicPartition, suggest};
 
 use super::snapshot::Snapshot;
 use super::throttle::Throttles;
@@ -105,6 +105,30 @@ pub(super) fn blockers(
         blockers.push(Blocker::Controller);
     }
     blockers
+}
+
+/// What to do if copying stands still. A follower rejects a corrupt batch, and tells only its own log.
+pub(super) fn advice(
+    snapshot: &Snapshot,
+    partition: &TopicPartition,
+    blockers: &[Blocker],
+) -> Option<String> {
+    blockers.iter().find(|blocker| matches!(blocker, Blocker::Copying { .. }))?;
+    let leader = snapshot.leader(partition)?;
+    let mut verify = suggest!("verify {}:{}", partition.topic, partition.partition);
+    // Unlike other commands, `verify` has no default cluster.
+    if !verify.line().contains(" -b ") {
+        let address = snapshot.metadata.brokers.get(&BrokerId(leader))?.address.as_ref()?;
+        verify = verify.with_flags(["-b", &address.to_string()]);
+    }
+    let remedy = if snapshot.partition(partition)?.in_sync.len() > 1 {
+        format!(". If it is, restart broker {leader}, so that another replica leads and is copied")
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "if {partition} copies nothing more, the replica on its leader may be corrupt: {verify} checks it{remedy}"
+    ))
 }
 
 /// The replicas that must be in sync for a move to complete: the added ones, or all if the replication factor falls.

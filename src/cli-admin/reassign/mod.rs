@@ -1,17 +1,20 @@
 //! `klamm reassign`: plans, runs, monitors and cancels partition reassignments.
 //!
-//! `assignment` parses and prints Kafka's JSON. `planner` and `balance` place replicas, without any I/O. `snapshot`
-//! queries the progress, `blockers` explains what a reassignment is waiting for, and `watch` waits for it. `throttle`
-//! sets and removes the replication throttle. `plan`, `run`, `status` and `cancel` are the commands.
+//! `assignment` parses and prints Kafka's JSON. The client's `planner` places replicas, and `summary` explains its plan.
+//! `queue` starts reassignments, `snapshot` queries the progress, `blockers` explains what one is waiting for, and `watch`
+//! waits for it. `throttle` sets the replication throttle. `plan`, `run`, `status` and `cancel` are the commands.
 
 mod assignment;
 mod blockers;
 mod cancel;
+mod log_dirs;
 mod plan;
+mod queue;
 mod retention;
 mod run;
 mod snapshot;
 mod status;
+mod summary;
 mod throttle;
 mod throttle_removal;
 mod watch;

@@ -1,25 +1,23 @@
 //! `reassign plan`: prints Kafka's reassignment JSON on stdout and a summary on stderr.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::str::FromStr;
 use std::sync::Arc;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
-use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{Reassignment, RegisteredBroker};
-use klamm_client::planner::{self, Broker, Change, CurrentAssignment, PlanOptions, Role};
+use klamm_client::planner::{self, Balance, Broker, CurrentAssignment, PlanOptions, Role};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, Topics};
-use klamm_types::{BrokerId, ByteSize, Order as _, TopicPartition, plural};
+use klamm_types::{BrokerId, TopicPartition, plural};
 
 use super::assignment::{Targets, to_json};
-use super::ids;
 use super::retention::warn_of_shorter;
 use super::snapshot::Sizes;
-
-/// Further rows of the summary are only counted.
-const ROWS_MAX: usize = 100;
+use super::{ids, summary};
 
 type Ongoing = BTreeMap<TopicPartition, Reassignment>;
 
@@ -31,12 +29,17 @@ type Ongoing = BTreeMap<TopicPartition, Reassignment>;
 /// topic. The replicas of a partition are placed in different racks if there are enough racks. Brokers that are down
 /// or cordoned (cordoned.log.dirs) receive no new replicas. A partition that changes also leaves its cordoned brokers.
 ///
+/// To copy little, that plan moves the smallest partitions. To relieve full brokers, use --balance bytes: it evens out the
+/// brokers' bytes instead of their replicas, with the same rules for racks and leaders. It copies nothing for a small gain,
+/// such as between brokers that differ by less than 10% of the mean.
+///
 /// A partition that is being reassigned counts with its target. If that move serves the same goal, the plan lists it, so
 /// that 'klamm reassign run' waits for it.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm reassign plan > plan.json
+  klamm reassign plan --balance bytes > plan.json
   klamm reassign plan --decommission 3 | klamm reassign run - --throttle 50MiB
   klamm reassign plan orders --replication-factor 3
   klamm reassign plan orders:0-5 --brokers 4,5,6")]
@@ -57,9 +60,9 @@ pub(super) struct Args {
     #[arg(long, value_name = "IDS", value_delimiter = ',', conflicts_with = "decommission")]
     brokers: Vec<i32>,
 
-    /// Also move replicas that could stay, to balance the brokers
-    #[arg(long)]
-    balance: bool,
+    /// Also move replicas that could stay, to balance their number, or with '--balance bytes' their size
+    #[arg(long, value_name = "BY", num_args = 0..=1, default_missing_value = "", overrides_with = "balance")]
+    balance: Option<BalanceArgument>,
 
     /// Ignore racks
     #[arg(long)]
@@ -77,20 +80,52 @@ pub(super) struct Args {
     connection: Connection,
 }
 
+/// The word after `--balance`. The flag needs no value, so any word but `bytes` is a topic.
+#[derive(Debug, Clone)]
+enum BalanceArgument {
+    Absent,
+    Bytes,
+    Topic(TopicSelector),
+}
+
+impl FromStr for BalanceArgument {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        match text {
+            "" => Ok(Self::Absent),
+            "bytes" => Ok(Self::Bytes),
+            _ => text.parse().map(Self::Topic),
+        }
+    }
+}
+
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let (_, registered) = cluster.registered_brokers().await?;
-        let mut brokers = roles(args, &registered)?;
         let (metadata, ongoing) = assignments(&cluster, output).await?;
-        let topics = selector::resolve(&args.topics, &Vec::from_iter(metadata.topics.keys().cloned()))?;
-        let Some((placed, cordoned)) = placed(&topics, &cluster, &metadata, &ongoing, output).await else {
+        let mut brokers = roles(args, &registered, &metadata)?;
+        let selectors = args.selectors(&metadata, output);
+        let topics = selector::resolve(&selectors, &Vec::from_iter(metadata.topics.keys().cloned()))?;
+        let Some((placed, sizes)) = placed(&topics, &cluster, &metadata, &ongoing, output).await else {
             return Ok(Exit::Failed);
         };
-        cordon(&mut brokers, &cordoned, output);
+        cordon(&mut brokers, &sizes.cordoned, output);
+        let unmeasured = unmeasured(&placed, &sizes);
+        if args.balance() == Some(Balance::Bytes)
+            && let Some(broker) =
+                brokers.iter().find(|it| it.role == Role::Eligible && unmeasured.contains(&it.id))
+        {
+            anyhow::bail!(
+                "'--balance bytes' needs the partition sizes of broker {}: check that it answers, and that you may \
+                 describe the cluster",
+                broker.id
+            );
+        }
         let options = PlanOptions {
             replication_factor: args.replication_factor.map(usize::from),
-            balances: args.balance || args.has_no_goal(),
+            balance: args.balance(),
             ignores_racks: args.ignore_racks,
         };
         let changes = planner::plan(&placed, &brokers, options)?;
@@ -106,7 +141,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         output
             .json(&to_json(targets.iter().map(|(partition, replicas)| (partition, replicas.as_slice()))))?;
         if !args.quiet {
-            explain(&placed, &brokers, &changes, output);
+            summary::print(&placed, &brokers, &unmeasured, &changes, options.balance, output);
             warn_of_shorter(&cluster, &metadata, &targets, output).await;
             match targets.len() - changes.len() {
                 0 if changes.is_empty() => output.info("no partition has to move"),
@@ -140,19 +175,55 @@ async fn assignments(
 
 /// Whether the goal of the plan is reached only when `ongoing` has completed.
 fn serves_goal(ongoing: &Reassignment, brokers: &[Broker], options: PlanOptions) -> bool {
-    options.balances
+    options.balance.is_some()
         || options.replication_factor.is_some_and(|factor| factor != ongoing.before().len())
         || brokers.iter().any(|broker| broker.role == Role::Excluded && ongoing.removing.contains(&broker.id))
 }
 
 impl Args {
+    fn selectors(&self, metadata: &ClusterMetadata, output: &mut Output) -> Vec<TopicSelector> {
+        let mut selectors = self.topics.clone();
+        match &self.balance {
+            Some(BalanceArgument::Topic(selector)) => {
+                if selector.named().is_some_and(|it| !metadata.topics.contains_key(it.topic.as_str())) {
+                    output.info(format_args!(
+                        "{selector} is read as a topic: the only value of '--balance' is 'bytes'"
+                    ));
+                }
+                selectors.push(selector.clone());
+            }
+            Some(BalanceArgument::Bytes) if selectors.is_empty() && metadata.topics.contains_key("bytes") => {
+                output.warn(
+                    "this plans all topics by size; to select the topic bytes, name it before '--balance'",
+                );
+            }
+            _ => {}
+        }
+        selectors
+    }
+
+    fn balance(&self) -> Option<Balance> {
+        match self.balance {
+            Some(BalanceArgument::Bytes) => Some(Balance::Bytes),
+            Some(_) => Some(Balance::Replicas),
+            None => self.has_no_goal().then_some(Balance::Replicas),
+        }
+    }
+
     fn has_no_goal(&self) -> bool {
         self.replication_factor.is_none() && self.decommission.is_empty() && self.brokers.is_empty()
     }
 }
 
-fn roles(args: &Args, registered: &BTreeMap<i32, RegisteredBroker>) -> anyhow::Result<Vec<Broker>> {
-    for id in args.decommission.iter().chain(&args.brokers) {
+fn roles(
+    args: &Args,
+    registered: &BTreeMap<i32, RegisteredBroker>,
+    metadata: &ClusterMetadata,
+) -> anyhow::Result<Vec<Broker>> {
+    let partitions = metadata.topics.values().flat_map(|topic| &topic.partitions);
+    let holders = partitions.flat_map(|one| &one.replicas).map(|id| id.0);
+    let unregistered: BTreeSet<i32> = holders.filter(|id| !registered.contains_key(id)).collect();
+    for id in args.decommission.iter().filter(|id| !unregistered.contains(id)).chain(&args.brokers) {
         if !registered.contains_key(id) {
             let there: Vec<i32> = registered.keys().copied().collect();
             return Err(anyhow::anyhow!("broker {id} does not exist: the cluster has {}", ids(&there)));
@@ -170,6 +241,7 @@ fn roles(args: &Args, registered: &BTreeMap<i32, RegisteredBroker>) -> anyhow::R
     let brokers = registered.values();
     let brokers: Vec<Broker> = brokers
         .map(|broker| Broker { id: broker.id, rack: broker.rack.clone(), role: role(broker) })
+        .chain(unregistered.iter().map(|&id| Broker { id, rack: None, role: Role::Excluded }))
         .collect();
     if !brokers.iter().any(|broker| broker.role == Role::Eligible) {
         return Err(usage("no broker is left for the replicas"));
@@ -188,14 +260,14 @@ fn cordon(brokers: &mut [Broker], cordoned: &BTreeSet<i32>, output: &mut Output)
     }
 }
 
-/// All partitions, with the selected ones marked, and the cordoned brokers; `None` if a named partition does not exist.
+/// All partitions, with the selected ones marked, and their sizes; `None` if a named partition does not exist.
 async fn placed(
     topics: &[Partitions],
     cluster: &Cluster,
     metadata: &ClusterMetadata,
     ongoing: &Ongoing,
     output: &mut Output,
-) -> Option<(Vec<CurrentAssignment>, BTreeSet<i32>)> {
+) -> Option<(Vec<CurrentAssignment>, Sizes)> {
     let of_topic = |topic: &str| {
         let topic = metadata.topics.get(topic)?;
         Some(topic.partitions.iter().map(|one| one.partition).collect::<Vec<_>>())
@@ -229,85 +301,12 @@ async fn placed(
         let leader = known.and_then(|topic| topic.partition(one.partition.partition)?.leader);
         one.size_bytes = sizes.of_partition(&one.partition, leader.map(|leader| leader.0));
     }
-    complete.then_some((placed, sizes.cordoned))
+    complete.then_some((placed, sizes))
 }
 
-/// Prints the moves, and each broker's load before and after.
-fn explain(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change], output: &mut Output) {
-    if changes.is_empty() {
-        return;
-    }
-    let mut table = Table::new(["TOPIC", ">PARTITION", "FROM", "TO", ">COPIES", ">SIZE"]);
-    let mut shown: Vec<&Change> = changes.iter().collect();
-    shown.order_by_key(|change| change.partition.topic.is_internal());
-    for change in shown.into_iter().take(ROWS_MAX) {
-        table.row([
-            change.partition.topic.to_string(),
-            change.partition.partition.to_string(),
-            ids(&change.from),
-            ids(&change.to),
-            change.adding().count().to_string(),
-            ByteSize(change.copied_bytes()).to_string(),
-        ]);
-    }
-    output.info_table(&table);
-    if changes.len() > ROWS_MAX {
-        output.info(format_args!("… and {} more", changes.len() - ROWS_MAX));
-    }
-    output.info_table(&by_broker(placed, brokers, changes));
-    let copies: usize = changes.iter().map(|change| change.adding().count()).sum();
-    let bytes: u64 = changes.iter().map(Change::copied_bytes).sum();
-    output.info(format_args!(
-        "{} of {} partitions change, {copies} replicas are copied, {}",
-        changes.len(),
-        placed.len(),
-        ByteSize(bytes)
-    ));
-}
-
-#[derive(Debug, Default)]
-struct BrokerLoad {
-    before: usize,
-    after: usize,
-    leads: usize,
-    will_lead: usize,
-    incoming_bytes: u64,
-}
-
-fn by_broker(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change]) -> Table {
-    let mut shares: BTreeMap<i32, BrokerLoad> =
-        brokers.iter().map(|broker| (broker.id, BrokerLoad::default())).collect();
-    let changed: BTreeMap<&TopicPartition, &Change> =
-        changes.iter().map(|change| (&change.partition, change)).collect();
-    for one in placed {
-        let change = changed.get(&one.partition);
-        let after = change.map_or(&one.replicas, |change| &change.to);
-        for (position, id) in one.replicas.iter().enumerate() {
-            let share = shares.entry(*id).or_default();
-            share.before += 1;
-            share.leads += usize::from(position == 0);
-        }
-        for (position, id) in after.iter().enumerate() {
-            let share = shares.entry(*id).or_default();
-            share.after += 1;
-            share.will_lead += usize::from(position == 0);
-        }
-        for id in change.iter().flat_map(|change| change.adding()) {
-            shares.entry(id).or_default().incoming_bytes += one.size_bytes;
-        }
-    }
-    let mut table = Table::new([">BROKER", "RACK", ">REPLICAS", ">AFTER", ">LEADERS", ">AFTER", ">INCOMING"]);
-    for (id, share) in shares {
-        let rack = brokers.iter().find(|broker| broker.id == id).and_then(|broker| broker.rack.clone());
-        table.row([
-            id.to_string(),
-            rack.unwrap_or_default(),
-            share.before.to_string(),
-            share.after.to_string(),
-            share.leads.to_string(),
-            share.will_lead.to_string(),
-            ByteSize(share.incoming_bytes).to_string(),
-        ]);
-    }
-    table
+/// The brokers that have not told their sizes, and have a partition whose size no other replica has told.
+fn unmeasured(placed: &[CurrentAssignment], sizes: &Sizes) -> BTreeSet<i32> {
+    let is_silent = |id: &i32| !sizes.paths.contains_key(id);
+    let unknown = placed.iter().filter(|one| one.size_bytes == 0 && one.replicas.iter().all(is_silent));
+    unknown.flat_map(|one| one.replicas.iter().copied()).collect()
 }

@@ -18,16 +18,21 @@ use klamm_types::{TopicPartition, plural, suggest};
 use super::assignment::{self, RequestedAssignments, Source, Targets};
 use super::blockers::awaited;
 use super::ids;
+use super::queue::{Queue, moving};
 use super::retention::warn_of_shorter;
-use super::snapshot::{Sizes, Snapshot};
-use super::throttle::{self, Moving, Rate};
+use super::snapshot::{Sizes, Snapshot, State};
+use super::throttle::Rate;
 use super::throttle_removal::ThrottleRemoval;
 use super::watch::Watch;
 
 /// Reassign partitions to other brokers, and wait for completion.
 ///
 /// The cluster performs the reassignment. If the command is interrupted, the reassignment continues; run the same
-/// command again to resume waiting.
+/// command again to resume waiting. With --max-moving, only the moves that have begun continue, and the same command
+/// starts the others.
+///
+/// If the file has paths in log_dirs, new replicas are created there. For an existing replica in another directory, the
+/// command prints the 'klamm log-dirs move' that is still needed, and exits with 1.
 ///
 /// On completion the command removes the replication throttle of these partitions, whether klamm or Kafka's tool set
 /// it. The brokers get back the rates that they had before, once no other reassignment needs the throttle. If a
@@ -38,6 +43,7 @@ Exit code 4: the reassignment did not complete within --give-up-after; it contin
 
 Examples:
   klamm reassign run plan.json
+  klamm reassign run plan.json --max-moving 10
   klamm reassign plan --decommission 3 | klamm reassign run - --throttle 50MiB
   klamm reassign run orders:0=1,2,3 orders:1-3=2,3,1")]
 pub(super) struct Args {
@@ -49,6 +55,10 @@ pub(super) struct Args {
     /// Limit reassignment traffic to this many bytes per second on each broker
     #[arg(long, value_name = "RATE")]
     throttle: Option<Rate>,
+
+    /// Move at most this many of the partitions at once. The next starts when one completes [default: all]
+    #[arg(long, value_name = "N", conflicts_with = "no_wait", value_parser = clap::value_parser!(u32).range(1..))]
+    max_moving: Option<u32>,
 
     /// Do not remove throttles on completion
     #[arg(long)]
@@ -83,10 +93,13 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         execute(args, &cluster, requested, &has_started, output).await
     })?;
     if exit == Exit::Interrupted && has_started.get() {
-        output.info(
+        output.info(if args.max_moving.is_some() {
+            "the moves that have begun continue in the cluster; run the same command again to start the others and remove \
+             the throttle"
+        } else {
             "the reassignment continues in the cluster; run the same command again to wait for completion and remove the \
-             throttle",
-        );
+             throttle"
+        });
     }
     Ok(exit)
 }
@@ -100,10 +113,11 @@ async fn execute(
 ) -> anyhow::Result<Exit> {
     let topics: BTreeSet<String> = requested.topics().into_iter().collect();
     let snapshot = Snapshot::at(cluster, &topics).await?;
+    let directories = requested.directories.clone();
     let (targets, complete) = requested.resolve(&snapshot.metadata, output)?;
     let states = State::of(&snapshot, &targets);
     let is_possible = check(cluster, &snapshot, &targets, &states, output).await?;
-    if !(complete && is_possible) {
+    if !(directories.check(cluster, output).await && complete && is_possible) {
         output.error("nothing was changed");
         return Ok(Exit::Failed);
     }
@@ -117,62 +131,32 @@ async fn execute(
         states[it] == State::NotStarted
     })
     .await;
-    if let Some(rate) = args.throttle {
+    if args.throttle.is_some() {
+        removal.include_interrupted_starts(&moving);
         removal.include_completed_moves(cluster).await?;
         if !moving.is_empty() {
             removal.save_rates(cluster, output).await?;
-            throttle::set(cluster, rate, &moving, output).await?;
         }
     }
-    let to_begin: Vec<&TopicPartition> =
-        targets.keys().filter(|partition| states[*partition] == State::NotStarted).collect();
-    let rejected = cluster
-        .alter_reassignments(to_begin.iter().map(|&partition| (partition, targets.get(partition))))
-        .await?;
-    rejected.values().for_each(|error| output.error(error));
-    let mut failed = !rejected.is_empty();
-    let started: Targets =
-        targets.iter().filter(|(partition, _)| !rejected.contains_key(*partition)).map(owned).collect();
+    let mut queue = Queue::new(targets, args.max_moving, args.throttle, &directories);
+    let batch = queue.start_next(cluster, &snapshot, 0).await?;
+    batch.report(output);
+    let mut failed = !batch.rejected.is_empty();
     if args.no_wait {
-        output.info(format_args!("reassigning {}", plural(started.len(), "partition")));
-        return Ok(Exit::failed_if(failed));
+        output.info(format_args!("reassigning {}", plural(batch.started.len(), "partition")));
+    } else {
+        let mut watch = Watch::new(cluster, batch.started, queue, args.json, output);
+        let exit = watch.wait(args.give_up_after, output).await?;
+        if exit == Exit::Condition {
+            return Ok(exit);
+        }
+        failed |= exit != Exit::Done;
+        if !args.preserve_throttles {
+            removal.run(cluster, output).await?;
+        }
     }
-    let mut watch = Watch::new(cluster, started, args.json, output);
-    let exit = watch.wait(args.give_up_after, output).await?;
-    if exit == Exit::Condition {
-        return Ok(exit);
-    }
-    failed |= exit != Exit::Done;
-    if !args.preserve_throttles {
-        removal.run(cluster, output).await?;
-    }
+    failed |= !directories.report_misplaced(cluster, output).await.is_empty();
     Ok(Exit::failed_if(failed))
-}
-
-fn owned((partition, replicas): (&TopicPartition, &Vec<i32>)) -> (TopicPartition, Vec<i32>) {
-    (partition.clone(), replicas.clone())
-}
-
-/// A partition's state relative to its target replicas.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum State {
-    Done,
-    InProgress,
-    /// Being reassigned to these other replicas.
-    Conflicting(Vec<i32>),
-    NotStarted,
-}
-
-impl State {
-    pub(super) fn of(snapshot: &Snapshot, targets: &Targets) -> BTreeMap<TopicPartition, Self> {
-        let state = |partition: &TopicPartition, target: &Vec<i32>| match snapshot.ongoing.get(partition) {
-            Some(ongoing) if ongoing.target() == *target => Self::InProgress,
-            Some(ongoing) => Self::Conflicting(ongoing.target()),
-            None if snapshot.replicas(partition) == *target => Self::Done,
-            None => Self::NotStarted,
-        };
-        targets.iter().map(|(partition, target)| (partition.clone(), state(partition, target))).collect()
-    }
 }
 
 /// Whether all reassignments can be started. Reports those that cannot.
@@ -235,16 +219,6 @@ async fn check(
         output.warn(format_args!("broker {id} is down: reassignments to it will wait until it is back"));
     }
     Ok(is_possible)
-}
-
-/// The partitions that need copying, whether or not it has started.
-fn moving(snapshot: &Snapshot, targets: &Targets) -> Vec<Moving> {
-    let one = |(partition, target): (&TopicPartition, &Vec<i32>)| {
-        let sources = snapshot.replicas_before(partition);
-        let adding: Vec<i32> = target.iter().copied().filter(|id| !sources.contains(id)).collect();
-        (!adding.is_empty()).then(|| Moving { partition: partition.clone(), sources, adding })
-    };
-    targets.iter().filter_map(one).collect()
 }
 
 fn write_rollback(

@@ -8,13 +8,18 @@ use klamm_client::admin::{LogDir, Reassignment};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
 use klamm_types::{BrokerId, TopicPartition};
 
+use super::assignment::Targets;
+
 /// How long to wait for one broker's response.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Replica sizes from DescribeLogDirs.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sizes {
-    by_replica: BTreeMap<(TopicPartition, i32), u64>,
+    /// The bytes, and the index into the broker's `paths`.
+    by_replica: BTreeMap<(TopicPartition, i32), (u64, usize)>,
+    /// The log directories of each broker that has listed them.
+    pub(super) paths: BTreeMap<i32, Vec<String>>,
     /// Offline log directories and failed requests, by broker.
     pub(super) errors: BTreeMap<i32, String>,
     /// The brokers whose online log directories are all cordoned.
@@ -64,27 +69,34 @@ impl Sizes {
         if online().next().is_some() && online().all(|dir| dir.is_cordoned) {
             self.cordoned.insert(broker);
         }
-        for dir in dirs {
+        for (index, dir) in dirs.into_iter().enumerate() {
             if let Some(error) = dir.error {
                 self.errors.insert(broker, format!("log directory {}: {error}", dir.path));
             }
             for replica in dir.replicas.into_iter().filter(|replica| !replica.is_future) {
                 let bytes = u64::try_from(replica.size_bytes).unwrap_or(0);
-                self.by_replica.insert((replica.partition, broker), bytes);
+                self.by_replica.insert((replica.partition, broker), (bytes, index));
             }
+            self.paths.entry(broker).or_default().push(dir.path);
         }
     }
 
     /// The size of the replica on `broker`.
     pub(super) fn of(&self, partition: &TopicPartition, broker: i32) -> Option<u64> {
-        self.by_replica.get(&(partition.clone(), broker)).copied()
+        self.by_replica.get(&(partition.clone(), broker)).map(|(bytes, _)| *bytes)
+    }
+
+    /// The log directory of the replica on `broker`.
+    pub(super) fn path_of(&self, partition: &TopicPartition, broker: i32) -> Option<&String> {
+        let (_, index) = self.by_replica.get(&(partition.clone(), broker))?;
+        self.paths.get(&broker)?.get(*index)
     }
 
     /// The size of the leader replica, or else of the largest one.
     pub(super) fn of_partition(&self, partition: &TopicPartition, leader: Option<i32>) -> u64 {
         let of_leader = leader.and_then(|leader| self.of(partition, leader));
         let of_all = self.by_replica.range((partition.clone(), i32::MIN)..=(partition.clone(), i32::MAX));
-        of_leader.or_else(|| of_all.map(|(_, bytes)| *bytes).max()).unwrap_or(0)
+        of_leader.or_else(|| of_all.map(|(_, (bytes, _))| *bytes).max()).unwrap_or(0)
     }
 }
 
@@ -158,5 +170,27 @@ impl Snapshot {
             copied.bytes += self.sizes.of(partition, id).unwrap_or(0).min(whole);
         }
         copied
+    }
+}
+
+/// A partition's state relative to its target replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum State {
+    Done,
+    InProgress,
+    /// Being reassigned to these other replicas.
+    Conflicting(Vec<i32>),
+    NotStarted,
+}
+
+impl State {
+    pub(super) fn of(snapshot: &Snapshot, targets: &Targets) -> BTreeMap<TopicPartition, Self> {
+        let state = |partition: &TopicPartition, target: &Vec<i32>| match snapshot.ongoing.get(partition) {
+            Some(ongoing) if ongoing.target() == *target => Self::InProgress,
+            Some(ongoing) => Self::Conflicting(ongoing.target()),
+            None if snapshot.replicas(partition) == *target => Self::Done,
+            None => Self::NotStarted,
+        };
+        targets.iter().map(|(partition, target)| (partition.clone(), state(partition, target))).collect()
     }
 }

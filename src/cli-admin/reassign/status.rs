@@ -15,8 +15,7 @@ use serde_json::json;
 use super::assignment::{RequestedAssignments, Source, Targets};
 use super::blockers::{self, Blocker};
 use super::ids;
-use super::run::State;
-use super::snapshot::{Copied, Snapshot};
+use super::snapshot::{Copied, Snapshot, State};
 use super::throttle::Throttles;
 use super::throttle_removal::report_remaining;
 
@@ -64,6 +63,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let has_plan = selectors.is_none();
     let selectors = selectors.unwrap_or_default();
     let requested = RequestedAssignments::read(if has_plan { &args.sources } else { &[] })?;
+    let directories = requested.directories.clone();
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let (topics, targets, complete) = if has_plan {
@@ -71,7 +71,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let names: Vec<&str> = topics.iter().map(String::as_str).collect();
             let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
             let (targets, complete) = requested.resolve(&metadata, output)?;
-            (topics, targets, complete)
+            (topics, targets, directories.check(&cluster, output).await && complete)
         } else {
             let named = selector::resolve_in_cluster(&cluster, &selectors).await?;
             let complete = named.is_empty() || expand_in_cluster(&cluster, &named, output).await?.1;
@@ -87,8 +87,14 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             snapshot.metadata.brokers.keys().copied().collect()
         };
         let throttles = Throttles::read(&cluster, alive, &topics).await?;
-        let rows = rows(&snapshot, &targets, &throttles);
+        let misplaced =
+            if complete { directories.report_misplaced(&cluster, output).await } else { BTreeSet::new() };
+        let rows = rows(&snapshot, &targets, &throttles, &misplaced);
         print(args, &rows, output)?;
+        let advice = rows.iter().find_map(|row| blockers::advice(&snapshot, &row.partition, &row.blockers));
+        if let Some(advice) = advice.filter(|_| !args.json) {
+            output.info(advice);
+        }
         if snapshot.ongoing.is_empty() && selectors.is_empty() {
             report_remaining(&cluster, output).await;
         }
@@ -101,12 +107,18 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     })
 }
 
-fn rows(snapshot: &Snapshot, targets: &Targets, throttles: &Throttles) -> Vec<Row> {
+fn rows(
+    snapshot: &Snapshot,
+    targets: &Targets,
+    throttles: &Throttles,
+    misplaced: &BTreeSet<TopicPartition>,
+) -> Vec<Row> {
     let states = State::of(snapshot, targets);
     let row = |(partition, state): (TopicPartition, State)| {
         let ongoing = snapshot.ongoing.get(&partition);
         Row {
             state: match state {
+                State::Done if misplaced.contains(&partition) => "in another directory",
                 State::Done => "done",
                 State::InProgress => "moving",
                 State::Conflicting(_) => "moving elsewhere",

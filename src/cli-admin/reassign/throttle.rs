@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::str::FromStr;
 
-use klamm_cli_base::output::Output;
 use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource, Configs};
 use klamm_client::{BrokerError, ClientError, Cluster, Topics};
 use klamm_config::ConfigSource;
@@ -193,13 +192,13 @@ fn values<'a>(
     Ok(keys.map(|key| configs.values_from(source).find(|(name, _)| *name == key).map(|(_, value)| value)))
 }
 
-/// Throttles the `moving` partitions to `rate`. Call it before starting the reassignment.
+/// Throttles the `moving` partitions to `rate`. Call it before starting the reassignment. Returns the brokers that got no
+/// rate because they are down.
 pub(super) async fn set(
     cluster: &Cluster,
     rate: Rate,
     moving: &[Moving],
-    output: &mut Output,
-) -> Result<(), ClientError> {
+) -> Result<BTreeSet<BrokerId>, ClientError> {
     let alive: BTreeSet<BrokerId> = cluster.latest().brokers.keys().copied().collect();
     let concerned: BTreeSet<BrokerId> =
         moving.iter().flat_map(|one| one.sources.iter().chain(&one.adding)).map(|&id| BrokerId(id)).collect();
@@ -219,17 +218,13 @@ pub(super) async fn set(
         (ConfigResource::topic(topic), (0..2).filter(|&side| !lists[side].is_empty()).map(append).collect())
     });
     cluster.alter_configs(None, &changes.collect::<Vec<_>>(), false).await?;
-    for broker in concerned {
-        if !alive.contains(&broker) {
-            output.warn(format_args!("broker {broker} is down: no throttle was set on it"));
-            continue;
-        }
+    for &broker in concerned.intersection(&alive) {
         let changes = RATES.map(|key| ConfigChange::set(key, &rate.0.to_string()));
         cluster
             .alter_configs(Some(broker), &[(ConfigResource::broker(broker), changes.into())], false)
             .await?;
     }
-    Ok(())
+    Ok(&concerned - &alive)
 }
 
 /// The change that removes the entries of `partitions` from a topic's list.

@@ -10,7 +10,7 @@ use klamm_client::admin::{ConfigChange, ConfigResource};
 use klamm_client::{ClientError, Cluster, Topics};
 use klamm_types::{BrokerId, ByteSize, TopicPartition, plural, suggest};
 
-use super::throttle::{RATES, REPLICAS, Rates, Throttles, without};
+use super::throttle::{Moving, RATES, REPLICAS, Rates, Throttles, without};
 
 type Partitions = BTreeSet<TopicPartition>;
 
@@ -40,6 +40,16 @@ impl ThrottleRemoval {
     /// The partitions that lose all their entries.
     fn cleared(&self) -> Partitions {
         &self.partitions - &self.kept
+    }
+
+    /// Takes over the entries of moves that were throttled but not started: they name a follower that the move is to add.
+    pub(super) fn include_interrupted_starts(&mut self, moving: &[Moving]) {
+        let followers = BTreeSet::from_iter(self.earlier_lists.listed(1));
+        for one in moving {
+            if one.adding.iter().all(|&id| followers.contains(&(one.partition.clone(), BrokerId(id)))) {
+                self.kept.remove(&one.partition);
+            }
+        }
     }
 
     /// Adds the partitions whose entries describe a completed move: a leader that they have left, and a follower that they

@@ -7,13 +7,14 @@ use std::time::Duration;
 use indicatif::{MultiProgress, ProgressBar};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_client::Cluster;
-use klamm_types::{BrokerId, ByteSize, Clock, TopicPartition, suggest};
+use klamm_client::{ClientError, Cluster};
+use klamm_types::{BrokerId, ByteSize, Clock, TopicPartition, plural, suggest};
 use serde_json::json;
 
 use super::assignment::Targets;
 use super::blockers;
 use super::ids;
+use super::queue::Queue;
 use super::snapshot::{Copied, Snapshot};
 use super::throttle::Throttles;
 
@@ -43,13 +44,23 @@ struct Waiting {
     bar: Option<ProgressBar>,
 }
 
+impl Waiting {
+    fn new(target: Vec<i32>, moved: Duration) -> Self {
+        Self { target, copied: Copied::default(), moved, lost: 0, last_reason: String::new(), bar: None }
+    }
+}
+
 pub(super) struct Watch<'a> {
     cluster: &'a Cluster,
     clock: Arc<dyn Clock>,
     topics: BTreeSet<String>,
     waiting: BTreeMap<TopicPartition, Waiting>,
+    queue: Queue<'a>,
     all: usize,
+    poll_interval: Duration,
     done_bytes: u64,
+    /// A throttled move stalls again and again, and gets its advice once.
+    advised: BTreeSet<String>,
     failed: bool,
     json: bool,
     bars: MultiProgress,
@@ -57,26 +68,34 @@ pub(super) struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    pub(super) fn new(cluster: &'a Cluster, targets: Targets, json: bool, output: &Output) -> Self {
+    pub(super) fn new(
+        cluster: &'a Cluster,
+        targets: Targets,
+        queue: Queue<'a>,
+        json: bool,
+        output: &Output,
+    ) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
         let moved = clock.elapsed();
         let bars = output.progress_lines();
         let total = bars.add(output.progress_bytes(0, "moving"));
-        let waiting = |target| Waiting {
-            target,
-            copied: Copied::default(),
-            moved,
-            lost: 0,
-            last_reason: String::new(),
-            bar: None,
-        };
         Self {
             cluster,
             clock,
-            topics: targets.keys().map(|partition| partition.topic.to_string()).collect(),
-            all: targets.len(),
-            waiting: targets.into_iter().map(|(partition, target)| (partition, waiting(target))).collect(),
+            topics: targets
+                .keys()
+                .chain(queue.pending().keys())
+                .map(|partition| partition.topic.to_string())
+                .collect(),
+            all: targets.len() + queue.pending().len(),
+            queue,
+            poll_interval: POLL_INTERVAL_MIN,
+            waiting: targets
+                .into_iter()
+                .map(|(partition, target)| (partition, Waiting::new(target, moved)))
+                .collect(),
             done_bytes: 0,
+            advised: BTreeSet::new(),
             failed: false,
             json,
             bars,
@@ -94,15 +113,18 @@ impl<'a> Watch<'a> {
         output: &mut Output,
     ) -> anyhow::Result<Exit> {
         let deadline = at_most.map(|at_most| self.clock.elapsed() + at_most);
-        let mut pause = POLL_INTERVAL_MIN;
         let mut unreachable_since = None;
         loop {
-            match Snapshot::at(self.cluster, &self.topics).await {
+            let polled = match Snapshot::at(self.cluster, &self.topics).await {
                 Ok(snapshot) => {
-                    unreachable_since = None;
                     self.take(&snapshot, output)?;
                     self.report_stalls(&snapshot, output).await;
+                    self.start_next(&snapshot, output).await
                 }
+                Err(error) => Err(error),
+            };
+            match polled {
+                Ok(()) => unreachable_since = None,
                 // Brokers may restart during a reassignment.
                 Err(error) if error.is_retriable() => {
                     let now = self.clock.elapsed();
@@ -121,7 +143,7 @@ impl<'a> Watch<'a> {
             }
             self.draw();
             output.flush_all()?;
-            if self.waiting.is_empty() {
+            if self.waiting.is_empty() && self.queue.pending().is_empty() {
                 self.total.finish_and_clear();
                 return Ok(Exit::failed_if(self.failed));
             }
@@ -129,9 +151,35 @@ impl<'a> Watch<'a> {
                 self.report_timeout(output);
                 return Ok(Exit::Condition);
             }
-            self.clock.wait(pause).await;
-            pause = (pause * 3 / 2).min(POLL_INTERVAL_MAX);
+            self.clock.wait(self.poll_interval).await;
+            self.poll_interval = (self.poll_interval * 3 / 2).min(POLL_INTERVAL_MAX);
         }
+    }
+
+    async fn start_next(&mut self, snapshot: &Snapshot, output: &mut Output) -> Result<(), ClientError> {
+        // A lost partition may have been canceled.
+        if self.queue.pending().is_empty() || self.waiting.values().any(|waiting| waiting.lost > 0) {
+            return Ok(());
+        }
+        let batch = self.queue.start_next(self.cluster, snapshot, self.waiting.len()).await?;
+        self.bars.suspend(|| batch.report(output));
+        self.failed |= !batch.rejected.is_empty();
+        for (partition, target) in batch.started {
+            self.waiting.insert(partition, Waiting::new(target, self.clock.elapsed()));
+            self.poll_interval = POLL_INTERVAL_MIN;
+        }
+        Ok(())
+    }
+
+    /// `reassign cancel` cannot reach the queued moves, so a cancellation ends them here.
+    fn abandon_queue(&mut self, output: &mut Output) -> anyhow::Result<()> {
+        let abandoned = self.queue.abandon();
+        if !abandoned.is_empty() {
+            let count = plural(abandoned.len(), "other move");
+            let words = format!("{count} will not be started; run the same command again to continue");
+            self.bars.suspend(|| output.error(words));
+        }
+        abandoned.iter().try_for_each(|(partition, target)| self.report(partition, target, false, output))
     }
 
     /// Updates each partition's progress from a snapshot.
@@ -166,6 +214,7 @@ impl<'a> Watch<'a> {
                         ids(&there)
                     );
                     self.fail(&partition, &why, output)?;
+                    self.abandon_queue(output)?;
                 }
             }
         }
@@ -243,8 +292,11 @@ impl<'a> Watch<'a> {
             .collect();
         let topics: BTreeSet<String> = stalled.iter().map(|partition| partition.topic.to_string()).collect();
         let throttles = Throttles::read(self.cluster, alive, &topics).await.unwrap_or_default();
+        let mut advice = None;
         for (position, partition) in stalled.iter().enumerate() {
-            let reason = blockers::summarize(&blockers::blockers(snapshot, partition, &throttles));
+            let blockers = blockers::blockers(snapshot, partition, &throttles);
+            advice = advice.or_else(|| blockers::advice(snapshot, partition, &blockers));
+            let reason = blockers::summarize(&blockers);
             let Some(waiting) = self.waiting.get_mut(partition) else { continue };
             if position < REASONS_MAX {
                 self.bars
@@ -258,6 +310,9 @@ impl<'a> Watch<'a> {
                 format!("{more} more are making no progress; {} shows them", suggest!("reassign status"));
             self.bars.suspend(|| output.warn(words));
         }
+        if let Some(advice) = advice.filter(|advice| self.advised.insert(advice.clone())) {
+            self.bars.suspend(|| output.info(advice));
+        }
     }
 
     fn draw(&mut self) {
@@ -266,10 +321,12 @@ impl<'a> Watch<'a> {
             self.waiting.values().fold((self.done_bytes, self.done_bytes), |(bytes, of), one| {
                 (bytes + one.copied.bytes, of + one.copied.of)
             });
-        let there = self.all - self.waiting.len();
+        let queued = self.queue.pending().len();
+        let there = self.all - self.waiting.len() - queued;
+        let rest = if queued == 0 { String::new() } else { format!(", {queued} not begun") };
         self.total.set_length(of);
         self.total.set_position(bytes);
-        self.total.set_message(format!("{there} of {} done, {} left", self.all, ByteSize(left)));
+        self.total.set_message(format!("{there} of {} done, {} left{rest}", self.all, ByteSize(left)));
         let mut drawn = self.waiting.values().filter(|waiting| waiting.bar.is_some()).count();
         for (partition, waiting) in &mut self.waiting {
             if waiting.bar.is_none() && drawn < BARS_MAX && waiting.copied.of > 0 {
@@ -287,9 +344,14 @@ impl<'a> Watch<'a> {
 
     fn report_timeout(&self, output: &mut Output) {
         let _ = self.bars.clear();
+        let queued = self.queue.pending().len();
+        let which = match queued {
+            0 => "them".to_owned(),
+            _ => format!("{}, and the same command starts the other {queued}", self.waiting.len()),
+        };
         output.error(format_args!(
-            "{} of {} partitions are not done yet; the cluster continues to move them",
-            self.waiting.len(),
+            "{} of {} partitions are not done yet; the cluster continues to move {which}",
+            self.waiting.len() + queued,
             self.all
         ));
     }

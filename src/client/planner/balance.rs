@@ -1,6 +1,8 @@
 //! Balances replicas one move at a time. Every move strictly reduces the imbalance of its pass, so each pass
 //! terminates.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use klamm_types::Order as _;
 
 use super::Layout;
@@ -18,11 +20,15 @@ pub(super) fn replicas(layout: &mut Layout<'_>, planned: &[usize]) {
 }
 
 /// Spreads each partition over as many racks as possible.
-fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
+pub(super) fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
+    let racks = layout.racks();
     for &index in planned {
         loop {
             let replicas = layout.replicas[index].clone();
             let now = layout.racks_of(&replicas);
+            if now >= racks.min(replicas.len()) {
+                break;
+            }
             // Try the last replica first, so that leaders stay in place.
             let better = (0..replicas.len()).rev().find_map(|position| {
                 let mut rest = replicas.clone();
@@ -33,10 +39,8 @@ fn racks(layout: &mut Layout<'_>, planned: &[usize]) {
                 after[position] = candidate;
                 (layout.racks_of(&after) > now).then_some(after)
             });
-            match better {
-                Some(after) if now < layout.racks().min(replicas.len()) => layout.set(index, after),
-                _ => break,
-            }
+            let Some(after) = better else { break };
+            layout.set(index, after);
         }
     }
 }
@@ -60,14 +64,18 @@ fn even_out(
     amount: impl Fn(&Layout<'_>, i32) -> i64,
     allows: impl Fn(&Layout<'_>, usize, i32, i32) -> bool,
 ) {
-    while let Some((index, after)) = next_move(layout, among, &amount, &allows) {
+    let mut candidates = Candidates::default();
+    among.iter().for_each(|&index| candidates.add(layout, index));
+    while let Some((index, after)) = next_move(layout, &candidates, &amount, &allows) {
+        candidates.remove(layout, index);
         layout.set(index, after);
+        candidates.add(layout, index);
     }
 }
 
 fn next_move(
     layout: &Layout<'_>,
-    among: &[usize],
+    candidates: &Candidates,
     amount: &impl Fn(&Layout<'_>, i32) -> i64,
     allows: &impl Fn(&Layout<'_>, usize, i32, i32) -> bool,
 ) -> Option<(usize, Vec<i32>)> {
@@ -78,25 +86,68 @@ fn next_move(
             if amount(layout, from) - amount(layout, to) < 2 {
                 break;
             }
-            let candidates = among.iter().copied().filter(|&index| {
+            let is_possible = |&(_, _, index): &Cost| {
                 let replicas = &layout.replicas[index];
-                replicas.contains(&from) && !replicas.contains(&to) && allows(layout, index, from, to)
-            });
-            let moves = candidates.filter_map(|index| {
-                let before = &layout.replicas[index];
-                let after: Vec<i32> = before.iter().map(|&id| if id == from { to } else { id }).collect();
-                (layout.racks_of(&after) >= layout.racks_of(before)).then_some((index, after))
-            });
-            // Redirecting a replica that is already being moved costs nothing extra.
-            let cost = |(index, after): &(usize, Vec<i32>)| {
-                let one = &layout.placed[*index];
-                let is_copied = !one.replicas.contains(&to) && one.replicas.contains(&from);
-                (if is_copied { one.size_bytes } else { 0 }, after.first() == Some(&to), *index)
+                replicas.contains(&from)
+                    && !replicas.contains(&to)
+                    && layout.keeps_racks(replicas, from, to)
+                    && allows(layout, index, from, to)
             };
-            if let Some(found) = moves.min_by_key(cost) {
-                return Some(found);
+            let keeps_racks = |group: &&BTreeSet<Cost>| {
+                group
+                    .first()
+                    .is_some_and(|&(_, _, index)| layout.keeps_racks(&layout.replicas[index], from, to))
+            };
+            let groups =
+                candidates.held.get(&from).into_iter().flat_map(BTreeMap::values).filter(keeps_racks);
+            let cheapest = groups.filter_map(|group| group.iter().copied().find(is_possible));
+            let returning = candidates.left.get(&to).into_iter().flatten();
+            let returning = returning.map(|&index| (0, layout.replicas[index][0] == from, index));
+            if let Some((_, _, index)) = returning.filter(is_possible).chain(cheapest).min() {
+                return Some((index, layout.replacing(index, from, to)));
             }
         }
     }
     None
+}
+
+/// The bytes that a move copies, whether it moves the preferred leader, and its partition.
+type Cost = (u64, bool, usize);
+
+/// The partitions that may move, by broker.
+#[derive(Default)]
+struct Candidates {
+    /// Grouped by their racks, which allow or forbid a move for a whole group.
+    held: BTreeMap<i32, BTreeMap<Vec<usize>, BTreeSet<Cost>>>,
+    /// Those that the plan has at some point taken from the broker. Returning one copies nothing.
+    left: BTreeMap<i32, BTreeSet<usize>>,
+}
+
+impl Candidates {
+    fn add(&mut self, layout: &Layout<'_>, index: usize) {
+        let replicas = &layout.replicas[index];
+        for &id in replicas {
+            self.group(layout, index, id).insert(cost(layout, index, id));
+        }
+        for &id in layout.placed[index].replicas.iter().filter(|id| !replicas.contains(id)) {
+            self.left.entry(id).or_default().insert(index);
+        }
+    }
+
+    fn remove(&mut self, layout: &Layout<'_>, index: usize) {
+        for &id in &layout.replicas[index] {
+            self.group(layout, index, id).remove(&cost(layout, index, id));
+        }
+    }
+
+    fn group(&mut self, layout: &Layout<'_>, index: usize, id: i32) -> &mut BTreeSet<Cost> {
+        let racks = layout.replicas[index].iter().filter_map(|&id| layout.rack(id)).collect();
+        self.held.entry(id).or_default().entry(racks).or_default()
+    }
+}
+
+/// Redirecting a replica that is already being moved costs nothing extra.
+fn cost(layout: &Layout<'_>, index: usize, from: i32) -> Cost {
+    let one = &layout.placed[index];
+    (if one.replicas.contains(&from) { one.size_bytes } else { 0 }, layout.replicas[index][0] == from, index)
 }

@@ -4,10 +4,12 @@
 //! its topic, then the fewest overall, preferring a rack that has no other replica of the partition.
 
 mod balance;
+mod bytes;
 mod leaders;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+pub use self::bytes::are_uneven;
 use klamm_types::TopicPartition;
 use thiserror::Error;
 
@@ -47,12 +49,20 @@ pub struct CurrentAssignment {
     pub is_planned: bool,
 }
 
+/// What is to be even across the brokers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Balance {
+    /// The number of replicas, of each topic and in total.
+    Replicas,
+    Bytes,
+}
+
 #[derive(Debug, Clone, Copy, Default)]
 pub struct PlanOptions {
     /// `None` keeps each partition's current factor.
     pub replication_factor: Option<usize>,
     /// Also move replicas that could stay, to balance the brokers.
-    pub balances: bool,
+    pub balance: Option<Balance>,
     pub ignores_racks: bool,
 }
 
@@ -79,7 +89,8 @@ impl Change {
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PlanError {
     #[error(
-        "{partition} needs {needed} replicas, but can be placed on only {}",
+        "{partition} needs {needed} replicas, but can be placed on only {}: add a broker, or plan fewer replicas with \
+        '--replication-factor'",
         klamm_types::plural(there, "broker")
     )]
     TooFewBrokers { partition: TopicPartition, needed: usize, there: usize },
@@ -103,10 +114,16 @@ pub fn plan(
     }
     planned.retain(|&index| layout.replicas[index].iter().all(|&id| layout.role(id) != Role::Cordoned));
     planned.retain(|&index| {
-        layout.replicas[index] != placed[index].replicas || (options.balances && !placed[index].is_moving)
+        layout.replicas[index] != placed[index].replicas
+            || (options.balance.is_some() && !placed[index].is_moving)
     });
-    if options.balances {
-        balance::replicas(&mut layout, &planned);
+    match options.balance {
+        Some(Balance::Replicas) => balance::replicas(&mut layout, &planned),
+        Some(Balance::Bytes) => {
+            balance::racks(&mut layout, &planned);
+            bytes::balance(&mut layout, &planned);
+        }
+        None => {}
     }
     leaders::balance(&mut layout, &planned);
     let changes = placed.iter().zip(layout.replicas).filter(|(before, after)| before.replicas != *after);
@@ -125,14 +142,17 @@ struct Layout<'a> {
     placed: &'a [CurrentAssignment],
     replicas: Vec<Vec<i32>>,
     brokers: BTreeMap<i32, &'a Broker>,
-    has_racks: bool,
+    /// A number for each broker's rack; empty if racks do not count.
+    racks: BTreeMap<i32, usize>,
     load: BTreeMap<i32, i64>,
     /// The number of partitions, by preferred leader.
     leads: BTreeMap<i32, i64>,
+    /// Each partition's index into the two lists below.
+    topics: Vec<usize>,
     /// The number of replicas, by topic and broker.
-    of_topic: BTreeMap<(&'a str, i32), i64>,
+    of_topic: Vec<BTreeMap<i32, i64>>,
     /// The number of partitions, by topic and preferred leader.
-    leads_of_topic: BTreeMap<(&'a str, i32), i64>,
+    leads_of_topic: Vec<BTreeMap<i32, i64>>,
 }
 
 impl<'a> Layout<'a> {
@@ -147,15 +167,19 @@ impl<'a> Layout<'a> {
         if let (Some(with), Some(without), false) = (with, without, ignores_racks) {
             return Err(PlanError::SomeRacks { without: without.id, with: with.id });
         }
+        let in_racks = brokers.iter().filter(|it| it.rack.is_some() && with.is_some() && !ignores_racks);
+        let rack = |broker: &Broker| Some((broker.id, brokers.iter().position(|it| it.rack == broker.rack)?));
+        let topics = Vec::from_iter(placed.chunk_by(|one, next| one.partition.topic == next.partition.topic));
         let mut layout = Self {
             placed,
             replicas: placed.iter().map(|one| one.replicas.clone()).collect(),
             brokers: brokers.iter().map(|broker| (broker.id, broker)).collect(),
-            has_racks: with.is_some() && !ignores_racks,
+            racks: in_racks.filter_map(rack).collect(),
             load: BTreeMap::new(),
             leads: BTreeMap::new(),
-            of_topic: BTreeMap::new(),
-            leads_of_topic: BTreeMap::new(),
+            topics: topics.iter().enumerate().flat_map(|(at, topic)| topic.iter().map(move |_| at)).collect(),
+            of_topic: vec![BTreeMap::new(); topics.len()],
+            leads_of_topic: vec![BTreeMap::new(); topics.len()],
         };
         for (index, one) in placed.iter().enumerate() {
             layout.count(index, &one.replicas, 1);
@@ -164,14 +188,14 @@ impl<'a> Layout<'a> {
     }
 
     fn count(&mut self, index: usize, replicas: &[i32], by: i64) {
-        let topic = self.placed[index].partition.topic.as_str();
+        let topic = self.topics[index];
         for &id in replicas {
             *self.load.entry(id).or_default() += by;
-            *self.of_topic.entry((topic, id)).or_default() += by;
+            *self.of_topic[topic].entry(id).or_default() += by;
         }
         if let Some(&first) = replicas.first() {
             *self.leads.entry(first).or_default() += by;
-            *self.leads_of_topic.entry((topic, first)).or_default() += by;
+            *self.leads_of_topic[topic].entry(first).or_default() += by;
         }
     }
 
@@ -180,6 +204,11 @@ impl<'a> Layout<'a> {
         self.count(index, &before, -1);
         self.count(index, &replicas, 1);
         self.replicas[index] = replicas;
+    }
+
+    /// The replicas of a partition, with `to` in the position of `from`.
+    fn replacing(&self, index: usize, from: i32, to: i32) -> Vec<i32> {
+        self.replicas[index].iter().map(|&id| if id == from { to } else { id }).collect()
     }
 
     fn eligible_brokers(&self) -> Vec<i32> {
@@ -193,18 +222,16 @@ impl<'a> Layout<'a> {
 
     /// How many partitions prefer broker `id` as their leader: in the topic of partition `index`, and in total.
     fn leads(&self, index: usize, id: i32) -> (i64, i64) {
-        let of_topic = self.leads_of_topic.get(&(self.placed[index].partition.topic.as_str(), id));
+        let of_topic = self.leads_of_topic[self.topics[index]].get(&id);
         (of_topic.copied().unwrap_or(0), self.leads.get(&id).copied().unwrap_or(0))
     }
 
     fn by_topic<'p>(&self, partitions: &'p [usize]) -> Vec<&'p [usize]> {
-        let topic = |index: &usize| &self.placed[*index].partition.topic;
-        partitions.chunk_by(|one, next| topic(one) == topic(next)).collect()
+        partitions.chunk_by(|&one, &next| self.topics[one] == self.topics[next]).collect()
     }
 
     fn of_topic(&self, index: usize, id: i32) -> i64 {
-        let topic = self.placed[index].partition.topic.as_str();
-        self.of_topic.get(&(topic, id)).copied().unwrap_or(0)
+        self.of_topic[self.topics[index]].get(&id).copied().unwrap_or(0)
     }
 
     fn role(&self, id: i32) -> Role {
@@ -212,8 +239,8 @@ impl<'a> Layout<'a> {
         self.brokers.get(&id).map_or(Role::Excluded, |broker| broker.role)
     }
 
-    fn rack(&self, id: i32) -> Option<&str> {
-        if self.has_racks { self.brokers.get(&id)?.rack.as_deref() } else { None }
+    fn rack(&self, id: i32) -> Option<usize> {
+        self.racks.get(&id).copied()
     }
 
     /// How many of `replicas` are in the rack of broker `id`.
@@ -222,6 +249,13 @@ impl<'a> Layout<'a> {
             Some(rack) => replicas.iter().filter(|&&other| self.rack(other) == Some(rack)).count(),
             None => 0,
         }
+    }
+
+    /// Whether `replicas` are in no fewer racks with `to` in place of `from`.
+    fn keeps_racks(&self, replicas: &[i32], from: i32, to: i32) -> bool {
+        self.rack(from) == self.rack(to)
+            || self.in_rack_of(to, replicas) == 0
+            || self.in_rack_of(from, replicas) > 1
     }
 
     /// The number of distinct racks of `replicas`.

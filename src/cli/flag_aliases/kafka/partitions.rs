@@ -16,8 +16,9 @@ pub(super) fn translate(given: &[Given]) -> Result<Equivalent, String> {
             "--topic-list" => Ok(value.split(',').map(str::to_owned).collect()),
             "--topic-partitions" => value.split(',').map(with_inclusive_range).collect(),
             "--topics-to-move-json-file" => {
-                // Kafka spreads the topics over all listed brokers, even if they could stay.
-                equivalent.flags = vec!["--balance".to_owned()];
+                // Kafka spreads the topics over all listed brokers, even if they could stay. The `=` keeps a topic
+                // named `bytes` from becoming the value.
+                equivalent.flags = vec!["--balance=".to_owned()];
                 read(value, "topics", topic)
             }
             "--reassignment-json-file" => {
