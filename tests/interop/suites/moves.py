@@ -26,12 +26,17 @@ def by_kafkas_tool(tools, to, dirs, folder):
     wish = {"topic": "handed", "partition": 0, "replicas": [1], "log_dirs": [there]}
     plan.write_text(json.dumps({"version": 1, "partitions": [wish]}))
     with_plan = ("--reassignment-json-file", plan)
-    out = tools.out("reassign-partitions", *to, *with_plan, "--execute")
-    expect_in("execute", f"Successfully started moving log directory to {there} for replica handed-0", out)
+    rollback = tools.out("reassign-partitions", *to, *with_plan, "--execute")
+    expect_in("execute", f"Successfully started moving log directory to {there} for replica handed-0", rollback)
     wait_until("the partition is there", lambda: replicas(tools, to, "handed") == [(there, False)], 30)
     out = tools.out("reassign-partitions", *to, *with_plan, "--verify")
     expect_in("verify", "Reassignment of replica handed-0-1 completed successfully", out)
     expect("content", everything(to, "handed") == LINES, True)
+    code, _, err = run_klamm("reassign", "run", "-", "-b", to[1], given=rollback)
+    expect("the printed rollback: exit code", code, 1)
+    expect_in("the printed rollback", f"handed:0={here}", err.decode())
+    klamm_out("log-dirs", "move", f"handed:0={here}", "-b", to[1])
+    klamm_out("reassign", "status", "-", "-b", to[1], given=rollback)
 
 
 def by_our_command(tools, to, dirs):

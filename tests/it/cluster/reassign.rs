@@ -1,4 +1,8 @@
-//! `klamm reassign run` on a cluster.
+//! `klamm reassign` on a cluster.
+
+use std::os::unix::fs::FileExt as _;
+
+use serde_json::json;
 
 use crate::support::nodes::Nodes;
 use crate::support::{CommandOutput, eventually, eventually_blocking};
@@ -59,7 +63,7 @@ async fn the_same_pipeline_can_be_run_during_its_move_and_after_it() {
     };
     run("--throttle 1KiB --no-wait").succeeded();
     let saved = std::fs::read(&rollback).unwrap();
-    run("--throttle 1KiB --give-up-after 1s").failed(4);
+    run("--throttle 1KiB --give-up-after 1ms").failed(4);
     run("--throttle 1GiB --preserve-throttles").succeeded();
     nodes.partitions(0, "t", "the move is known", |it| it.replica_nodes.len() == 2).await;
     assert!(klamm(&nodes, "reassign status", "").err.contains("throttle remains on topic t"));
@@ -109,4 +113,76 @@ async fn a_dead_replica_blocks_no_new_one_and_is_the_one_that_is_dropped() {
     let plan = klamm(&nodes, "reassign plan t -r 2", "").succeeded();
     klamm(&nodes, "reassign run -", &plan).succeeded();
     nodes.partitions(0, "t", "the move is known", |it| it.replica_nodes == [2, 1]).await;
+}
+
+#[test]
+fn a_plan_by_bytes_fills_a_broker_one_move_at_a_time_across_interruptions() {
+    let mut nodes = Nodes::start();
+    klamm(&nodes, "topics create t --replica-assignment 1,1,1,2,2,2,3,3,3", "").succeeded();
+    for partition in 0..6 {
+        klamm(&nodes, &format!("produce t -p {partition}"), &format!("{:999}\n", "").repeat(100)).succeeded();
+    }
+    let summary = klamm(&nodes, "reassign plan --balance t", "").err;
+    assert!(summary.contains("BYTES") && summary.contains("'--balance bytes'"), "{summary}");
+    let plan = klamm(&nodes, "reassign plan --balance bytes", "").succeeded();
+    nodes.stop(2);
+    let run = "reassign run - --max-moving 1 --throttle 1GiB";
+    for _ in 0..2 {
+        let errors = klamm(&nodes, &format!("{run} --give-up-after 1ms"), &plan).failed(4);
+        assert!(errors.contains("the same command starts the other 1"), "{errors}");
+        assert_eq!(klamm(&nodes, "reassign status --json", "").succeeded().lines().count(), 1);
+    }
+    nodes.start_one(2);
+    assert_eq!(klamm(&nodes, &format!("{run} --json"), &plan).succeeded().lines().count(), 2);
+    until_configured(&nodes, "topic:t", "throttled.replicas", false);
+    until_configured(&nodes, "broker:1", "throttled.rate", false);
+    eventually_blocking("a second plan is empty", || {
+        let summary = klamm(&nodes, "reassign plan --balance bytes", "").err;
+        summary.contains("no partition has to move") && !summary.contains("uneven")
+    });
+}
+
+#[tokio::test]
+async fn a_move_from_a_corrupt_leader_names_verify_and_an_unregistered_broker_can_be_emptied() {
+    let mut nodes = Nodes::start();
+    klamm(&nodes, "topics create t --replica-assignment 1:2,2:1", "").succeeded();
+    klamm(&nodes, "produce t -p 0", &"record\n".repeat(20)).succeeded();
+    let segment = nodes.dir(0).join("t-0/00000000000000000000.log");
+    std::fs::File::options().write(true).open(segment).unwrap().write_all_at(b"X", 68).unwrap();
+    klamm(&nodes, "reassign run t:0=3,2 --no-wait", "").succeeded();
+    eventually_blocking("the advice", || {
+        klamm(&nodes, "reassign status", "").err.contains("klamm verify t:0 -b")
+    });
+    nodes.stop(0);
+    nodes.nodes.remove(0);
+    assert!(klamm(&nodes, "cluster unregister 1 --execute", "").err.contains("plan --decommission 1"));
+    let plan = klamm(&nodes, "reassign plan --decommission 1", "").succeeded();
+    klamm(&nodes, "reassign run -", &plan).succeeded();
+    nodes.partitions(0, "t", "broker 1 is empty", |it| !it.replica_nodes.contains(&1)).await;
+    assert!(klamm(&nodes, "reassign plan --decommission 9", "").failed(1).contains("does not exist"));
+}
+
+#[test]
+fn paths_in_log_dirs_place_new_replicas_and_are_checked_for_existing_ones() {
+    let mut nodes = Nodes::none();
+    nodes.controllers.truncate(1);
+    let other = nodes.dir(3);
+    nodes.add(1, &[]);
+    nodes.add(2, &["-d", other.to_str().unwrap()]);
+    nodes.start_all();
+    klamm(&nodes, "topics create t --replica-assignment 1,1", "").succeeded();
+    let plan = |directory: usize| {
+        let paths = [nodes.dir(0), nodes.dir(directory)];
+        let entry =
+            |partition| json!({"topic": "t", "partition": partition, "replicas": [1, 2], "log_dirs": paths});
+        json!({"partitions": [entry(0), entry(1)]}).to_string()
+    };
+    assert!(klamm(&nodes, "reassign run -", &plan(9)).failed(1).contains("broker 2 has no log directory"));
+    klamm(&nodes, "reassign run -", &plan(3)).succeeded();
+    assert!(other.join("t-0").exists() && other.join("t-1").exists());
+    assert_eq!(klamm(&nodes, "reassign status -", &plan(1)).code, Some(4));
+    let errors = klamm(&nodes, "reassign run -", &plan(1)).failed(1);
+    let (command, _) = errors.split_once("'klamm ").unwrap().1.split_once(" -b ").unwrap();
+    klamm(&nodes, command, "").succeeded();
+    klamm(&nodes, "reassign status -", &plan(1)).succeeded();
 }
