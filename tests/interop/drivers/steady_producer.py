@@ -1,6 +1,6 @@
 """Sends numbered records with librdkafka's idempotent producer until told to end, and says which were acknowledged.
 
-    steady_producer.py BOOTSTRAP TOPIC PARTITIONS
+    steady_producer.py BOOTSTRAP TOPIC PARTITIONS [PAUSE_SECONDS [KEY=VALUE…]]
 
 Prints `PARTITION OFFSET NUMBER` for each acknowledgement, `failed NUMBER WHY` for each record given up.
 Ends after a line on stdin, when everything sent has one or the other.
@@ -13,6 +13,7 @@ import time
 import confluent_kafka
 
 bootstrap, topic, partitions = sys.argv[1], sys.argv[2], int(sys.argv[3])
+pause = float(sys.argv[4]) if sys.argv[4:] else 0.002
 producer = confluent_kafka.Producer({
     "bootstrap.servers": bootstrap,
     "enable.idempotence": True,
@@ -21,6 +22,7 @@ producer = confluent_kafka.Producer({
     "message.timeout.ms": 120000,
     "reconnect.backoff.max.ms": 500,
     "retry.backoff.max.ms": 200,
+    **dict(setting.split("=", 1) for setting in sys.argv[5:]),
 })
 ended = threading.Event()
 
@@ -50,6 +52,6 @@ while not ended.is_set():
         except BufferError:
             break
     producer.poll(0.002)
-    time.sleep(0.002)
+    time.sleep(pause)
 left = producer.flush(120)
 print(f"sent {number} left {left}", flush=True)

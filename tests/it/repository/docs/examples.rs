@@ -49,6 +49,7 @@ pages! {
     inspecting: "docs/inspecting.md",
     install: "docs/install.md",
     keys: "docs/keys.md",
+    kubernetes: "docs/kubernetes.md",
     log_directories: "docs/log-directories.md",
     mirror: "docs/mirror.md",
     monitoring: "docs/monitoring.md",

@@ -1,0 +1,139 @@
+# Three klamm nodes with TLS and logins, for Kubernetes 1.28 or later. Nothing is reachable from outside the cluster.
+# It needs your image and the Secret klamm-tls: see docs/kubernetes.md.
+apiVersion: v1
+kind: Service
+metadata:
+  name: klamm
+spec:
+  clusterIP: None
+  # Nodes need each other's names to become ready, and an unready node still leads partitions.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: klamm
+  ports:
+    - {name: clients, port: 9092}
+    - {name: controller, port: 9093}
+    - {name: metrics, port: 9404}
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: klamm
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: klamm
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: klamm
+spec:
+  serviceName: klamm
+  replicas: 3
+  # No node becomes ready alone.
+  podManagementPolicy: Parallel
+  # The cluster's DNS may give a pod's old address for this long.
+  minReadySeconds: 30
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: klamm
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: klamm
+    spec:
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels:
+                  app.kubernetes.io/name: klamm
+      automountServiceAccountToken: false
+      # The variables of a Service named kafka-… would be read as settings.
+      enableServiceLinks: false
+      # A stopping node hands over its partitions and syncs its logs.
+      terminationGracePeriodSeconds: 300
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      containers:
+        - name: klamm
+          image: klamm
+          command: [klamm, serve, --environment, --tls=/etc/kafka/secrets, --user=admin]
+          env:
+            - name: NAMESPACE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.namespace
+            - name: DOMAIN
+              value: klamm.$(NAMESPACE).svc
+            - name: KAFKA_NODE_ID
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
+            - name: KAFKA_CONTROLLER_QUORUM_VOTERS
+              value: 0@klamm-0.$(DOMAIN):9093,1@klamm-1.$(DOMAIN):9093,2@klamm-2.$(DOMAIN):9093
+            # Without a host, a listener accepts IPv4 and IPv6.
+            - name: KAFKA_LISTENERS
+              value: CLIENTS://:9092,CONTROLLER://:9093
+            - name: KAFKA_ADVERTISED_LISTENERS
+              value: CLIENTS://klamm-$(KAFKA_NODE_ID).$(DOMAIN):9092
+            - name: KAFKA_LISTENER_SECURITY_PROTOCOL_MAP
+              value: CLIENTS:SASL_SSL,CONTROLLER:SSL
+            - {name: KAFKA_INTER_BROKER_LISTENER_NAME, value: CLIENTS}
+            - {name: KAFKA_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}
+            - {name: KAFKA_KLAMM_METRICS_LISTENER, value: ":9404"}
+            - {name: KAFKA_DEFAULT_REPLICATION_FACTOR, value: "3"}
+            - {name: KAFKA_MIN_INSYNC_REPLICAS, value: "2"}
+            # Otherwise a client that comes before the third node would get fewer.
+            - {name: KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR, value: "3"}
+            - {name: KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR, value: "3"}
+            - {name: KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR, value: "3"}
+            # For commands in 'kubectl exec'.
+            - {name: KLAMM_CLIENT_CONFIG, value: /var/lib/kafka/data/client.properties}
+          ports:
+            - {name: clients, containerPort: 9092}
+            - {name: controller, containerPort: 9093}
+            - {name: metrics, containerPort: 9404}
+          # It holds back rollouts and evictions. As a startup or liveness probe, it would kill a node that is catching up.
+          readinessProbe:
+            httpGet: {path: /in-sync, port: metrics}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          # It also passes while a node recovers its logs or waits for the others.
+          livenessProbe:
+            httpGet: {path: /health, port: metrics}
+            periodSeconds: 10
+            timeoutSeconds: 10
+            failureThreshold: 6
+          resources:
+            requests: {cpu: 250m, memory: 512Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/kafka/data}
+            - {name: tls, mountPath: /etc/kafka/secrets, readOnly: true}
+            - {name: tmp, mountPath: /tmp}
+      volumes:
+        - name: tls
+          secret:
+            secretName: klamm-tls
+            defaultMode: 288 # 0440
+        - name: tmp
+          emptyDir: {}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests: {storage: 20Gi}
