@@ -35,6 +35,7 @@ def cases(world: World, book: Book) -> None:
     book.case("as root", alone, image, "0:0")
     book.case("as any user", alone, image, "4711:4711")
     book.case("Confluent's way to start", alone, image, "", "/etc/confluent/docker/run", "KAFKA_NUM_PARTITIONS=2")
+    book.case("a log directory beside the volume", alone, image, "", "/etc/kafka/docker/run", "KAFKA_LOG_DIRS=/var/lib/kafka/logs")
     book.case("topics of KAFKA_CREATE_TOPICS", creates_topics, image)
     book.case("Kafka's scripts", scripts, image)
     book.case("it stops in order, and its data stays", starts_again, world, image)
