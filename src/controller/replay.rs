@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use klamm_metadata::snapshot::{SnapshotId, SnapshotName};
 use klamm_metadata::{Image, MetadataRecord, Replay, ReplayError, records_of_file};
 use klamm_protocol::messages::voters_record::VotersRecord;
-use klamm_record::{Batch, BatchError};
+use klamm_record::{Batch, BatchError, BatchHeader};
 use klamm_storage::Disk;
 use klamm_storage::disk::{Access, read_small};
 use klamm_storage::log_files::{Suffix, file_name, parse_file_name};
+use klamm_storage::scan::{LOOKUP_WINDOW, Scanner};
 use klamm_types::{Offset, Order as _};
 
 use super::error::ControllerError;
@@ -58,7 +59,9 @@ pub(super) fn replay(disk: &dyn Disk, dir: &Path) -> Result<Replayed, Controller
         SnapshotName::Part(_) | SnapshotName::Deleted(_) => None,
     });
     let snapshot = whole.max();
-    let mut reader = Reader::default();
+    let producer_snapshots = offsets_of(Suffix::Snapshot);
+    let mut reader =
+        Reader { closed_at: producer_snapshots.last().copied().unwrap_or_default(), ..Reader::default() };
     if let Some(id) = snapshot {
         reader.read_snapshot(disk, dir, id)?;
     }
@@ -74,7 +77,7 @@ pub(super) fn replay(disk: &dyn Disk, dir: &Path) -> Result<Replayed, Controller
             break;
         }
     }
-    let Reader { mut replay, voters, bytes } = reader;
+    let Reader { mut replay, voters, bytes, .. } = reader;
     Ok(Replayed {
         formatted_with: replay.take_bootstrap_records(),
         voters,
@@ -82,7 +85,7 @@ pub(super) fn replay(disk: &dyn Disk, dir: &Path) -> Result<Replayed, Controller
         end_offset: replay.end_offset(),
         image: replay.finish(),
         segments,
-        producer_snapshots: offsets_of(Suffix::Snapshot),
+        producer_snapshots,
         snapshot,
         bytes_since_snapshot: bytes,
     })
@@ -111,6 +114,8 @@ struct Reader {
     voters: Option<(PathBuf, VotersRecord)>,
     /// The size of the applied batches.
     bytes: u64,
+    /// The end of the log at its last roll or clean shutdown.
+    closed_at: Offset,
 }
 
 impl Reader {
@@ -128,6 +133,7 @@ impl Reader {
         let file = disk.open(&path, Access::Read).map_err(io(&path))?;
         let len = file.len().map_err(io(&path))?;
         let mut position = 0;
+        let mut expected = base;
         let mut window = WINDOW;
         while position < len {
             let read_len = usize::try_from(len - position).unwrap_or(usize::MAX).min(window);
@@ -138,12 +144,18 @@ impl Reader {
             let before = position;
             loop {
                 match Batch::first(&rest) {
-                    Ok(batch) => {
+                    Ok(mut batch) => {
+                        position += batch.bytes.len() as u64;
+                        if batch.header.base_offset < expected && expected >= self.closed_at {
+                            let after =
+                                Scanner::reading(&*file, position, len, LOOKUP_WINDOW).next_base_offset();
+                            restore_base_offset(&mut batch, expected, after.map_err(io(&path))?);
+                        }
                         if batch.as_ref().check_crc().is_err() || batch.header.base_offset < base {
                             return Ok(false);
                         }
                         rest = rest.slice(batch.bytes.len()..);
-                        position += batch.bytes.len() as u64;
+                        expected = batch.header.next_offset();
                         self.take(&path, &batch)?;
                     }
                     Err(BatchError::Truncated { .. }) if position + (rest.len() as u64) < len => break,
@@ -171,6 +183,15 @@ impl Reader {
         if self.replay.voters() != known {
             self.voters = self.replay.voters().map(|voters| (file.to_owned(), voters.clone()));
         }
+    }
+}
+
+/// A power failure can lose just the sector with the base offset, which the CRC does not cover. Recovery restores it if the
+/// base offset of the batch `after` it agrees, so the image must have the batch too.
+fn restore_base_offset(batch: &mut Batch, expected: Offset, after: Option<Offset>) {
+    let restored = BatchHeader { base_offset: expected, ..batch.header };
+    if after == Some(restored.next_offset()) {
+        batch.header = restored;
     }
 }
 

@@ -114,6 +114,25 @@ async fn a_torn_last_batch_is_truncated_and_the_rest_is_kept() {
 }
 
 #[tokio::test]
+async fn a_batch_whose_base_offset_a_power_cut_has_zeroed_is_replayed() {
+    for torn_bytes in [0, 5] {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join(FIRST_LOG);
+        let controller = start(directory.path());
+        let position = fs::read(&log).unwrap().len();
+        create(&controller, vec![topic("first", 1, &[])]).await;
+        create(&controller, vec![topic("second", 1, &[])]).await;
+        drop(controller);
+        let mut bytes = fs::read(&log).unwrap();
+        bytes[position..position + 8].fill(0);
+        fs::write(&log, &bytes[..bytes.len() - torn_bytes]).unwrap();
+        let image = start(directory.path()).image();
+        assert!(image.topic("first").is_some());
+        assert_eq!(image.topic("second").is_some(), torn_bytes == 0);
+    }
+}
+
+#[tokio::test]
 async fn a_flipped_byte_of_the_log_is_an_end_or_an_error_and_never_a_panic() {
     let directory = tempfile::tempdir().unwrap();
     let controller = start(directory.path());
