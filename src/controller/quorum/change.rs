@@ -288,7 +288,7 @@ impl<L: QuorumLog> Quorum<L> {
         let Stage::CheckingVersions { voter, ack_when_committed } = change.stage else { return Ok(()) };
         let voters = self.membership.voters().with(Voter { kraft_versions, ..voter });
         let token = change.token.filter(|_| ack_when_committed);
-        self.write_voters(now_ms, token, Kind::Change, &voters, change.deadline_ms)?;
+        self.write_voters(now_ms, token, change.kind, &voters, change.deadline_ms)?;
         if let (false, Some(token)) = (ack_when_committed, change.token) {
             self.respond(token, Response::VoterChange { error: ErrorCode::None, message: None });
         }
