@@ -153,6 +153,8 @@ pub enum VoterState {
     BrokerOnly,
     /// A controller whose directory is not among the committed voters.
     Observer,
+    /// An observer that asks for the place of its node's earlier directory.
+    Replacing,
     Voter,
 }
 
@@ -496,6 +498,8 @@ impl<L: QuorumLog> Quorum<L> {
             VoterState::Voter
         } else if self.endpoints.is_empty() {
             VoterState::BrokerOnly
+        } else if self.reclaims_voter_id {
+            VoterState::Replacing
         } else {
             VoterState::Observer
         }

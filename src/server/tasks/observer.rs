@@ -13,8 +13,9 @@ use tracing::warn;
 
 use crate::core::suggestions::bootstrap_flag;
 
-/// A voter with a new directory reclaims its place within this time.
-const FIRST_WARNING: Duration = Duration::from_secs(8);
+const FIRST_WARNING: Duration = Duration::from_secs(5);
+/// The leader first waits for the earlier directory to stay silent. One that runs Apache Kafka never replaces it.
+const FIRST_WARNING_WHILE_REPLACING: Duration = Duration::from_secs(60);
 const WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Runs until aborted. Returns immediately unless `controller.quorum.voters` lists the node.
@@ -25,16 +26,30 @@ pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, id: i32, c
     let address = Address::Tcp { host, port };
     let listener = config.controller_listener.clone().unwrap_or_default();
     let mut state = controller.voter_state();
-    let mut pause = FIRST_WARNING;
-    while state.wait_for(|state| *state == VoterState::Observer).await.is_ok() {
+    let mut has_warned = false;
+    loop {
+        let current = *state.borrow_and_update();
+        let pause = match current {
+            VoterState::Observer | VoterState::Replacing if has_warned => WARNING_INTERVAL,
+            VoterState::Observer => FIRST_WARNING,
+            VoterState::Replacing => FIRST_WARNING_WHILE_REPLACING,
+            _ => Duration::ZERO,
+        };
         tokio::select! {
+            // The sender lives as long as `controller`.
             _ = state.changed() => continue,
-            () = clock.wait(pause) => pause = WARNING_INTERVAL,
+            () = clock.wait(pause), if !pause.is_zero() => has_warned = true,
         }
         let target = bootstrap_flag(&controller.image(), id);
+        let removal = match current {
+            VoterState::Replacing => {
+                format!(", after {}", suggest!("cluster remove-voter {} --execute", id).at(&target))
+            }
+            _ => String::new(),
+        };
         warn!(
             "--quorum (controller.quorum.voters) lists this node, but it is only an observer, and does not help the \
-             quorum to survive a failure; {} makes it a voter",
+             quorum to survive a failure; {} makes it a voter{removal}",
             suggest!("cluster add-voter {} --listener {}={}", id, listener, address).at(&target)
         );
     }

@@ -50,6 +50,8 @@ async fn it_waits_for_this_nodes_replicas_and_ignores_other_nodes() {
     assert_eq!(get(&probes.0[2], "/ready").0, "200");
     assert_ne!(probes.ask(2), PASSES);
     probes.until(2, "503 1 out-of-sync replica: t:0");
+    let logs = [0, 1, 2].map(|index| nodes.log(index)).concat();
+    assert!(!logs.contains("add-voter") && !logs.contains("not part of the quorum"));
     assert_eq!([probes.ask(0), probes.ask(1)], [PASSES; 2]);
 
     nodes.stop(0);
@@ -58,10 +60,8 @@ async fn it_waits_for_this_nodes_replicas_and_ignores_other_nodes() {
     nodes.start_one(0);
     run(&nodes, "configs set topic:t follower.replication.throttled.replicas=");
     probes.until(2, PASSES);
-    let warnings = || nodes.log(2).matches("waiting for the quorum").count();
-    let before = warnings();
-    (0..2).for_each(|index| nodes.signal(index, nix::sys::signal::SIGKILL));
-    eventually_blocking("the quorum is lost", || (warnings() > before).then_some(()));
+    (0..2).for_each(|index| nodes.kill(index));
+    assert_ne!(nodes.klamm(&["cluster", "quorum", "--fail-above", "0", "--timeout", "1s"], "").code, Some(0));
     assert_eq!(probes.ask(2), PASSES);
 }
 
