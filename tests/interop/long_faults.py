@@ -90,11 +90,12 @@ class LongFaults:
     def stale_name(self) -> None:
         """a partition becomes writable after its leader's name has led to another node"""
         cluster, network = self.cluster, self.cluster.network
-        cluster.must("topics", "create", "t", "--replica-assignment", "1:2:3", "--config", "min.insync.replicas=2")
         cluster.nodes[1].stop()
         network.publish(network.addresses | {1: network.address(2)})
         cluster.nodes[1].start()
-        wait_until("it leads again", lambda: cluster.run("cluster", "elect-leaders") and cluster.leader("t", 0) == 1, PATIENCE)
+        cluster.await_ready()
+        cluster.must("topics", "create", "t", "--replica-assignment", "1:2:3", "--config", "min.insync.replicas=2")
+        cluster.run("cluster", "elect-leaders")
         time.sleep(STALE_SECONDS)
         network.mend()
         self.once("produce", "t", given=b"line\n")
