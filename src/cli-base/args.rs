@@ -17,7 +17,7 @@ use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Exit, bad_file, block_on, usage};
 use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
-use crate::output::Output;
+use crate::output::{Output, warn_directly};
 use crate::providers;
 
 /// Used if neither a flag nor the environment selects a target.
@@ -170,6 +170,7 @@ impl ClientProperties {
     ) -> anyhow::Result<ClientConfig> {
         let mut config = ClientConfig::default();
         config.client.bootstrap_timeout = timeout;
+        config.client.warn = |message| warn_directly(message);
         fn pairs(all: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
             all.iter().map(|(key, value)| (key.as_str(), value.as_str()))
         }

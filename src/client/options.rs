@@ -49,6 +49,8 @@ pub struct ClientOptions {
     pub tls: Option<Arc<TlsClient>>,
     /// How a suggested command reaches this cluster.
     pub target_flags: TargetFlags,
+    /// Tells the user of what no call reports as an error.
+    pub warn: fn(&str),
     pub clock: Arc<dyn Clock>,
 }
 
@@ -74,6 +76,7 @@ impl Default for ClientOptions {
             checks_nodes: true,
             tls: None,
             target_flags: TargetFlags::of_process(),
+            warn: |_| {},
             clock: SystemClock::new(),
         }
     }

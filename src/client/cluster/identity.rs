@@ -1,19 +1,59 @@
-//! Makes sure that a broker's address leads to that broker (KIP-1242).
+//! Makes sure that a broker's address leads to that broker (KIP-1242), and that the client stays with its cluster.
 //!
 //! A proxy may show its clients other IDs than the brokers have, and these then reject all of them. So a rejection counts only
 //! if the peer turns out to be another cluster, or another broker with an address of its own.
 
+use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
-use klamm_net::outgoing::{Connection, ConnectionError, ExpectedNode, api_versions_request};
+use klamm_config::ListenAddress;
+use klamm_net::outgoing::{Address, Connection, ConnectionError, ExpectedNode, api_versions_request};
 use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_types::BrokerId;
 
 use super::Cluster;
+use crate::Bootstrap;
 use crate::error::ClientError;
 use crate::metadata::{ClusterMetadata, Topics};
 
+/// Longer than a cluster's DNS caches an address, and shorter than a call is retried.
+const REPLACEMENT_WAIT: Duration = Duration::from_secs(40);
+
 impl Cluster {
+    /// Connects to any broker of the known cluster, or of one that has replaced it.
+    pub(super) async fn open_any(
+        &self,
+        address: &Address,
+        deadline: Duration,
+    ) -> Result<Connection, ClientError> {
+        let connection = self.open_until(address, None, deadline).await?;
+        let Bootstrap::Addresses(bootstrap) = self.bootstrap() else { return Ok(connection) };
+        let Some(known) = self.latest().cluster_id.clone().filter(|_| self.options().checks_nodes) else {
+            return Ok(connection);
+        };
+        let version = connection.version_of::<MetadataRequest>(i16::MAX)?;
+        let pending =
+            connection.start(&Topics::None.to_request(), version, self.options().connect_timeout)?;
+        let theirs = ClusterMetadata::new(&pending.response().await?);
+        if let Some(other) = theirs.cluster_id.as_ref().filter(|id| **id != known) {
+            let now = self.clock().elapsed();
+            let since = *self.inner.replaced_since.lock().get_or_insert(now);
+            let may_be_stale = !is_local(address) && now < since + REPLACEMENT_WAIT;
+            if may_be_stale || !bootstrap.contains(address) {
+                let source = Arc::new(io::Error::other(format!("it leads to another cluster ({other})")));
+                return Err(ConnectionError::Connect { peer: connection.peer().into(), source }.into());
+            }
+            (self.options().warn)(&format!(
+                "cluster {other} has replaced cluster {known} at {address}, and is used from now on"
+            ));
+            *self.inner.latest.lock() = Arc::new(theirs);
+        }
+        *self.inner.replaced_since.lock() = None;
+        Ok(connection)
+    }
+
     pub(super) async fn open_broker(&self, broker: BrokerId) -> Result<Connection, ClientError> {
         if self.address_of(broker).is_some() {
             match self.open_checked(broker).await {
@@ -24,6 +64,18 @@ impl Cluster {
         }
         self.metadata(Topics::None).await?;
         self.open_checked(broker).await
+    }
+
+    /// With TLS, the wrong node already fails the handshake. That is retried once the client's settings have worked.
+    pub(super) fn retriable_if_misdirected(&self, error: ClientError) -> ClientError {
+        match error {
+            ClientError::Connection(ConnectionError::Security { peer, why, may_pass: true })
+                if !self.latest().brokers.is_empty() =>
+            {
+                ConnectionError::Connect { peer, source: Arc::new(io::Error::other(&*why)) }.into()
+            }
+            error => error,
+        }
     }
 
     async fn open_checked(&self, broker: BrokerId) -> Result<Connection, ClientError> {
@@ -40,6 +92,13 @@ impl Cluster {
             }
             opened => opened,
         }
+    }
+}
+
+fn is_local(address: &Address) -> bool {
+    match address {
+        Address::Unix(_) => true,
+        Address::Tcp { host, port } => ListenAddress::Tcp { host: host.clone(), port: *port }.is_local(),
     }
 }
 
@@ -86,15 +145,15 @@ async fn accepts(
 mod tests {
     use std::path::Path;
 
-    use klamm_net::outgoing::Address;
     use klamm_protocol::ApiKey;
     use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
     use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
     use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
-    use klamm_test_support::mock_broker::listen;
+    use klamm_test_support::mock_broker::{listen, listen_tcp};
+    use klamm_types::ManualClock;
 
     use super::*;
-    use crate::{Bootstrap, ClientOptions};
+    use crate::ClientOptions;
 
     /// Serves the address of broker `at`. It accepts the IDs `own`, and its metadata has `shown` as the cluster's.
     fn serve(directory: &Path, at: i32, own: (&'static str, i32), shown: &'static str) {
@@ -144,6 +203,33 @@ mod tests {
             assert!(error.to_string().contains(&format!("leads to {found}, not to node 2")), "{error}");
             assert!(error.is_retriable() && error.is_before_sending());
             open(own, own.0, false).await.unwrap();
+        }
+    }
+
+    #[tokio::test]
+    async fn another_cluster_behind_a_name_is_used_only_once_it_has_stayed() {
+        let server = listen_tcp(|request| match (request.key(), request.connection) {
+            (ApiKey::ApiVersions, _) => request.respond_api_versions(),
+            (_, connection) => {
+                let id = if matches!(connection, 0 | 2) { "ours" } else { "theirs" };
+                request.respond(&MetadataResponse { cluster_id: Some(id.into()), ..Default::default() })
+            }
+        });
+        // Only the resolver knows that this is the loopback.
+        let address = Address::Tcp { host: "127.1".to_owned(), port: server.await.port() };
+        let clock = ManualClock::new(0);
+        let options = ClientOptions { clock: clock.clone(), ..Default::default() };
+        let cluster = Cluster::connect(Bootstrap::Addresses(vec![address.clone()]), options).await.unwrap();
+        for (seconds, connects, id) in [
+            (0, false, "ours"),
+            (30, true, "ours"),
+            (30, false, "ours"),
+            (30, false, "ours"),
+            (10, true, "theirs"),
+        ] {
+            clock.advance(Duration::from_secs(seconds));
+            assert_eq!(cluster.open_any(&address, Duration::MAX).await.is_ok(), connects);
+            assert_eq!(cluster.latest().cluster_id.as_deref(), Some(id));
         }
     }
 

@@ -7,7 +7,6 @@ pub(crate) mod identity;
 mod staleness;
 
 use std::collections::HashMap;
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -71,6 +70,8 @@ struct Inner {
     bootstrap_time: Mutex<Duration>,
     /// When the metadata of topics was last compared with that of another broker.
     compared_at: Mutex<Option<Duration>>,
+    /// Since when the search for any broker has found only another cluster.
+    replaced_since: Mutex<Option<Duration>>,
 }
 
 impl Cluster {
@@ -97,6 +98,7 @@ impl Cluster {
             outages: Outages::default(),
             bootstrap_time: Mutex::default(),
             compared_at: Mutex::default(),
+            replaced_since: Mutex::default(),
         };
         let cluster = Self { inner: Arc::new(inner) };
         let began = cluster.clock().elapsed();
@@ -584,7 +586,7 @@ impl Cluster {
                     let now = self.clock().elapsed();
                     let left = u32::try_from(candidates.len() - tried).unwrap_or(u32::MAX);
                     let share = until.saturating_sub(now) / left;
-                    match self.open_until(address, None, now + share.max(LAST_ATTEMPT)).await {
+                    match self.open_any(address, now + share.max(LAST_ATTEMPT)).await {
                         Ok(connection) => return Ok(any_connection.insert(connection).clone()),
                         // Other brokers have the same credentials, and a directory has only one broker.
                         Err(ClientError::Connection(
@@ -673,15 +675,8 @@ impl Cluster {
         let peer = address.to_string();
         let since = self.outage(&peer).map_or_else(|| self.clock().elapsed(), |outage| outage.since);
         let connect = || async { Ok(Connection::connect_until(&target, &options, deadline).await?) };
-        let opened = self.across_takeovers(connect).await.map_err(|error| match error {
-            // The client's TLS settings have worked with this cluster.
-            ClientError::Connection(ConnectionError::Security { peer, why, may_pass: true })
-                if !self.latest().brokers.is_empty() =>
-            {
-                ConnectionError::Connect { peer, source: Arc::new(io::Error::other(&*why)) }.into()
-            }
-            error => error,
-        });
+        let opened =
+            self.across_takeovers(connect).await.map_err(|error| self.retriable_if_misdirected(error));
         match &opened {
             Err(ClientError::Connection(error)) if error.is_retriable() => {
                 self.record_failure(&peer, since, error);

@@ -49,16 +49,9 @@ pub enum ConnectError {
 }
 
 impl ConnectError {
-    /// Whether another node at the address, or a proxy whose node is down, would cause it.
+    /// Whether another node or cluster at the address, or a proxy whose node is down, would cause it.
     pub(crate) fn may_pass(&self) -> bool {
-        match self {
-            Self::Closed => true,
-            Self::Tls(Error::InvalidCertificate(why)) => matches!(
-                why,
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. }
-            ),
-            Self::Tls(_) => false,
-        }
+        matches!(self, Self::Closed | Self::Tls(Error::InvalidCertificate(_)))
     }
 
     /// Without advice, for a client of something else than Kafka.
