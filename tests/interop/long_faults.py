@@ -3,6 +3,7 @@ nodes with default settings, and is followed by the phase of `convergence`."""
 
 import random
 import subprocess
+import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -17,6 +18,7 @@ OUTAGE_SECONDS = 45
 TRANSFER_SECONDS = 35
 # What CoreDNS caches by default.
 STALE_SECONDS = 30
+METRICS = "127.0.0.1:9404"
 DISK_MIB = 128
 RESERVE_BYTES = (DISK_MIB << 20) // 16
 LINE_BYTES = 500
@@ -86,6 +88,18 @@ class LongFaults:
         code, out, _ = self.cluster.run("check")
         expect(f"check, which said {out.decode()}", (code, b"disagree" in out), (4, True))
         self.convergence.await_clients()
+
+    def cut_from_controller(self) -> None:
+        """only the node that has lost its link to the active controller fails /in-sync"""
+        def failing() -> list[int]:
+            script = f"import urllib.request as web; web.build_opener(web.ProxyHandler({{}})).open('http://{METRICS}/in-sync')"
+            return [number for number in self.cluster.nodes
+                    if subprocess.run([*self.cluster.network.inside(number), sys.executable, "-c", script], capture_output=True).returncode]
+        node = self.followers()[0]
+        self.cut(node, self.cluster.active_controller())
+        wait_until("only that node fails", lambda: failing() == [node], PATIENCE)
+        self.cluster.network.mend()
+        wait_until("all pass", lambda: not failing(), PATIENCE)
 
     def stale_name(self) -> None:
         """a partition becomes writable after its leader's name has led to another node"""
@@ -184,11 +198,11 @@ class LongFaults:
 
 FAULTS = [LongFaults.lost_majority, LongFaults.broken_link, LongFaults.isolated_bootstrap, LongFaults.full_disk, LongFaults.full_follower,
           LongFaults.full_disks, LongFaults.slow_shipper, LongFaults.slow_reader, LongFaults.slow_replica, LongFaults.stale_name,
-          LongFaults.exchanged_addresses]
+          LongFaults.exchanged_addresses, LongFaults.cut_from_controller]
 
 
 def run(folder: Path, fault: Callable[[LongFaults], None], seed: int) -> None:
-    cluster = Cluster(folder / f"{fault.__name__}-{seed}", disk_mib=DISK_MIB, has_names=True)
+    cluster = Cluster(folder / f"{fault.__name__}-{seed}", settings=[f"klamm.metrics.listener={METRICS}"], disk_mib=DISK_MIB, has_names=True)
     convergence = Convergence(cluster)
     try:
         if why := cluster.why_no_networks or cluster.why_no_disks or cluster.network.why_no_slow_links():

@@ -180,8 +180,10 @@ pub struct Quorum<L> {
     met: std::collections::BTreeMap<i32, ReplicaKey>,
     role: Role,
     high_watermark: Option<Offset>,
-    /// Whether the log had all committed records when this process last fetched or led.
+    /// Whether the log had all committed records when this process last fetched or led, and the quorum has not gone on without it.
     is_caught_up: bool,
+    /// When [`Self::hears_leader`] last held.
+    heard_leader_ms: i64,
     random: SeededRandom,
     calls: Calls,
     /// A further limit on the size of a fetch, which is low after a slow response.
@@ -210,6 +212,7 @@ impl<L: QuorumLog> Quorum<L> {
             role: Role::Unattached { election_deadline_ms: 0 },
             high_watermark: None,
             is_caught_up: false,
+            heard_leader_ms: now_ms,
             random: SeededRandom::new(options.seed),
             calls: Calls::default(),
             link_bytes_max: usize::MAX,
@@ -353,6 +356,9 @@ impl<L: QuorumLog> Quorum<L> {
 
     /// Runs the timers that are due.
     pub fn tick(&mut self, now_ms: i64) -> Result<(), LogFailure> {
+        if self.hears_leader() {
+            self.heard_leader_ms = now_ms;
+        }
         self.calls.expire(now_ms, self.settings.retry_backoff_ms);
         match &self.role {
             Role::Unattached { .. } => self.tick_unattached(now_ms),

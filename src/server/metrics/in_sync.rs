@@ -1,8 +1,8 @@
 //! The probe `/in-sync`: whether this node has all that it should have, so that the next one may be stopped.
 //!
 //! It looks only at this node. A replica in the ISR takes over from a leader that fails, so a partition is offline only if
-//! this node's replica was behind already. A node that reaches no other cannot tell whose fault that is, and judges by the
-//! metadata that it has.
+//! this node's replica was behind already. A node that has lost the quorum judges by the metadata that it has, unless
+//! another voter tells it that the leader is alive.
 
 use klamm_controller::quorum::VoterState;
 use klamm_metadata::Image;
