@@ -146,7 +146,7 @@ impl TargetSnapshot {
             is_writable: present.is_none_or(|present| present.may_write),
             inspection: Inspection::default(),
             replication_factor: present
-                .map_or(self.replication.factor(in_source), |it| it.replication_factor),
+                .map_or(self.replication.factor(name.as_str(), in_source), |it| it.replication_factor),
             settings: Settings::new(),
             bytes: stored.logs.iter().map(|log| log.size_bytes()).sum::<Result<_, _>>()?,
             stored: Arc::new(stored),

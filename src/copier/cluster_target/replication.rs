@@ -1,6 +1,7 @@
 //! Chooses the replication factor of the topics that are created in a target cluster.
 
 use klamm_client::{ClientError, Cluster};
+use klamm_config::InternalTopic;
 
 #[derive(Debug, Clone, Copy)]
 pub struct Replication {
@@ -19,7 +20,9 @@ impl Replication {
         Ok(Self { given, default, brokers: i16::try_from(brokers.len()).unwrap_or(i16::MAX) })
     }
 
-    pub fn factor(&self, in_source: i16) -> i16 {
-        self.given.unwrap_or(in_source.max(self.default).min(self.brokers).max(1))
+    pub fn factor(&self, name: &str, in_source: i16) -> i16 {
+        let of_internal = InternalTopic::named(name)
+            .map_or(1, |topic| topic.replicas(None, self.brokers.unsigned_abs().into()));
+        self.given.unwrap_or(in_source.max(self.default).min(self.brokers).max(of_internal))
     }
 }

@@ -74,7 +74,7 @@ impl Topics {
             state: self.options.mode.state(),
             source: source.clone(),
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
-            replication_factor: Some(self.replication.factor(topic.replication_factor)),
+            replication_factor: Some(self.replication.factor(topic.name.as_str(), topic.replication_factor)),
             configs,
         }
     }
