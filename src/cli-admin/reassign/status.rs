@@ -91,7 +91,13 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             if complete { directories.report_misplaced(&cluster, output).await } else { BTreeSet::new() };
         let rows = rows(&snapshot, &targets, &throttles, &misplaced);
         print(args, &rows, output)?;
-        let advice = rows.iter().find_map(|row| blockers::advice(&snapshot, &row.partition, &row.blockers));
+        // A throttle explains a slow copy.
+        let is_unthrottled =
+            |row: &&Row| row.blockers.iter().any(|it| matches!(it, Blocker::Copying { rate: None, .. }));
+        let advice = rows
+            .iter()
+            .filter(is_unthrottled)
+            .find_map(|row| blockers::advice(&snapshot, &row.partition, &row.blockers));
         if let Some(advice) = advice.filter(|_| !args.json) {
             output.info(advice);
         }
