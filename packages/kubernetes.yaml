@@ -34,8 +34,6 @@ spec:
   replicas: 3
   # No node becomes ready alone.
   podManagementPolicy: Parallel
-  # The cluster's DNS may give a pod's old address for this long.
-  minReadySeconds: 30
   selector:
     matchLabels:
       app.kubernetes.io/name: klamm
@@ -105,6 +103,8 @@ spec:
           # It holds back rollouts and evictions. As a startup or liveness probe, it would kill a node that is catching up.
           readinessProbe:
             httpGet: {path: /in-sync, port: metrics}
+            # The cluster's DNS may give the pod's old address for this long. Parallel rollouts may ignore minReadySeconds.
+            initialDelaySeconds: 30
             periodSeconds: 2
             timeoutSeconds: 2
           # It also passes while a node recovers its logs or waits for the others.

@@ -238,7 +238,7 @@ class StatefulSet:
             wait_until(f"{self.pods[ordinal].name} is ready", self.pods[ordinal].is_ready, 240)
 
     def roll(self, with_claims: bool = False) -> None:
-        """Goes on at the first probe that passes. Like an eviction, it does not wait for `minReadySeconds`."""
+        """Goes on at the first probe that passes, even before `initialDelaySeconds`."""
         for ordinal in reversed(self.ordinals):
             self.delete(ordinal, with_claims=with_claims)
             self.create(ordinal)
