@@ -24,7 +24,7 @@ public final class Modules {
     public static void main(String[] arguments) throws Exception {
         host = arguments[0];
         hostname = arguments[1];
-        print("java apache/kafka", new KafkaContainer("apache/kafka:4.0.0") {
+        print("java apache/kafka", new KafkaContainer("apache/kafka:4.99.0") {
             @Override public String getHost() { return host; }
             @Override public Integer getMappedPort(int port) { return port; }
             @Override public void copyFileToContainer(Transferable file, String path) { copy(file, path); }
@@ -34,13 +34,13 @@ public final class Modules {
             @Override public Integer getMappedPort(int port) { return port; }
             @Override public void copyFileToContainer(Transferable file, String path) { copy(file, path); }
         }.withListener(hostname + ":19092"), 9092);
-        print("java cp-kafka", new ConfluentKafkaContainer("confluentinc/cp-kafka:7.9.0") {
+        print("java cp-kafka", new ConfluentKafkaContainer("confluentinc/cp-kafka:7.99.0") {
             @Override public String getHost() { return host; }
             @Override public Integer getMappedPort(int port) { return port; }
             @Override public void copyFileToContainer(Transferable file, String path) { copy(file, path); }
         }, 9092);
         print("java cp-kafka, older class, KRaft", older("7.3.0").withKraft(), 9093);
-        print("java cp-kafka, older class, ZooKeeper", older("7.9.0"), 9093);
+        print("java cp-kafka, older class, ZooKeeper", older("7.99.0"), 9093);
     }
 
     @SuppressWarnings("deprecation")

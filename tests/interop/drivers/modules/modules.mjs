@@ -43,7 +43,7 @@ function keystore(passphrase) {
 
 await print("node cp-kafka, KRaft", new KafkaContainer("confluentinc/cp-kafka:8.0.0"));
 await print("node cp-kafka, older tag, KRaft", new KafkaContainer("confluentinc/cp-kafka:7.3.2").withKraft());
-await print("node cp-kafka, ZooKeeper", new KafkaContainer("confluentinc/cp-kafka:7.9.0"));
+await print("node cp-kafka, ZooKeeper", new KafkaContainer("confluentinc/cp-kafka:7.99.0"));
 await print(
   "node cp-kafka, logins",
   new KafkaContainer("confluentinc/cp-kafka:8.0.0").withSaslSslListener({

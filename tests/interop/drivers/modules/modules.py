@@ -10,6 +10,8 @@ with mock.patch("docker.from_env"):
     from testcontainers.community.kafka import KafkaContainer
 
 HOST, HOSTNAME = sys.argv[1:]
+# The name that docs/containers.md recommends.
+IMAGE = "confluentinc/cp-kafka:7.99.0"
 
 
 class Told(KafkaContainer):
@@ -37,5 +39,5 @@ def show(name: str, container: Any) -> None:
 
 
 with mock.patch("testcontainers.core.container.DockerClient"):
-    show("python cp-kafka, KRaft", Told().with_kraft())
+    show("python cp-kafka, KRaft", Told(IMAGE).with_kraft())
     show("python cp-kafka, ZooKeeper", Told())
