@@ -4159,6 +4159,10 @@ _klamm() {
                     COMPREPLY=()
                     return 0
                     ;;
+                --balance)
+                    COMPREPLY=()
+                    return 0
+                    ;;
                 --bootstrap)
                     COMPREPLY=()
                     return 0
@@ -4191,13 +4195,17 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__reassign__subcmd__run)
-            opts="-b -F -X -h --throttle --preserve-throttles --rollback --no-wait --give-up-after --json --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --throttle --max-moving --preserve-throttles --rollback --no-wait --give-up-after --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --throttle)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --max-moving)
                     COMPREPLY=()
                     return 0
                     ;;

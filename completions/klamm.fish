@@ -66,11 +66,11 @@ complete -c klamm -n "__fish_klamm_using_subcommand serve" -l listen -d 'Address
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l advertise -d 'Address that clients connect to, if it differs from --listen' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l node -d 'Id of the node; an existing directory keeps its id [default: 1]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l quorum -d 'Voters of the controller quorum. If this node is one of them, its entry is its controller listener' -r
-complete -c klamm -n "__fish_klamm_using_subcommand serve" -l tls -d 'Enable TLS, with certificates that klamm generates once. DIR stores them and the client properties files. Listeners from --config or --set keep their protocol [default: the first log directory]' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -l tls -d 'Enable TLS, with certificates that klamm generates once. DIR stores them and the client properties files. If DIR is read-only, new files go to the first log directory. Listeners from --config or --set keep their protocol [default: the first log directory]' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l user -d 'Require SASL/SCRAM authentication, and create this super user; repeat for several. SOURCE supplies the password: file:PATH, env:VARIABLE or - (standard input) [default: a generated password]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l audit-log -d 'Log each denied request as JSON, to a line of FILE or a record of a topic in this cluster' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l tier -d 'Bucket for the older segments of topics with remote.storage.enable=true; also gs:// and az://' -r
-complete -c klamm -n "__fish_klamm_using_subcommand serve" -l metrics -d 'Serve Prometheus metrics at http://HOST:PORT/metrics, and /health and /ready; port 0 chooses a free port' -r
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -l metrics -d 'Serve Prometheus metrics at http://HOST:PORT/metrics, and /health, /ready and /in-sync; port 0 chooses a free port' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l registry -d 'Also run a Confluent-compatible schema registry at HOST:PORT (see \'klamm registry --help\')' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l topic -d 'Create this topic if it is missing; repeat for several. An existing topic is not changed' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l cluster-id -d 'Id of a new cluster [default: random, or derived from the list of voters]' -r
@@ -1077,16 +1077,17 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and not __fish_see
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s r -l replication-factor -d 'Change the number of replicas of each partition' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l decommission -d 'Move all replicas away from this broker; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l brokers -d 'Use these brokers only [default: all]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l balance -d 'Also move replicas that could stay, to balance their number, or with \'--balance bytes\' their size' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l balance -d 'Also move replicas that could stay, to balance the brokers'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l ignore-racks -d 'Ignore racks'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s q -l quiet -d 'Print only the JSON, and no summary on stderr'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -l json -d 'No effect: the plan is always JSON'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from plan" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l throttle -d 'Limit reassignment traffic to this many bytes per second on each broker' -r
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l max-moving -d 'Move at most this many of the partitions at once. The next starts when one completes [default: all]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l rollback -d 'First save the current assignment to a file, as reassignment JSON that restores it. An existing file is kept if it covers these partitions, and refused otherwise' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l give-up-after -d 'Stop waiting after this time' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
