@@ -20,7 +20,7 @@ pub(super) fn missing(node: &MetricsSource) -> Vec<String> {
         match *node.controller.voter_state().borrow() {
             VoterState::CatchingUp => lines.push("the metadata log has not caught up".to_owned()),
             VoterState::Observer | VoterState::Replacing => {
-                lines.push("the controller is an observer, not a voter".to_owned())
+                lines.push("the controller is an observer, not a voter".to_owned());
             }
             VoterState::BrokerOnly | VoterState::Voter => {}
         }
