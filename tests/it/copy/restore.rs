@@ -326,6 +326,8 @@ fn schemas_come_along_whole_unless_the_target_has_its_own() {
     let source = Server::start(&[]);
     let now = now_ms();
     produce_at(&source, "t", now - 9_000);
+    // Created automatically, it would be compacted, and need keys.
+    source.run(&["topics", "create", "_schemas"]).succeeded();
     produce_at(&source, "_schemas", now);
     let copy = backup(&source);
     let until = (now - 5_000).to_string();
@@ -334,6 +336,7 @@ fn schemas_come_along_whole_unless_the_target_has_its_own() {
     assert_eq!(consume(&target, "_schemas", "%T"), [now.to_string()]);
 
     let target = Server::start(&[]);
+    target.run(&["topics", "create", "_schemas"]).succeeded();
     produce(&target, &["_schemas"], "own\n");
     assert!(restore(copy.path(), &target, &[], &[]).failed(1).contains("--exclude _schemas"));
     assert!(restore(copy.path(), &target, &[], &["t"]).succeeded().contains("skip"));

@@ -30,9 +30,8 @@ static SOUND: LazyLock<Files> = LazyLock::new(|| {
     let done = |line: &str| on(dir.path(), line, "").succeeded();
     done("topics create t --config retention.ms=-1 --config index.interval.bytes=100");
     done("topics create out");
-    done(
-        "topics create __consumer_offsets __transaction_state __share_group_state --config cleanup.policy=compact",
-    );
+    done("topics create __consumer_offsets __transaction_state --config cleanup.policy=compact");
+    done("topics create __share_group_state --config retention.ms=-1");
     write_records(&dir.path().join("t-0"));
     fs::remove_file(dir.path().join(CLEAN_MARK)).unwrap();
     done(&format!("offsets trim t={START} --execute"));
