@@ -28,11 +28,8 @@ fn every_suggestion_has_the_flags_of_its_command() {
     for (path, code) in code() {
         for call in code.split("suggest!(").skip(1) {
             let template = call.split('"').nth(1).unwrap().replace("{}", "VALUE");
-            let more = if call.split_once(')').unwrap().1.trim_start().starts_with(".with_arguments(") {
-                " MORE"
-            } else {
-                ""
-            };
+            let rest = call.split_once(')').unwrap().1.trim_start_matches(')');
+            let more = if rest.trim_start().starts_with(".with_arguments(") { " MORE" } else { "" };
             findings
                 .extend(parse(&format!("klamm {template}{more}")).err().map(|why| format!("{path}: {why}")));
             count += 1;
