@@ -56,14 +56,14 @@ impl Cluster {
 
     pub(super) async fn open_broker(&self, broker: BrokerId) -> Result<Connection, ClientError> {
         if self.address_of(broker).is_some() {
-            match self.open_checked(broker).await {
+            match self.open_checked(&self.latest(), broker).await {
                 // The broker may have moved, or a new cluster may have replaced the old one.
                 Err(ClientError::Connection(ConnectionError::WrongNode { .. })) => {}
                 opened => return opened,
             }
         }
         self.metadata(Topics::None).await?;
-        self.open_checked(broker).await
+        self.open_checked(&self.latest(), broker).await
     }
 
     /// With TLS, the wrong node already fails the handshake. That is retried once the client's settings have worked.
@@ -78,16 +78,20 @@ impl Cluster {
         }
     }
 
-    async fn open_checked(&self, broker: BrokerId) -> Result<Connection, ClientError> {
-        let address = self.address_of(broker).ok_or(ClientError::NoSuchBroker(broker))?;
-        let latest = self.latest();
-        let cluster_id = latest.cluster_id.as_deref().filter(|_| self.options().checks_nodes);
+    pub(super) async fn open_checked(
+        &self,
+        cluster: &ClusterMetadata,
+        broker: BrokerId,
+    ) -> Result<Connection, ClientError> {
+        let address = cluster.brokers.get(&broker).and_then(|it| it.address.as_ref());
+        let address = address.ok_or(ClientError::NoSuchBroker(broker))?;
+        let cluster_id = cluster.cluster_id.as_deref().filter(|_| self.options().checks_nodes);
         let expected = ExpectedNode { cluster_id: cluster_id.map(Arc::from), node_id: broker.0 };
-        match self.open(&address, Some(expected)).await {
+        match self.open(address, Some(expected)).await {
             Err(ClientError::Connection(ConnectionError::WrongNode { .. })) => {
                 let unchecked = ExpectedNode { cluster_id: None, node_id: broker.0 };
-                let connection = self.open(&address, Some(unchecked)).await?;
-                check_broker(&connection, &latest, broker).await?;
+                let connection = self.open(address, Some(unchecked)).await?;
+                check_broker(&connection, cluster, broker).await?;
                 Ok(connection)
             }
             opened => opened,

@@ -99,8 +99,7 @@ impl Cluster {
                 && (is_fenced || is_behind(own, &theirs))
                 && !is_behind(&theirs, own)
             {
-                let connection =
-                    self.open(theirs.brokers.get(&broker)?.address.as_ref()?, None).await.ok()?;
+                let connection = self.open_checked(&theirs, broker).await.ok()?;
                 *self.inner.any_connection.lock().await = Some(connection);
                 self.inner.topics.lock().clear();
                 self.disconnect_unlisted(&theirs);
