@@ -180,8 +180,8 @@ async fn report_wrong_node(
     tracing::error!(
         code = ErrorCode::InconsistentClusterId.name(),
         "the quorum at {address} belongs to another cluster{theirs}; this node's directory belongs to cluster \
-        {cluster_id}. Check --quorum and the addresses of its names. To join that cluster, start this node on an \
-         empty directory"
+        {cluster_id}. Check --quorum and the addresses of its names. Keep this directory; a node that is meant for \
+        that other cluster needs a new one"
     );
 }
 
