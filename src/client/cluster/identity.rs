@@ -83,14 +83,13 @@ impl Cluster {
         cluster: &ClusterMetadata,
         broker: BrokerId,
     ) -> Result<Connection, ClientError> {
-        let address = cluster.brokers.get(&broker).and_then(|it| it.address.as_ref());
-        let address = address.ok_or(ClientError::NoSuchBroker(broker))?;
+        let address = self.address_in(cluster, broker).ok_or(ClientError::NoSuchBroker(broker))?;
         let cluster_id = cluster.cluster_id.as_deref().filter(|_| self.options().checks_nodes);
         let expected = ExpectedNode { cluster_id: cluster_id.map(Arc::from), node_id: broker.0 };
-        match self.open(address, Some(expected)).await {
+        match self.open(&address, Some(expected)).await {
             Err(ClientError::Connection(ConnectionError::WrongNode { .. })) => {
                 let unchecked = ExpectedNode { cluster_id: None, node_id: broker.0 };
-                let connection = self.open(address, Some(unchecked)).await?;
+                let connection = self.open(&address, Some(unchecked)).await?;
                 check_broker(&connection, cluster, broker).await?;
                 Ok(connection)
             }

@@ -550,7 +550,11 @@ impl Cluster {
     }
 
     fn address_of(&self, broker: BrokerId) -> Option<Address> {
-        self.latest().brokers.get(&broker)?.address.clone().or_else(|| self.placeholder_address())
+        self.address_in(&self.latest(), broker)
+    }
+
+    fn address_in(&self, cluster: &ClusterMetadata, broker: BrokerId) -> Option<Address> {
+        cluster.brokers.get(&broker)?.address.clone().or_else(|| self.placeholder_address())
     }
 
     /// The embedded broker of a log directory has no address and needs none.
