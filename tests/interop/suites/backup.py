@@ -17,6 +17,7 @@ from harness import (
     HERE,
     KAFKA,
     PEERS_HOME,
+    SMALL_JVM,
     Book,
     KafkaBroker,
     KlammBroker,
@@ -48,18 +49,26 @@ class OldKafka:
             subprocess.run([KAFKA, "jars", jars, "org.apache.kafka:kafka_2.13:2.8.2"], check=True, capture_output=True)
             (jars / ".complete").touch()
         folder.mkdir()
+        self.folder, self.jars, self.log_dir = folder, jars, folder / "logs"
         port = free_ports(2)
         self.bootstrap = f"127.0.0.1:{port}"
         self.processes: list[subprocess.Popen[bytes]] = []
         keeper = [f"dataDir={folder}/zookeeper", f"clientPort={port + 1}", "clientPortAddress=127.0.0.1", "admin.enableServer=false"]
-        broker = [f"log.dirs={folder}/logs", f"listeners=PLAINTEXT://{self.bootstrap}", f"zookeeper.connect=127.0.0.1:{port + 1}",
+        broker = [f"log.dirs={self.log_dir}", f"listeners=PLAINTEXT://{self.bootstrap}", f"zookeeper.connect=127.0.0.1:{port + 1}",
                   "zookeeper.connection.timeout.ms=120000", "broker.id=1", "offsets.topic.replication.factor=1",
                   "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", *SETTINGS, *settings]
         for main, lines in (("org.apache.zookeeper.server.ZooKeeperServerMain", keeper), ("kafka.Kafka", broker)):
             (folder / main).write_text("\n".join(lines))
-            with open(folder / f"{main}.out", "wb") as log:
-                java = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{jars}/*", main, str(folder / main)]
-                self.processes.append(subprocess.Popen(java, stdout=log, stderr=log))
+            self.launch(main)
+
+    def launch(self, main: str = "kafka.Kafka") -> None:
+        with open(self.folder / f"{main}.out", "ab") as log:
+            java = ["java", *SMALL_JVM, "-cp", f"{self.jars}/*", main, str(self.folder / main)]
+            self.processes.append(subprocess.Popen(java, stdout=log, stderr=log))
+
+    def stop_broker(self) -> None:
+        self.processes[-1].terminate()
+        self.processes[-1].wait(120)
 
     def answers(self) -> bool:
         host, port = self.bootstrap.split(":")

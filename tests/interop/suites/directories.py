@@ -6,6 +6,7 @@ from pathlib import Path
 
 from harness import CODECS, KAFKA, ROOT, KafkaBroker, KlammBroker, Mismatch, expect, expect_in, free_ports, klamm_out, run_klamm, wait_until
 from harness import klamm as program
+from suites.backup import OldKafka
 from suites.clients import fingerprint, record, records_for
 
 CLEAN = ROOT / "testdata/kafka/clean"
@@ -328,6 +329,27 @@ def promoted_mirror(world):
     klamm_out("verify", folder / "1")
 
 
+def repaired_in_zookeeper_mode(world):
+    kafka = OldKafka(world.folder / "repaired")
+    world.running.append(kafka)
+    wait_until("Kafka 2.8 answers", kafka.answers, 180)
+    for value in ("first", "second", "third"):
+        klamm_out("produce", "orders", "-b", kafka.bootstrap, given=value)
+    kafka.stop_broker()
+    original = kafka.log_dir.rename(kafka.folder / "original")
+    shutil.copytree(original, kafka.log_dir)
+    segment = kafka.log_dir / f"orders-0/{0:020}.log"
+    segment.write_bytes(segment.read_bytes().replace(b"second", b"SECOND"))
+    expect("exit code of verify", run_klamm("verify", "-d", kafka.log_dir)[0], 3)
+    klamm_out("verify", "--repair", "-d", kafka.log_dir)
+    expect("meta.properties", (kafka.log_dir / "meta.properties").read_text(), (original / "meta.properties").read_text())
+    kafka.launch()
+    wait_until("Kafka 2.8 answers again", kafka.answers, 180)
+    klamm_out("produce", "orders", "-b", kafka.bootstrap, given="fourth")
+    expect("the records", klamm_out("consume", "orders", "-e", "-f", "%o:%s ", "-b", kafka.bootstrap), b"0:first 2:third 3:fourth ")
+    kafka.kill()
+
+
 def cases(world, book):
     book.case("klamm refuses the directory of a running Kafka", refused_while_kafka_runs, world)
     book.case("Kafka refuses the directory of a running klamm", kafka_refused_while_klamm_runs, world)
@@ -336,6 +358,7 @@ def cases(world, book):
     book.case("Kafka starts on a directory that a killed command has left", left_by_a_killed_command, world)
     book.case("groups and a shipper go on in Kafka, on a directory that commands have created", created_by_commands, world)
     book.case("Kafka recovers and writes a promoted mirror", promoted_mirror, world)
+    book.case("Kafka 2.8 in ZooKeeper mode starts on its repaired directory", repaired_in_zookeeper_mode, world)
     world.kafkas = set()
     book.case("topics, settings, groups and snapshots over two disks, from Kafka to klamm and back, twice", there_and_back, world)
     book.case("a directory whose quorum has other voters is refused", other_voters, world)
