@@ -8,7 +8,7 @@ use clap::error::{ContextValue, ErrorKind};
 use clap::{ArgMatches, CommandFactory};
 use klamm_cli_base::UNOPTIMIZED;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, print_usage};
 use klamm_observe::journal::{self, Level};
 use klamm_observe::printable;
 
@@ -71,7 +71,7 @@ pub(crate) fn print_clap(mut error: clap::Error) -> ExitCode {
     if error.use_stderr() {
         let _ = std::io::stderr().write_all(journal::priority(Level::ERROR).as_bytes());
     }
-    let _ = error.print();
+    let _ = print_usage(&error);
     if let Some(note) = UNOPTIMIZED.filter(|_| error.kind() == ErrorKind::DisplayVersion) {
         Output::new().info(note);
     }

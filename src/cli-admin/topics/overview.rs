@@ -226,7 +226,8 @@ pub(super) fn print(
     output: &mut Output,
 ) -> std::io::Result<()> {
     let zone = zones::local();
-    let mut table = Table::new(["TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE", "OLDEST", "RETENTION"]);
+    let mut table =
+        Table::new(["TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE", "OLDEST", "RETENTION"]).with_whole_names();
     for (topic, overview) in topics.iter().zip(overviews) {
         let at_most = if overview.is_exact { "" } else { "≤" };
         let oldest = overview.oldest_ms.and_then(|ms| Timestamp::from_millisecond(ms).ok());

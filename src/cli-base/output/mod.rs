@@ -5,8 +5,8 @@
 //! through [`io::Write`] (records) are passed through unchanged.
 
 mod table;
+mod wrap;
 
-use std::borrow::Cow;
 use std::fmt;
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, Write};
@@ -16,6 +16,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use anstyle::{AnsiColor, Style};
+use clap::error::ErrorKind;
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
 use klamm_directory::{Findings, Severity};
 use klamm_observe::journal::{self, Level};
@@ -220,6 +221,14 @@ impl Output {
         writeln!(self, "{}", printable(&line.to_string()))
     }
 
+    /// Like [`Output::line`], but a terminal gets it wrapped like a message.
+    pub fn sentence(&mut self, sentence: impl fmt::Display) -> io::Result<()> {
+        match self.screen_columns() {
+            Some(screen) => writeln!(self, "{}", wrap::wrapped(&printable(&sentence.to_string()), screen)),
+            None => self.line(sentence),
+        }
+    }
+
     /// Writes a text of several lines. Only a terminal gets its control characters escaped, so that a file is exact.
     pub fn lines(&mut self, text: &str) -> io::Result<()> {
         if self.is_terminal {
@@ -240,6 +249,11 @@ impl Output {
     pub fn table(&mut self, table: &Table) -> io::Result<()> {
         let screen = self.screen_columns();
         if table.is_empty() { Ok(()) } else { self.write_all(table.render(screen).as_bytes()) }
+    }
+
+    /// Whether [`Output::table`] would write the table as it is.
+    pub fn fits(&self, table: &Table) -> bool {
+        self.screen_columns().is_none_or(|screen| table.width() <= screen)
     }
 
     /// Call before waiting, and whenever the reader must be up to date.
@@ -427,39 +441,25 @@ pub fn cut(text: &str, columns: usize) -> String {
 }
 
 fn write_message(Label { prefix, style, level }: Label, message: &str) {
+    // Tables, lists and lines that are a command have a layout of their own.
+    let is_laid_out = || {
+        message.starts_with(' ') || message.contains('\n') || message.split(' ').any(|word| word == "klamm")
+    };
+    let mut text = format!("{style}{prefix}{style:#}{message}");
+    if let Some(screen) = screen_columns(io::stderr()).filter(|_| !prefix.is_empty() || !is_laid_out()) {
+        text = wrap::wrapped(&text, screen);
+    }
     // anstream strips the style if stderr is not a terminal or NO_COLOR is set. A write error is ignored, because there
     // is nowhere to report it.
-    let screen = screen_columns(io::stderr()).filter(|_| !prefix.is_empty());
-    let message = screen
-        .map_or(message.into(), |screen| with_remedy_below(message, screen.saturating_sub(prefix.len())));
-    let _ = writeln!(anstream::stderr(), "{}{style}{prefix}{style:#}{message}", journal::priority(level));
+    let _ = writeln!(anstream::stderr(), "{}{text}", journal::priority(level));
 }
 
-/// A message has its remedies after semicolons. If it does not fit a line, each gets a line of its own.
-fn with_remedy_below(message: &str, columns: usize) -> Cow<'_, str> {
-    if message.width() <= columns {
-        return message.into();
-    }
-    let mut text = String::new();
-    let mut is_quoted = false;
-    let mut depth = 0_usize;
-    let mut previous = ' ';
-    for character in message.chars() {
-        match character {
-            // A command in quotes must stay whole. An apostrophe begins no quote.
-            '\'' if is_quoted || !previous.is_alphanumeric() => is_quoted = !is_quoted,
-            '(' => depth += 1,
-            ')' => depth = depth.saturating_sub(1),
-            ' ' if previous == ';' && !is_quoted && depth == 0 => {
-                text.pop();
-                text.push_str("\n ");
-            }
-            _ => {}
-        }
-        text.push(character);
-        previous = character;
-    }
-    text.into()
+/// Prints clap's error or help. A terminal gets an error wrapped like other messages.
+pub fn print_usage(error: &clap::Error) -> io::Result<()> {
+    let is_error = error.use_stderr() && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
+    let Some(screen) = screen_columns(io::stderr()).filter(|_| is_error) else { return error.print() };
+    let text = error.render().ansi().to_string();
+    text.lines().try_for_each(|line| writeln!(anstream::stderr(), "{}", wrap::wrapped(line, screen)))
 }
 
 impl Default for Output {
@@ -538,13 +538,6 @@ mod tests {
         table.row(["a", "12", "x"]);
         output.table(&table).unwrap();
         assert_eq!(output.text(), "TOPIC   PARTITIONS  NOTE\norders           6  -\na               12  x\n");
-    }
-
-    #[test]
-    fn a_long_message_has_its_remedy_on_the_next_line() {
-        let message = "the log's end is lost (a; b); run 'x; y'";
-        assert_eq!(with_remedy_below(message, 80), message);
-        assert_eq!(with_remedy_below(message, 30), "the log's end is lost (a; b)\n  run 'x; y'");
     }
 
     #[test]
