@@ -4,7 +4,8 @@ use std::path::{Path, PathBuf};
 
 use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::output::{Output, Table, columns_of};
+use klamm_log_reader::State;
 use klamm_log_reader::verify::{Finding, RepairAction, Severity};
 use klamm_types::ByteSize;
 use serde_json::json;
@@ -31,8 +32,8 @@ pub(super) fn conclude(
                 output.json(&as_json(finding))?;
             } else {
                 let mut finding = finding.clone();
-                finding.file = near(&finding.file);
-                output.line(format_args!("{}: {finding}", finding.severity.name()))?;
+                finding.file = shown_path(&finding.file, checked, output);
+                output.sentence(format_args!("{}: {finding}", finding.severity.name()))?;
             }
         }
         // A tier cannot be downloaded as a directory.
@@ -50,18 +51,15 @@ pub(super) fn conclude(
             ));
         }
     }
-    let mut table = Table::new([
-        "PATH", "STATE", ">LOGS", ">FILES", ">BATCHES", ">RECORDS", ">SIZE", ">ENTRIES", ">DAMAGE", ">NOTES",
-    ]);
-    for one in checked {
-        if shown.json {
-            output.json(&WithTraffic::of(&summary(one)))?;
-        } else {
-            table.row(row(one));
-        }
+    if shown.json {
+        checked.iter().try_for_each(|one| output.json(&WithTraffic::of(&summary(one))))?;
+    } else {
+        output.table(&table_of(checked, pass, output.is_terminal()))?;
     }
-    output.table(&table)?;
-    if !shown.json && checked.iter().any(|one| one.damage > 0 && state_name(one) == "clean") {
+    if !shown.json
+        && !output.is_terminal()
+        && checked.iter().any(|one| one.damage > 0 && state_name(one) == "clean")
+    {
         output.info("damage was found; the STATE 'clean' only says that the directory was shut down cleanly");
     }
     pass.failed.iter().for_each(|what| output.error(what));
@@ -74,16 +72,60 @@ pub(super) fn conclude(
     for finding in checked.iter().flat_map(Checked::absent_directories) {
         output.warn(format_args!("{}: {}", near(&finding.file).display(), finding.what));
     }
-    // A wrong path must not be mistaken for an intact directory.
-    let is_unrecognized =
-        |one: &&Checked| one.files == 0 && one.counts.batches == 0 && one.damage == 0 && !one.is_tier;
-    let unrecognized: Vec<&Checked> = checked.iter().filter(is_unrecognized).collect();
+    let unrecognized: Vec<&Checked> = checked.iter().filter(|one| is_unrecognized(one)).collect();
     for one in &unrecognized {
         output.error(format_args!("{}: no Kafka log files found", near(&one.target).display()));
     }
     let has_damage = checked.iter().any(|one| one.damage > 0);
     let is_failed = !pass.failed.is_empty() || !unrecognized.is_empty();
     Ok(if has_damage { Exit::Damage } else { Exit::failed_if(is_failed) })
+}
+
+/// A wrong path must not be mistaken for an intact directory.
+fn is_unrecognized(one: &Checked) -> bool {
+    one.files == 0 && one.counts.batches == 0 && one.damage == 0 && !one.is_tier
+}
+
+/// A terminal gets the verdict where a script expects the state, which a person would take for one.
+fn table_of(checked: &[Checked], pass: &Pass, is_terminal: bool) -> Table {
+    let second = if is_terminal { "VERDICT" } else { "STATE" };
+    let headings =
+        ["PATH", second, ">LOGS", ">FILES", ">BATCHES", ">RECORDS", ">SIZE", ">ENTRIES", ">DAMAGE", ">NOTES"];
+    let mut table = Table::new(headings)
+        .with_whole_names()
+        .with_pinned(&["VERDICT"])
+        .with_expendable(&["ENTRIES", "FILES", "BATCHES"]);
+    for one in checked {
+        table.row(row(one, if is_terminal { verdict(one, pass) } else { state_name(one).to_owned() }));
+    }
+    table
+}
+
+/// A failure is not tied to a target, so after one, none is called intact.
+fn verdict(one: &Checked, pass: &Pass) -> String {
+    let verdict = match one.damage {
+        0 if is_unrecognized(one) => return "no logs".to_owned(),
+        0 if pass.failed.is_empty() => "intact",
+        0 => "incomplete",
+        _ => "DAMAGED",
+    };
+    match one.state {
+        State::Clean if !one.is_tier => verdict.to_owned(),
+        State::Unclean if !one.is_tier => format!("{verdict}, not shut down"),
+        _ => format!("{verdict}, {}", state_name(one)),
+    }
+}
+
+/// A path that does not fit the first line of its finding is given within the only target, which the table names.
+fn shown_path(path: &Path, checked: &[Checked], output: &Output) -> PathBuf {
+    let whole = near(path);
+    let is_too_long = |screen| columns_of(&format!("damage: {}:", whole.display())) > screen;
+    match checked {
+        [one] if one.target != path && output.screen_columns().is_some_and(is_too_long) => {
+            path.strip_prefix(&one.target).map_or(whole, Path::to_owned)
+        }
+        _ => whole,
+    }
 }
 
 /// Prints the changes that a repair made.
@@ -94,7 +136,7 @@ pub(super) fn done(done: &[RepairAction], shown: ReportOptions, output: &mut Out
         } else {
             // Scripts may match the word that a pipe gets.
             let verb = if output.is_terminal() { "repaired" } else { "mended" };
-            output.line(format_args!("{verb}: {}: {what}", near(file).display()))?;
+            output.sentence(format_args!("{verb}: {}: {what}", near(file).display()))?;
         }
     }
     Ok(())
@@ -142,10 +184,10 @@ fn summary(one: &Checked) -> serde_json::Value {
     })
 }
 
-fn row(one: &Checked) -> [String; 10] {
+fn row(one: &Checked, state: String) -> [String; 10] {
     [
         near(&one.target).display().to_string(),
-        state_name(one).to_owned(),
+        state,
         one.logs.to_string(),
         one.files.to_string(),
         one.counts.batches.to_string(),
