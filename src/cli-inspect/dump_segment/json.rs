@@ -1,5 +1,7 @@
 //! JSON output: one object per batch or, with deep iteration, per record, using the field names of `consume --json`.
 //! Bytes that are not UTF-8 are base64-encoded under `…_base64`.
+//!
+//! Objects end with their `kind`, except for the records for `produce --json`, whose releases refuse unknown fields.
 
 use std::io::{self, Write};
 
@@ -9,6 +11,7 @@ use klamm_cli_base::format::json::write_string;
 use klamm_cli_base::format::terminal::escape_json;
 use klamm_cli_base::internal_topics::control_json;
 use klamm_cli_base::output::Output;
+use klamm_log_reader::inspect::Content;
 use klamm_record::{Codec, Headers, LegacyMessage, RecordRef, TimestampType};
 use klamm_types::Offset;
 use serde_json::{Map, Value, json};
@@ -95,6 +98,7 @@ impl Lines for JsonLines {
             "codec": header.codec().ok().map(Codec::name),
             "crc": header.crc,
             "valid": line.is_valid,
+            "kind": "batch",
         }))
     }
 
@@ -130,6 +134,7 @@ impl Lines for JsonLines {
             object.text("file", &target.path.to_string_lossy());
             object.number("position", line.position as i64);
             object.boolean("valid", line.is_valid);
+            object.text("kind", if header.is_control() { "control_record" } else { "record" });
         }
         object.end();
         self.print(out)
@@ -156,6 +161,7 @@ impl Lines for JsonLines {
             "codec": message.codec().ok().map(Codec::name),
             "crc": message.crc,
             "valid": message.is_valid(),
+            "kind": "batch",
         }))
     }
 
@@ -178,6 +184,7 @@ impl Lines for JsonLines {
             object.text("file", &target.path.to_string_lossy());
             object.number("magic", message.magic.into());
             object.boolean("valid", message.is_valid());
+            object.text("kind", "record");
         }
         object.end();
         self.print(out)
@@ -194,11 +201,12 @@ impl Lines for JsonLines {
             };
             object.insert(snake_case(name), value);
         }
+        object.insert("kind".into(), kind_of_entries(target.content).into());
         out.json(&object)
     }
 
     fn remark(&mut self, out: &mut Output, target: &Target, remark: &str) -> io::Result<()> {
-        out.json(&json!({"file": target.to_string(), "remark": remark}))
+        out.json(&json!({"file": target.to_string(), "remark": remark, "kind": "remark"}))
     }
 
     fn trailing(&mut self, out: &mut Output, target: &Target, count: u64) -> io::Result<()> {
@@ -206,7 +214,25 @@ impl Lines for JsonLines {
         if self.deep {
             return Ok(());
         }
-        out.json(&json!({"file": target.to_string(), "invalid_bytes_at_end": count}))
+        out.json(&json!({"file": target.to_string(), "invalid_bytes_at_end": count, "kind": "invalid_end"}))
+    }
+}
+
+fn kind_of_entries(content: Content) -> &'static str {
+    match content {
+        Content::Log(_) | Content::MetadataSnapshot(..) | Content::Bootstrap => "batch",
+        Content::OffsetIndex(_) => "offset_index",
+        Content::TimeIndex(_) => "time_index",
+        Content::TransactionIndex(_) => "transaction_index",
+        Content::TimeRanges(_) => "time_range",
+        Content::ProducerSnapshot(_) => "producer",
+        Content::LeaderEpochs => "leader_epoch",
+        Content::Offsets => "offset_checkpoint",
+        Content::PartitionMetadata => "partition_metadata",
+        Content::MetaProperties => "meta_properties",
+        Content::QuorumState => "quorum_state",
+        Content::CleanShutdown => "clean_shutdown",
+        Content::Lock => "lock",
     }
 }
 

@@ -58,6 +58,7 @@ impl NextIntact {
                 "last_lost_offset": last_lost.map(|offset| offset.0),
                 "next_position": next.map(|_| end),
                 "next_offset": next.map(|offset| offset.0),
+                "kind": "damage",
             }));
         }
         let lost = match (first_lost, last_lost) {
@@ -66,7 +67,10 @@ impl NextIntact {
             (Some(first), None) => format!(", from offset {first} on"),
             (None, _) => String::new(),
         };
-        out.line(format_args!("{target}: position {start}: {}{lost}", plural(end - start, "damaged byte")))?;
+        out.sentence(format_args!(
+            "{target}: position {start}: {}{lost}",
+            plural(end - start, "damaged byte")
+        ))?;
         match next {
             Some(offset) => out.line(format_args!("  next intact batch: position {end}, offset {offset}")),
             None => out.line("  no intact batch follows in this file"),

@@ -33,6 +33,7 @@ pub(super) fn json(sections: &[Section<'_>], target: &Target, output: &mut Outpu
                 "hex": hex(&section.bytes[field.bytes.clone()]),
                 "value": field.value,
                 "damage": field.marks.iter().map(|mark| &mark.why).collect::<Vec<_>>(),
+                "kind": "field",
             }))?;
         }
     }
