@@ -207,7 +207,8 @@ impl Log<'_, '_> {
         scratch: &mut Scratch,
     ) -> Result<Result<(), BatchError>, DumpError> {
         let BatchLine { position, batch, is_valid } = *line;
-        let is_requested = self.dump.range.may_touch(&batch.header);
+        let is_hidden = is_valid && self.dump.range.hides(&batch, scratch);
+        let is_requested = self.dump.range.may_touch(&batch.header) && !is_hidden;
         if is_requested {
             self.dump.lines.batch(self.dump.output, self.target, line).map_err(DumpError::Output)?;
         }
@@ -221,6 +222,8 @@ impl Log<'_, '_> {
             }
         }
         if !is_requested || !self.dump.deep {
+            // Records that are passed over are no gap.
+            self.order.last_record = None;
             return Ok(Ok(()));
         }
         let skip_reason = self.dump.restore.as_mut().and_then(|restore| {
@@ -313,7 +316,7 @@ impl Log<'_, '_> {
         if is_valid {
             self.seen.legacy(self.target.segment().unwrap_or(message.offset), message.offset);
         }
-        if !self.dump.range.has_record(message.offset, message.timestamp_ms) {
+        if !self.dump.range.has_legacy(message, scratch) {
             return Ok(Ok(()));
         }
         self.dump
@@ -328,7 +331,7 @@ impl Log<'_, '_> {
         }
         let mut printed = Ok(());
         let read = message.for_each(&LIMITS, scratch, |inner| {
-            if printed.is_ok() {
+            if printed.is_ok() && self.dump.range.has_record(inner.offset, inner.timestamp_ms) {
                 printed = self.dump.lines.legacy_record(self.dump.output, self.target, inner);
             }
         });

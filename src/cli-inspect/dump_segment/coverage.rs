@@ -187,8 +187,8 @@ impl Coverage {
         dir.dumped.insert(base, seen);
     }
 
-    /// Reports missing offsets within `requested`. Returns true if that is damage.
-    pub(super) fn report(&self, requested: &Range<Offset>, output: &mut Output) -> bool {
+    /// Reports missing offsets among those `requested` of each directory. Returns true if that is damage.
+    pub(super) fn report(&self, requested: impl Fn(&Path) -> Range<Offset>, output: &mut Output) -> bool {
         let mut directories: BTreeMap<PathBuf, Option<Directory>> = BTreeMap::new();
         let mut findings = Vec::new();
         for (path, dir) in &self.dirs {
@@ -210,7 +210,7 @@ impl Coverage {
                     dir,
                     directory,
                     partition,
-                    requested,
+                    requested: &requested(path),
                 }
                 .run(),
             );

@@ -1,8 +1,9 @@
 //! Dumps each file according to its type, and tracks damage and failures for the exit code.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use indicatif::ProgressBar;
@@ -21,6 +22,7 @@ use crate::dump_segment::KafkaOptions;
 use crate::dump_segment::coverage::Coverage;
 use crate::dump_segment::json::JsonLines;
 use crate::dump_segment::lines::{Field, Lines, Target};
+use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::Range;
 use crate::dump_segment::restore::Restore;
 use crate::dump_segment::targets::Discovered;
@@ -57,7 +59,9 @@ pub(super) struct Dump<'o> {
     pub(super) max_bytes: Option<u64>,
     /// `--position`.
     pub(super) position: Option<u64>,
+    /// The range in the file that is being dumped.
     pub(super) range: Range,
+    pub(super) offset_flag: Option<OffsetFlag>,
     /// Decodes records with their schemas.
     pub(super) decoder: Option<Decoder>,
     /// `--where`.
@@ -102,6 +106,7 @@ impl<'o> Dump<'o> {
             max_bytes: options.max_bytes,
             position: None,
             range,
+            offset_flag: None,
             decoder: None,
             selection: Selection::default(),
             restore: (json && deep && records.skip_metadata).then(Restore::default),
@@ -131,6 +136,7 @@ impl<'o> Dump<'o> {
         if self.rejects_other_files {
             found.keep_logs(self.output);
         }
+        let ranges = self.offset_flag.as_ref().map(|flag| flag.apply(&*self.disk, &mut found)).transpose()?;
         for path in &found.ignored {
             self.output.info(format_args!("Ignoring unknown file {}", path.display()));
         }
@@ -141,13 +147,16 @@ impl<'o> Dump<'o> {
         if !self.verify_index_only && !self.index_sanity_check {
             self.output.when_closed(WhenClosed::Stop);
         }
-        StdoutClosed::ignore(self.all(&found))?;
+        StdoutClosed::ignore(self.all(&found, &ranges.unwrap_or_default()))?;
         Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
     }
 
-    fn all(&mut self, found: &Discovered) -> anyhow::Result<()> {
+    fn all(&mut self, found: &Discovered, ranges: &BTreeMap<PathBuf, Range>) -> anyhow::Result<()> {
+        let common = self.range;
+        let range_of = |log: &Path| ranges.get(log).copied().unwrap_or(common);
         let mut coverage = Coverage::new(Arc::clone(&self.disk), &found.dirs, &found.targets);
         for (index, target) in found.targets.iter().enumerate() {
+            self.range = range_of(target.log());
             self.lines.begin(self.output, target)?;
             let dumped = if target.content.holds_batches() {
                 batches::log(self, target, &found.targets[index + 1..], &mut coverage)
@@ -163,7 +172,7 @@ impl<'o> Dump<'o> {
         }
         self.progress.iter().for_each(ProgressBar::finish_and_clear);
         if self.max_bytes.is_none() && self.position.is_none() {
-            self.is_damaged |= coverage.report(&self.range.offsets(), self.output);
+            self.is_damaged |= coverage.report(|dir| range_of(dir).offsets(), self.output);
         }
         if let Some(restore) = &self.restore {
             self.is_damaged |= restore.report(self.output);
@@ -320,8 +329,8 @@ fn small_entries(content: Content, bytes: &[u8]) -> Result<Vec<SmallEntry>, Stri
             .into_iter()
             .map(|(epoch, start)| vec![number("epoch", epoch.0.into()), number("startOffset", start.0)])
             .collect(),
-        // The cleaner checkpoint is created empty.
-        Content::Offsets if bytes.is_empty() => Vec::new(),
+        // The cleaner checkpoint is created empty, and so is the mark of a clean shutdown before Kafka 3.7.
+        Content::Offsets | Content::CleanShutdown if bytes.is_empty() => Vec::new(),
         Content::Offsets => checkpoint::parse_offsets(bytes)
             .map_err(wrong)?
             .into_iter()

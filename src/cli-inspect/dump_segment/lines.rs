@@ -67,6 +67,11 @@ impl Target {
         self.partition.as_ref().map_or(("", -1), |it| (it.topic.as_str(), it.partition))
     }
 
+    /// The path that stands for its log: the directory of a segment, or else the file.
+    pub(super) fn log(&self) -> &Path {
+        if self.segment().is_some() { self.dir() } else { &self.path }
+    }
+
     /// Empty for the working directory.
     pub(super) fn dir(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new(""))

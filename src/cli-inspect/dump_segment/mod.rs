@@ -15,6 +15,7 @@ mod java_text;
 mod json;
 mod lines;
 mod next_intact;
+mod offsets;
 mod range;
 mod restore;
 mod summary;
@@ -46,6 +47,7 @@ use crate::dump_segment::files::{Dump, OutputOptions};
 use crate::dump_segment::format::FormatLines;
 use crate::dump_segment::lines::RecordOptions;
 use crate::dump_segment::next_intact::NextIntact;
+use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::{Bound, Range};
 use crate::dump_segment::table::BatchTable;
 use crate::verify::paths;
@@ -82,10 +84,10 @@ Examples:
   klamm dump-segment /var/lib/klamm/orders-0 --batches
   klamm dump-segment /var/lib/klamm/orders-0 -f '%o %k: %s\\n'
   klamm dump-segment /var/lib/klamm/orders-0 --next-intact
-  klamm dump-segment /var/lib/klamm/orders-0 --hex --from 1000 | less
+  klamm dump-segment /var/lib/klamm/orders-0 --hex -o 1000 | less
   zcat segment.log.gz | klamm dump-segment - --print-data-log
-  klamm dump-segment /var/lib/klamm/orders-0 --deep-iteration --from 1000 --to 1010
-  klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --json --from @-15m | jq .value
+  klamm dump-segment /var/lib/klamm/orders-0 --deep-iteration -o 1000:1010
+  klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --json --since 15m | jq .value
   klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --schemas http://localhost:8081 --where '.id == 7'
   klamm dump-segment /backup/orders-0/*.log --print-data-log --skip-record-metadata --no-schemas --json |
     klamm produce --json orders
@@ -104,8 +106,8 @@ pub struct Args {
     #[arg(short, long, value_name = "DIR")]
     dir: Option<PathBuf>,
 
-    /// Print one JSON object per batch, or per record with --deep-iteration or --print-data-log; in that case a
-    /// directory is expanded to its logs only
+    /// Print JSON objects, whose field "kind" tells them apart. There is one per batch and per entry of another file. With
+    /// --deep-iteration or --print-data-log there is one per record, and a directory is expanded to its logs only
     #[arg(long)]
     json: bool,
 
@@ -150,7 +152,7 @@ pub struct Args {
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     to: Option<String>,
 
-    /// Show only this range. It is written as in 'klamm consume': N, N:M, @TIME, @TIME:@TIME
+    /// Show only this range. It is written as in 'klamm consume': N, -N, N:M, @TIME, @TIME:@TIME
     #[arg(short, long, value_name = "RANGE", allow_hyphen_values = true,
           conflicts_with_all = ["from", "to", "since", "until", "position", "next_intact", "summary"])]
     offset: Vec<String>,
@@ -185,11 +187,12 @@ pub struct Args {
 }
 
 impl Args {
-    fn range(&self) -> anyhow::Result<Range> {
-        let now_ms = SystemClock::new().now_ms();
-        if !self.offset.is_empty() {
-            return Range::parse(&self.offset, now_ms).map_err(|error| usage(format!("'--offset': {error}")));
-        }
+    fn offset_flag(&self, now_ms: i64) -> anyhow::Result<Option<OffsetFlag>> {
+        let parsed = (!self.offset.is_empty()).then(|| OffsetFlag::parse(&self.offset, now_ms));
+        parsed.transpose().map_err(|error| usage(format!("'--offset': {error}")))
+    }
+
+    fn range(&self, now_ms: i64) -> anyhow::Result<Range> {
         let bound = |text: &Option<String>| {
             text.as_deref().map(|text| Bound::parse(text, now_ms)).transpose().map_err(usage)
         };
@@ -204,6 +207,7 @@ impl Args {
         Ok(Range {
             from: bound(&self.from)?.or(since_ms.map(Bound::TimeMs)),
             to: bound(&self.to)?.or(until_ms.map(Bound::TimeMs)),
+            hides_later_batches: until_ms.is_some(),
         })
     }
 }
@@ -306,7 +310,9 @@ impl KafkaOptions {
 /// returned as an error.
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
-    let range = args.range()?;
+    let now_ms = SystemClock::new().now_ms();
+    let range = args.range(now_ms)?;
+    let offset_flag = args.offset_flag(now_ms)?;
     let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
     let (disk, paths) = paths::resolve(args.dir.as_slice(), &names, false, output)?;
     if paths.is_empty() {
@@ -320,6 +326,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
             disk,
             &paths,
             hex::Requested { position: args.position, from: range.from },
+            offset_flag.as_ref(),
             args.json,
             args.whole,
             output,
@@ -333,6 +340,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut dump =
         Dump::new(disk, &args.kafka, OutputOptions { json: args.json, raw: args.raw }, range, output);
     dump.position = args.position;
+    dump.offset_flag = offset_flag;
     match &args.format {
         Some(format) => dump.show_records(FormatLines::new(format, records)?),
         None if args.next_intact => dump.show_batches(NextIntact::new(args.json)),

@@ -1,10 +1,11 @@
 //! The range of records to show, by offset or by time. The end is exclusive.
 
 use klamm_cli_base::partitions::split_position;
-use klamm_cli_base::range::{self, End, Start};
 use klamm_cli_base::times::parse_utc;
-use klamm_record::BatchHeader;
+use klamm_record::{BatchHeader, BatchRef, LegacyMessage, Scratch};
 use klamm_types::Offset;
+
+use crate::dump_segment::files::LIMITS;
 
 /// One end of a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,30 +40,11 @@ impl Bound {
 pub(super) struct Range {
     pub(super) from: Option<Bound>,
     pub(super) to: Option<Bound>,
+    /// Whether an end in time hides batches as well as records. That of `--to` does not.
+    pub(super) hides_later_batches: bool,
 }
 
 impl Range {
-    /// Parses `-o`. A single file does not tell where its log begins and ends, so no offset can be relative to those.
-    pub(super) fn parse(given: &[String], now_ms: i64) -> Result<Self, String> {
-        const RELATIVE: &str = "files have no relative offsets; write N, N:M, @TIME or @TIME:@TIME";
-        let offset_of =
-            |text: &String| split_position(text).map_or(text.as_str(), |(_, offset)| offset).to_owned();
-        let parsed = range::Range::parse_all(&Vec::from_iter(given.iter().map(offset_of)), now_ms)?;
-        let from = match parsed.start {
-            Start::AfterBeginning(0) => None,
-            Start::Offset(offset) => Some(Bound::Offset(Offset(offset))),
-            Start::TimeMs(time_ms) => Some(Bound::TimeMs(time_ms)),
-            Start::AfterBeginning(_) | Start::BeforeEnd(_) => return Err(RELATIVE.to_owned()),
-        };
-        let to = match parsed.end {
-            None | Some(End::Back(0)) => None,
-            Some(End::Offset(offset)) => Some(Bound::Offset(Offset(offset))),
-            Some(End::TimeMs(time_ms)) => Some(Bound::TimeMs(time_ms)),
-            Some(End::Back(_)) => return Err(RELATIVE.to_owned()),
-        };
-        Ok(Self { from, to })
-    }
-
     pub(super) fn has_record(&self, offset: Offset, timestamp_ms: i64) -> bool {
         self.from.is_none_or(|from| from.is_at_or_before(offset, timestamp_ms))
             && !self.to.is_some_and(|to| to.is_at_or_before(offset, timestamp_ms))
@@ -72,6 +54,34 @@ impl Range {
     pub(super) fn may_touch(&self, header: &BatchHeader) -> bool {
         self.from.is_none_or(|from| from.is_at_or_before(header.last_offset(), header.max_timestamp_ms))
             && !self.to.is_some_and(|to| to.is_at_or_before(header.base_offset, i64::MIN))
+    }
+
+    /// Whether an intact batch is hidden because of the end in time. Its header lacks the earliest timestamp, so it is read.
+    pub(super) fn hides(&self, batch: &BatchRef<'_>, scratch: &mut Scratch) -> bool {
+        let reaches_end =
+            matches!(self.to, Some(Bound::TimeMs(end_ms)) if end_ms <= batch.header.max_timestamp_ms);
+        if !self.hides_later_batches || !reaches_end {
+            return false;
+        }
+        let Ok(mut records) = batch.records(&LIMITS, scratch) else { return false };
+        while let Some(record) = records.next() {
+            if record.ok().is_none_or(|record| self.has_record(record.offset, record.timestamp_ms)) {
+                return false;
+            }
+        }
+        true
+    }
+
+    /// Whether a message of magic 0 or 1, or one that is compressed in it, is in the range.
+    pub(super) fn has_legacy(&self, message: &LegacyMessage<'_>, scratch: &mut Scratch) -> bool {
+        let mut has_any = self.has_record(message.offset, message.timestamp_ms);
+        if !has_any && self.to.is_some() {
+            // One that cannot be decompressed is judged by its outside.
+            let _ = message.for_each(&LIMITS, scratch, |inner| {
+                has_any |= self.has_record(inner.offset, inner.timestamp_ms)
+            });
+        }
+        has_any
     }
 
     /// The offsets that can be in the range.
@@ -107,7 +117,8 @@ mod tests {
 
     #[test]
     fn the_end_is_left_out() {
-        let range = Range { from: Some(Bound::Offset(Offset(3))), to: Some(Bound::TimeMs(100)) };
+        let range =
+            Range { from: Some(Bound::Offset(Offset(3))), to: Some(Bound::TimeMs(100)), ..Range::default() };
         assert!(range.has_record(Offset(3), 99));
         assert!(!range.has_record(Offset(2), 99));
         assert!(!range.has_record(Offset(3), 100));

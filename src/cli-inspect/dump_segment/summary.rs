@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use jiff::Timestamp;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
-use klamm_log_reader::inspect::{LogWalk, RawBatch, Step};
+use klamm_log_reader::inspect::{Content, LogWalk, RawBatch, Step};
 use klamm_log_reader::verify::RegularFiles;
 use klamm_record::{BatchError, BatchRef, Codec, LegacyMessage, MAGIC, NO_TIMESTAMP};
 use klamm_storage::DamageKind;
@@ -21,6 +21,24 @@ use crate::dump_segment::files::progress;
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::range::Range;
 use crate::dump_segment::targets::Discovered;
+
+const HEADINGS: [&str; 11] = [
+    "FILE",
+    ">FIRST",
+    ">LAST",
+    ">BATCHES",
+    ">RECORDS",
+    ">SIZE",
+    "FROM",
+    "UNTIL",
+    "CODECS",
+    ">PRODUCERS",
+    "STATE",
+];
+/// The length of a time up to its minute.
+const MINUTE_LENGTH: usize = 16;
+
+type Row = [String; HEADINGS.len()];
 
 /// The statistics of one log.
 #[derive(Debug, Default)]
@@ -120,19 +138,6 @@ pub(super) fn run(
     logs.retain(|target| target.content.holds_batches());
     let mut coverage = Coverage::new(Arc::clone(&disk), &dirs, &logs);
     let progress = progress(&*disk, &logs, output);
-    let mut table = Table::new([
-        "FILE",
-        ">FIRST",
-        ">LAST",
-        ">BATCHES",
-        ">RECORDS",
-        ">SIZE",
-        "FROM",
-        "UNTIL",
-        "CODECS",
-        ">PRODUCERS",
-        "STATE",
-    ]);
     let mut rows = Vec::new();
     let mut filled = BTreeSet::new();
     let mut is_damaged = false;
@@ -151,7 +156,7 @@ pub(super) fn run(
             output.json(&as_json(log, &segment))?;
             output.flush_all()?;
         } else {
-            rows.push((log.path.parent(), row(log, &segment)));
+            rows.push((log, row(log, &segment, output.is_terminal())));
             if segment.bytes > 0 || !segment.damage.is_empty() {
                 filled.insert(log.path.parent());
             }
@@ -165,17 +170,61 @@ pub(super) fn run(
     }
     progress.iter().for_each(|bar| bar.finish_and_clear());
     if !output.is_closed() {
-        is_damaged |= coverage.report(&Range::default().offsets(), output);
+        is_damaged |= coverage.report(|_| Range::default().offsets(), output);
     }
     // Hide empty partitions if any has records, since they would crowd out the rest.
     let all = rows.len();
-    rows.retain(|(dir, _)| filled.is_empty() || filled.contains(dir));
+    rows.retain(|(log, _)| filled.is_empty() || filled.contains(&log.path.parent()));
     if rows.len() < all {
         output.info(format_args!("{} logs of empty partitions are not shown", all - rows.len()));
     }
-    rows.into_iter().for_each(|(_, row)| table.row(row));
-    output.table(&table)?;
+    let mut table = Table::new(HEADINGS);
+    for (_, row) in &rows {
+        table.row(row);
+    }
+    if output.fits(&table) {
+        output.table(&table)?;
+    } else {
+        print_narrow(rows, output)?;
+    }
     Ok(if is_damaged { Exit::Damage } else { Exit::failed_if(has_failed) })
+}
+
+/// Names each directory once, and its segments by their base offsets.
+fn print_narrow(rows: Vec<(&Target, Row)>, output: &mut Output) -> io::Result<()> {
+    let Some(&(first, _)) = rows.first() else { return Ok(()) };
+    let is_common =
+        |dir: &&Path| rows.iter().all(|(log, _)| log.dir().parent().is_some_and(|it| it.starts_with(dir)));
+    let root = first.dir().ancestors().find(is_common).unwrap_or(Path::new(""));
+    if !root.as_os_str().is_empty() {
+        output.line(format_args!("DIRECTORY: {}", root.display()))?;
+    }
+    let mut table = Table::new(std::iter::once("SEGMENT").chain(HEADINGS.into_iter().skip(1)))
+        .with_whole_names()
+        .with_pinned(&["SEGMENT", "STATE"])
+        .with_expendable(&["PRODUCERS", "CODECS", "BATCHES", "FROM", "FIRST", "UNTIL"]);
+    let mut dir = Path::new("");
+    for (log, mut row) in rows {
+        if dir != log.dir() {
+            dir = log.dir();
+            let below = dir.strip_prefix(root).unwrap_or(dir);
+            table.title(if below.as_os_str().is_empty() { Path::new(".") } else { below }.display());
+        }
+        let [name, .., from, until, _, _, state] = &mut row;
+        *name = match log.content {
+            Content::Log(base) if !log.is_renamed && log.path.extension().is_some_and(|it| it == "log") => {
+                format!("  {base}")
+            }
+            Content::MetadataSnapshot(end, _) if !log.is_renamed => format!("  snapshot {end}"),
+            _ => format!("  {}", log.path.file_name().unwrap_or_default().to_string_lossy()),
+        };
+        for time in [from, until].into_iter().filter(|time| !time.is_empty()) {
+            time.replace_range(MINUTE_LENGTH.., "Z");
+        }
+        *state = state.replace("message format", "format");
+        table.row(row);
+    }
+    output.table(&table)
 }
 
 fn read(
@@ -220,14 +269,15 @@ fn read(
     Ok(segment)
 }
 
-fn row(log: &Target, segment: &Segment) -> [String; 11] {
+/// Records in the old formats are not counted, so a terminal gets no number for a segment that has some.
+fn row(log: &Target, segment: &Segment, is_terminal: bool) -> Row {
     let offset = |offset: Option<Offset>| offset.map(|offset| offset.to_string()).unwrap_or_default();
     [
         log.to_string(),
         offset(segment.first_offset),
         offset(segment.last_offset),
         segment.batches.to_string(),
-        segment.records.to_string(),
+        if is_terminal && segment.old_messages > 0 { String::new() } else { segment.records.to_string() },
         ByteSize(segment.bytes).to_string(),
         time(segment.first_timestamp_ms),
         time(segment.last_timestamp_ms),
@@ -255,6 +305,7 @@ fn as_json(log: &Target, segment: &Segment) -> serde_json::Value {
         "transactional_batches": segment.transactional_batches,
         "old_messages": segment.old_messages,
         "damage": segment.damage,
+        "kind": "segment",
     })
 }
 

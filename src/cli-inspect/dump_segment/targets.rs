@@ -78,6 +78,12 @@ impl Discovered {
         self.targets = logs;
     }
 
+    /// Files that belong to no partition stay.
+    pub(super) fn keep_partitions(&mut self, is_kept: impl Fn(&TopicPartition) -> bool) {
+        self.targets.retain(|target| target.partition.as_ref().is_none_or(&is_kept));
+        self.dirs.retain(|dir| partition_of(dir).as_ref().is_none_or(&is_kept));
+    }
+
     fn dir(&mut self, disk: &dyn Disk, dir: &Path, output: &mut Output) {
         let mut entries = match disk.list(dir) {
             Ok(entries) => entries,

@@ -428,7 +428,11 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ),
     ("verify", "-p --partition --partitions", AFTER_TOPIC),
     ("dump-segment", "-p --partition --partitions", AFTER_TOPIC),
-    ("dump-segment", "-n -c --count --limit", Hint("'-o START:END' selects offsets")),
+    (
+        "dump-segment",
+        "-n -c --count --limit --tail --last",
+        Hint("'-o START:END' selects offsets, and '-o -N' the last N"),
+    ),
     ("dump-segment", "--index --timeindex", Hint("give the path of the index file")),
     ("verify", "-t --topic", Positional(0)),
     ("bench", "--topic", Positional(0)),

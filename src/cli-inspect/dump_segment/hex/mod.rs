@@ -15,13 +15,15 @@ use klamm_log_reader::verify::RegularFiles;
 use klamm_storage::Disk;
 pub(super) use select::Requested;
 
+use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::Bound;
 use crate::dump_segment::targets::Discovered;
 
 pub(super) fn run(
     disk: Arc<dyn Disk>,
     paths: &[PathBuf],
-    requested: Requested,
+    mut requested: Requested,
+    offset_flag: Option<&OffsetFlag>,
     json: bool,
     is_whole: bool,
     output: &mut Output,
@@ -31,6 +33,10 @@ pub(super) fn run(
     found.keep_logs(output);
     if found.has_failed {
         return Ok(Exit::Failed);
+    }
+    if let Some(flag) = offset_flag {
+        let ranges = flag.apply(&*disk, &mut found)?;
+        requested.from = found.targets.first().and_then(|first| ranges.get(first.log())?.from);
     }
     let Some((target, chosen)) = select::find(&disk, &found.targets, requested)? else {
         match (requested.position, requested.from) {

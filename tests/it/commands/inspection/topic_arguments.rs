@@ -234,10 +234,10 @@ fn dump_segment_takes_the_ranges_of_consume() {
         ("-o 1", "bc"),
         ("--offset 1:2", "b"),
         ("-o 0@2", "c"),
+        ("-o -1", "c"),
         ("--since 1970-01-01T02:00", "bc"),
         ("--until 1970-01-01T02:00", "a"),
     ] {
         assert_eq!(run(&format!("dump-segment t -f %s {flags}"), "").succeeded(), expected, "{flags}");
     }
-    assert!(run("dump-segment t -o -1", "").failed(2).contains("relative"));
 }

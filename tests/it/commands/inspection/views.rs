@@ -109,3 +109,19 @@ fn the_hex_view_marks_the_field_with_the_wrong_byte() {
         assert!(field.is_some_and(|field| field["damage"][0].is_string()), "byte {at}: {fields:?}");
     }
 }
+
+#[test]
+fn every_json_object_names_a_kind_that_the_manual_lists() {
+    let manual = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/inspecting.md")).unwrap();
+    let cwd = WorkingDir::new();
+    let mut kinds = std::collections::BTreeSet::new();
+    for dir in ["clean", "damaged", "old-magic"] {
+        for view in ["--raw", "--deep-iteration", "--summary", "--batches", "--hex", "--next-intact"] {
+            for line in cwd.klamm(&["dump-segment", &of_kafka(dir), "--json", view]).out.lines() {
+                let object: Value = serde_json::from_str(line).unwrap();
+                kinds.insert(object["kind"].as_str().unwrap_or_else(|| panic!("{line}")).to_owned());
+            }
+        }
+    }
+    assert!(kinds.len() > 15 && kinds.iter().all(|kind| manual.contains(&format!("`{kind}`"))), "{kinds:?}");
+}
