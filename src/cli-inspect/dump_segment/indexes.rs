@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use klamm_cli_base::output::takes_hints;
 use klamm_log_reader::inspect::{OFFSET_ENTRY_SIZE, OffsetIndexFile, TIME_ENTRY_SIZE, TimeIndexFile};
 use klamm_record::{BatchError, BatchRef, LegacyMessage, NO_TIMESTAMP, Scratch};
 use klamm_storage::disk::{Access, ReadFile};
@@ -13,10 +14,11 @@ use klamm_types::{Offset, suggest};
 
 use crate::dump_segment::files::{Dump, DumpError, LIMITS};
 use crate::dump_segment::lines::{Field, Target};
+use crate::dump_segment::offsets::first_legacy_since;
 
 const PASSED: &str = "passed sanity check";
 
-/// An `.index`: each entry must name the last offset of the batch at its position.
+/// An `.index`: each entry must name the last offset of the batch at its position, or be as older brokers wrote it.
 pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
     let index = OffsetIndexFile::read(&*dump.disk, &target.path, base)?;
     if index.is_empty() {
@@ -33,7 +35,11 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
         let is_unwritten = entry.offset == base && entry.position == 0;
         if let Some(log) = log.as_mut().filter(|_| !is_unwritten) {
             let found = u64::try_from(entry.position).ok().and_then(|position| last_offset_at(log, position));
-            if found != Some(entry.offset) {
+            let next =
+                index.entries.get(slot + 1).map_or(u64::MAX, |next| next.position.try_into().unwrap_or(0));
+            if found.is_none_or(|found| {
+                found != entry.offset && !is_older_entry(log, entry.offset, next, &mut dump.scratch)
+            }) {
                 let found = found.map_or_else(|| "none".to_owned(), |offset| offset.to_string());
                 let at = slot * OFFSET_ENTRY_SIZE;
                 let position = entry.position;
@@ -54,12 +60,13 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
         }
     }
     if !mismatches.is_empty() {
-        dump.damage(format_args!("Mismatches in :{target}\n{}", mismatches.join("\n")));
+        report_entries(dump, "Mismatches in :", target, &mismatches);
     }
     Ok(())
 }
 
-/// A `.timeindex`: each entry must name the last offset of a batch whose largest timestamp is the entry's.
+/// A `.timeindex`: each entry must name the last offset of a batch whose largest timestamp is the entry's. Older brokers
+/// also named the record that has this timestamp.
 pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
     let times = TimeIndexFile::read(&*dump.disk, &target.path, base)?;
     if dump.index_sanity_check {
@@ -77,6 +84,7 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
         if let Some(log) = log.as_mut().filter(|_| !is_unwritten) {
             log.jump(position);
             match max_timestamp_at(log, entry.offset, &mut dump.scratch) {
+                TimeIndexMatch::Timeless => {}
                 TimeIndexMatch::Nothing => findings.missing(entry.offset, Offset::UNKNOWN),
                 TimeIndexMatch::Other(offset) => findings.missing(entry.offset, offset),
                 TimeIndexMatch::Batch(max_ms) => findings.compare(entry.timestamp_ms, max_ms, previous_ms),
@@ -160,13 +168,47 @@ fn last_offset_at(log: &mut Scanner<'_>, position: u64) -> Option<Offset> {
     Some(log.peek().ok()??.last_offset)
 }
 
+/// Whether an older Kafka could have indexed the current position with `offset`. It made one entry for all the batches of an
+/// append, with their first offset or, in later releases, their last. `next` is the position of the next entry.
+fn is_older_entry(log: &mut Scanner<'_>, offset: Offset, next: u64, scratch: &mut Scratch) -> bool {
+    let start = log.position();
+    while log.position() < next
+        && let Ok(Some(batch)) = log.next()
+    {
+        if batch.last_offset < offset {
+            continue;
+        }
+        if batch.position > start {
+            return batch.last_offset == offset;
+        }
+        return match log.bytes(&batch).map(LegacyMessage::first) {
+            Ok(Ok(message)) => first_legacy_since(&message, i64::MIN, scratch) == Some(offset),
+            _ => batch.base_offset == offset,
+        };
+    }
+    false
+}
+
+/// Reports damage that has a line for each entry. A log of stderr gets it as one message.
+fn report_entries(dump: &mut Dump<'_>, head: &str, target: &Target, lines: &[String]) {
+    if !takes_hints() {
+        return dump.damage(format_args!("{head}{target}\n{}", lines.join("\n")));
+    }
+    dump.damage(format_args!("{head}{target}"));
+    for line in lines {
+        dump.output.info(line.trim_start());
+    }
+}
+
 /// What the log contains for a time index entry.
 enum TimeIndexMatch {
     /// No batch at or after the offset.
     Nothing,
     /// The batch that contains the offset ends at this different offset.
     Other(Offset),
-    /// The maximum timestamp of the batch that ends at the offset.
+    /// A message of magic 0. Kafka indexes the timestamp that it had before its conversion.
+    Timeless,
+    /// The maximum timestamp of the batch that ends at the offset, or has that timestamp there.
     Batch(i64),
     /// That batch cannot be read.
     Broken(BatchError),
@@ -174,11 +216,25 @@ enum TimeIndexMatch {
 
 fn max_timestamp_at(log: &mut Scanner<'_>, offset: Offset, scratch: &mut Scratch) -> TimeIndexMatch {
     let Ok(Some(batch)) = log.seek(offset) else { return TimeIndexMatch::Nothing };
-    if batch.last_offset > offset {
+    let Ok(bytes) = log.bytes(&batch) else { return TimeIndexMatch::Nothing };
+    if LegacyMessage::first(bytes).is_ok_and(|message| message.magic == 0) {
+        return TimeIndexMatch::Timeless;
+    }
+    if batch.last_offset > offset && timestamp_at(bytes, offset, scratch) != Some(batch.max_timestamp_ms) {
         return TimeIndexMatch::Other(batch.last_offset);
     }
-    let Ok(bytes) = log.bytes(&batch) else { return TimeIndexMatch::Nothing };
     max_timestamp(bytes, scratch).map_or_else(TimeIndexMatch::Broken, TimeIndexMatch::Batch)
+}
+
+fn timestamp_at(bytes: &[u8], offset: Offset, scratch: &mut Scratch) -> Option<i64> {
+    let batch = BatchRef::first(bytes).ok()?;
+    let mut records = batch.records(&LIMITS, scratch).ok()?;
+    loop {
+        let record = records.next()?.ok()?;
+        if record.offset == offset {
+            return Some(record.timestamp_ms);
+        }
+    }
 }
 
 fn max_timestamp(bytes: &[u8], scratch: &mut Scratch) -> Result<i64, BatchError> {
@@ -245,7 +301,7 @@ impl Findings {
             ("The following indexed offsets are not found in :", &self.not_found),
         ];
         for (head, lines) in findings.into_iter().filter(|(_, lines)| !lines.is_empty()) {
-            dump.damage(format_args!("{head}{target}\n{}", lines.join("\n")));
+            report_entries(dump, head, target, lines);
         }
     }
 }
