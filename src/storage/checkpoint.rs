@@ -140,7 +140,7 @@ pub fn render_epochs(epochs: impl ExactSizeIterator<Item = (LeaderEpoch, Offset)
 /// The content of `meta.properties`, which identifies a log directory.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct MetaProperties {
-    /// Always 1. Version 0 was written by brokers before KRaft and is rejected.
+    /// 1, or 0 if a broker in ZooKeeper mode has created the directory. A migration to KRaft keeps that.
     pub version: i32,
     pub cluster_id: Option<String>,
     pub node_id: Option<i32>,
@@ -174,15 +174,20 @@ impl MetaProperties {
             }
         }
         match found.version {
-            1 => Ok(found),
+            0 | 1 => Ok(found),
             -1 => Err(wrong(0, "version is missing")),
             other => {
                 let why = format!(
-                    "unknown version {other}; klamm supports 1: use the newer broker that wrote the file"
+                    "unknown version {other}; klamm supports 0 and 1: use the newer broker that wrote the file"
                 );
                 Err(wrong(version_line, why))
             }
         }
+    }
+
+    /// Such a node is still in ZooKeeper mode unless it has a metadata log.
+    pub fn is_from_zookeeper(&self) -> bool {
+        self.version == 0
     }
 
     /// Keys are written in alphabetical order.
@@ -193,9 +198,11 @@ impl MetaProperties {
                 let _ = writeln!(out, "{key}={value}");
             }
         };
+        let node_id = self.node_id.map(|id| id.to_string());
+        line("broker.id", node_id.clone().filter(|_| self.is_from_zookeeper()));
         line("cluster.id", self.cluster_id.clone());
         line("directory.id", self.directory_id.map(|id| id.to_string()));
-        line("node.id", self.node_id.map(|id| id.to_string()));
+        line("node.id", node_id.filter(|_| !self.is_from_zookeeper()));
         line("version", Some(self.version.to_string()));
         out.into_bytes()
     }

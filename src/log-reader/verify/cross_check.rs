@@ -324,7 +324,7 @@ impl<'a> CrossCheck<'a> {
         let due = || {
             let directory_id = Some(self.due_id(one)?);
             let meta = one.info.meta.clone().filter(|meta| meta.cluster_id.is_some())?;
-            Some(MetaProperties { version: 1, directory_id, ..meta })
+            Some(MetaProperties { directory_id, ..meta })
         };
         due().map_or(Remedy::Manual(UNIQUE_ID), |properties| Remedy::WriteProperties(Box::new(properties)))
     }
@@ -432,7 +432,8 @@ impl<'a> CrossCheck<'a> {
         or of another controller";
         for one in &self.node.members {
             let has_run = one.info.meta.is_some() && one.current().next().is_some();
-            if self.node.has_metadata || !has_run {
+            let uses_zookeeper = one.info.meta.as_ref().is_some_and(MetaProperties::is_from_zookeeper);
+            if self.node.has_metadata || uses_zookeeper || !has_run {
                 continue;
             }
             let what = "the given directories have no metadata log: missing and misplaced partitions cannot be found";

@@ -301,6 +301,11 @@ pub fn compaction_state(
 pub(super) fn properties_remedy(bytes: &[u8], known: Option<&KnownMetadata>) -> Remedy {
     const MANUAL_FIX: &str = "write version=1, cluster.id, node.id and directory.id by hand; another directory of this \
                            broker has the first three, the broker's registration in the metadata log the last";
+    const WITHOUT_METADATA: &str = "copy it from another directory of this broker, without its directory.id. A broker in \
+                                    ZooKeeper mode writes a new one if it is removed";
+    if known.is_none() {
+        return Remedy::Manual(WITHOUT_METADATA);
+    }
     let text = String::from_utf8_lossy(bytes);
     let value = |key: &str| {
         let mut values = text.lines().filter_map(|line| line.strip_prefix(key)?.strip_prefix('='));
@@ -308,7 +313,7 @@ pub(super) fn properties_remedy(bytes: &[u8], known: Option<&KnownMetadata>) -> 
     };
     let find = || {
         let brokers = &known?.brokers;
-        let of_line = value("node.id").and_then(|text| text.parse().ok());
+        let of_line = value("node.id").or(value("broker.id")).and_then(|text| text.parse().ok());
         let alone = brokers.keys().next().copied().filter(|_| brokers.len() == 1);
         let node_id = of_line.filter(|id| brokers.contains_key(id)).or(alone)?;
         let registered = &brokers.get(&node_id)?.directories;

@@ -65,7 +65,8 @@ pub(super) fn offsets(bytes: &[u8]) -> ParsedFile<BTreeMap<TopicPartition, Offse
 /// `partition.metadata`.
 pub(super) fn topic_id(bytes: &[u8]) -> ParsedFile<Uuid> {
     let value = parse_partition_metadata(bytes);
-    let is_exact = value.as_ref().is_ok_and(|id| render_partition_metadata(*id) == bytes);
+    let text = with_line_feeds(bytes).unwrap_or_default();
+    let is_exact = value.as_ref().is_ok_and(|id| render_partition_metadata(*id) == text.as_bytes());
     ParsedFile::read(value, || {
         if is_exact { Ok(()) } else { Err("its format is not what a broker writes".to_owned()) }
     })
@@ -73,8 +74,15 @@ pub(super) fn topic_id(bytes: &[u8]) -> ParsedFile<Uuid> {
 
 /// `meta.properties`: comments and unknown keys are ignored.
 pub(super) fn meta_properties(bytes: &[u8]) -> ParsedFile<MetaProperties> {
-    ParsedFile::read(MetaProperties::parse(bytes), || {
-        let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
+    let value = MetaProperties::parse(bytes);
+    // In ZooKeeper mode, the cluster's id is there since Kafka 2.4.
+    let required: &[&str] = if value.as_ref().is_ok_and(MetaProperties::is_from_zookeeper) {
+        &["version", "broker.id"]
+    } else {
+        &["version", "cluster.id", "node.id"]
+    };
+    ParsedFile::read(value, || {
+        let text = with_line_feeds(bytes)?;
         if !text.ends_with('\n') {
             return Err("its last line has no line feed".to_owned());
         }
@@ -97,7 +105,7 @@ pub(super) fn meta_properties(bytes: &[u8]) -> ParsedFile<MetaProperties> {
         if let Some(pair) = keys.windows(2).find(|pair| pair[0] == pair[1]) {
             return Err(format!("{} is listed twice", pair[0]));
         }
-        let missing = ["version", "cluster.id", "node.id"].into_iter().find(|key| !keys.contains(key));
+        let missing = required.iter().find(|key| !keys.contains(key));
         missing.map_or(Ok(()), |key| Err(format!("{key} is missing")))
     })
 }
@@ -105,7 +113,7 @@ pub(super) fn meta_properties(bytes: &[u8]) -> ParsedFile<MetaProperties> {
 /// Checks the layout: `0`, the entry count, then the entries, each ending in a newline, with single spaces between
 /// fields.
 fn lines(bytes: &[u8], is_entry: impl Fn(&[&str]) -> bool) -> Result<(), String> {
-    let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
+    let text = with_line_feeds(bytes)?;
     let Some(text) = text.strip_suffix('\n') else { return Err("its last line has no line feed".to_owned()) };
     for (index, line) in text.split('\n').enumerate() {
         let words: Vec<&str> = line.split(' ').collect();
@@ -119,6 +127,13 @@ fn lines(bytes: &[u8], is_entry: impl Fn(&[&str]) -> bool) -> Result<(), String>
         }
     }
     Ok(())
+}
+
+/// On Windows, Kafka ends every line with CRLF.
+fn with_line_feeds(bytes: &[u8]) -> Result<String, String> {
+    let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
+    let is_of_windows = text.matches("\r\n").count() == text.matches('\n').count();
+    Ok(if is_of_windows { text.replace("\r\n", "\n") } else { text.to_owned() })
 }
 
 fn is_number(text: &str) -> bool {

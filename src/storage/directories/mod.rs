@@ -200,7 +200,7 @@ impl LogDirectories {
         Self::check_identity(properties, cluster_id, node_id)?;
         for directory in &self.directories {
             let complete = MetaProperties {
-                version: 1,
+                version: directory.meta().map_or(1, |meta| meta.version),
                 cluster_id: Some(cluster_id.to_owned()),
                 node_id: Some(node_id),
                 directory_id: Some(directory.id().unwrap_or_else(&mut new_directory_id)),
