@@ -8,6 +8,7 @@
 //! Dynamic defaults are not in it, because they are in the metadata log.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 use super::adopted::{OFFSETS_KEPT, OFFSETS_RETENTION};
 use super::broker::BrokerConfig;
@@ -172,6 +173,12 @@ impl BrokerConfig {
 
     pub fn is_command(&self) -> bool {
         self.layers().is_command
+    }
+
+    /// The log directories, after the metadata directory if that is not one of them.
+    pub fn all_dirs(&self) -> Vec<PathBuf> {
+        let separate = Some(&self.metadata_log_dir).filter(|path| !self.log_dirs.contains(path));
+        separate.into_iter().chain(&self.log_dirs).cloned().collect()
     }
 
     /// This configuration with further static settings, which are valid.

@@ -31,6 +31,7 @@ pub(super) struct Shared {
     pub snapshot: watch::Sender<Option<SnapshotId>>,
     pub leader: watch::Sender<Leader>,
     pub voter_state: watch::Sender<VoterState>,
+    pub hears_leader: watch::Sender<bool>,
     /// 0 with static voters, 1 with voters stored in the log.
     pub kraft_version: AtomicI16,
     pub voter_ids: Mutex<Vec<i32>>,
@@ -52,6 +53,7 @@ impl Shared {
             snapshot: watch::Sender::new(snapshot),
             leader: watch::Sender::default(),
             voter_state: watch::Sender::default(),
+            hears_leader: watch::Sender::default(),
             kraft_version: AtomicI16::new(kraft_version),
             voter_ids: Mutex::default(),
             tally: ControllerMetrics::default(),

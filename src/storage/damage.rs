@@ -4,7 +4,9 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use klamm_types::{Offset, suggest};
+use klamm_types::{METADATA_TOPIC, Offset, suggest};
+
+use crate::rescue;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum DamageKind {
@@ -49,6 +51,11 @@ impl Damage {
         Self { position: Some(position), ..self }
     }
 
+    /// A repair cannot replace the records of that log with empty batches.
+    fn is_of_metadata_log(&self) -> bool {
+        self.file.ancestors().take(2).any(|path| path.ends_with(format!("{METADATA_TOPIC}-0")))
+    }
+
     /// The message without the remedy.
     pub fn description(&self) -> String {
         let position = self.position.map(|position| format!("position {position}: ")).unwrap_or_default();
@@ -69,6 +76,13 @@ impl fmt::Display for Damage {
         match self.kind {
             DamageKind::Possible => {
                 write!(f, ". {} checks every file", suggest!("verify {}", directory).without_target())
+            }
+            _ if self.is_of_metadata_log() => {
+                write!(
+                    f,
+                    ". Restore the files from a backup; otherwise {}",
+                    rescue::after_damage(&[&self.directory])
+                )
             }
             DamageKind::Missing if self.position.is_none() => {
                 write!(

@@ -38,6 +38,7 @@ mod partition_dir;
 pub mod producer_snapshot;
 mod producer_state;
 mod recovery;
+pub mod rescue;
 mod reserved_space;
 pub mod scan;
 mod segment;

@@ -234,6 +234,8 @@ impl Member {
         self.publish_leader();
         let state = self.quorum.voter_state();
         self.shared.voter_state.send_if_modified(|known| std::mem::replace(known, state) != state);
+        let hears = self.quorum.hears_leader();
+        self.shared.hears_leader.send_if_modified(|known| std::mem::replace(known, hears) != hears);
     }
 
     fn send_outputs(&mut self) {

@@ -247,6 +247,11 @@ impl Controller {
         self.shared.voter_state.subscribe()
     }
 
+    /// Whether this node leads, or its leader answers. [`Self::leader`] also names a leader that was lost.
+    pub fn hears_leader(&self) -> tokio::sync::watch::Receiver<bool> {
+        self.shared.hears_leader.subscribe()
+    }
+
     /// Handles another node's request, which arrived on `listener`. `None` if this node accepts no other nodes, or has
     /// left the quorum.
     pub async fn quorum_request(&self, request: Request, listener: Arc<str>) -> Option<Response> {

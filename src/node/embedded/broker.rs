@@ -208,7 +208,10 @@ fn start_failed(dir: &Path, error: StartError) -> Started {
     }
     match error {
         // They name the directory themselves.
-        StartError::Directory(_) | StartError::Incomplete(_) => Err(error.into()),
+        StartError::Directory(_)
+        | StartError::Incomplete(_)
+        | StartError::ZooKeeperMode(_)
+        | StartError::WithWayOut { .. } => Err(error.into()),
         source => Err(EmbeddedError::StartIn { dir: dir.to_owned(), source }),
     }
 }

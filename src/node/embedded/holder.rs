@@ -102,7 +102,10 @@ impl LockHolder {
         });
         // A command syncs everything before it exits, so the disk might as well work meanwhile.
         let disk = RealDisk::observed_by(on_claim, role == Role::Command);
-        let node = RunningNode::start(NodeOptions { disk, ..options }).await?;
+        let dirs = options.config.all_dirs();
+        let node = RunningNode::start(NodeOptions { disk, ..options })
+            .await
+            .map_err(|error| error.with_way_out(&dirs))?;
         if let Some(broker) = node.broker() {
             // A node that is configured as the only voter may find other nodes in its metadata, or be joined later.
             let membership = broker.core().controller.membership();

@@ -19,8 +19,7 @@ pub enum Incomplete {
     #[error(
         "{dir} is missing or empty, but {used} has been used by a node, and an empty cluster would hide its \
         partitions. If the node has several directories, mount all of them and give them to 'klamm serve', the one with \
-        the metadata log first; commands then take -b HOST:PORT. If the metadata log is lost, restore it from a backup, \
-        or copy the records into a new directory ('klamm dump-segment --help' shows how)",
+        the metadata log first; commands then take -b HOST:PORT. If the metadata log is lost, restore it from a backup",
         dir = dir.display(),
         used = used.display()
     )]
@@ -29,7 +28,7 @@ pub enum Incomplete {
     #[error(
         "{}: the metadata log can be read up to offset {end}, but it had reached offset {reached}: it is truncated \
         or corrupt. Restore the directory from a backup. To continue without the lost changes to topics, \
-        configurations and ACLs, remove {}",
+        configurations and ACLs, remove {}; that works only if they created no partition",
         dir.display(),
         paths(evidence)
     )]

@@ -2,6 +2,7 @@
 
 mod incomplete;
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use klamm_controller::ControllerError;
@@ -9,7 +10,7 @@ use klamm_net::listener::BindError;
 use klamm_protocol::ErrorCode;
 use klamm_server::connection_limits::InvalidOverride;
 use klamm_server::{BrokerError, ListenerTlsError, SaslConfigError};
-use klamm_storage::{DirectoryError, StorageError};
+use klamm_storage::{DirectoryError, StorageError, rescue};
 use klamm_types::print_duration;
 use thiserror::Error;
 
@@ -53,7 +54,7 @@ pub enum StartError {
         "the directory has tiered topics in {found}, but {requested} is configured (--tier, klamm.tier.url). If that has \
         all objects of the old address, or this cluster has never uploaded to the old one, delete {}", path.display()
     )]
-    Tier { found: String, requested: String, path: std::path::PathBuf },
+    Tier { found: String, requested: String, path: PathBuf },
     /// A new directory is to join a cluster, and no id is available.
     #[error(
         "the directory is new, and no controller of controller.quorum.bootstrap.servers has a cluster id: give the id \
@@ -81,6 +82,11 @@ pub enum StartError {
     Controller(#[from] ControllerError),
     #[error(transparent)]
     Storage(#[from] StorageError),
+    #[error("{}", rescue::from_zookeeper(.0))]
+    ZooKeeperMode(Vec<PathBuf>),
+    /// An error that may leave the directories unusable.
+    #[error("{error}. {way_out}")]
+    WithWayOut { error: Box<Self>, way_out: String },
     #[error("no log directory is given")]
     NoDirectory,
     #[error(transparent)]
@@ -88,6 +94,37 @@ pub enum StartError {
     /// A task of the start has panicked or stopped, or a thread could not be started.
     #[error("the broker cannot start: {0}")]
     Internal(String),
+}
+
+impl StartError {
+    /// Adds the command that gets the records out of the node's `dirs`, if they may be beyond repair.
+    pub(crate) fn with_way_out(self, dirs: &[PathBuf]) -> Self {
+        let way_out = match &self {
+            Self::NoLeader(_)
+            | Self::Controller(ControllerError::OtherVoters { .. } | ControllerError::OtherBrokers { .. }) => {
+                rescue::after_lost_majority(dirs)
+            }
+            error if error.is_damage() => format!("Otherwise {}", rescue::after_damage(dirs)),
+            _ => return self,
+        };
+        Self::WithWayOut { error: Box::new(self), way_out }
+    }
+
+    fn is_damage(&self) -> bool {
+        match self {
+            Self::Incomplete(incomplete) => !matches!(incomplete, Incomplete::MetadataElsewhere { .. }),
+            Self::Directory(DirectoryError::Properties { .. })
+            | Self::Controller(ControllerError::Damaged { .. } | ControllerError::OtherDirectory { .. }) => {
+                true
+            }
+            Self::Storage(error)
+            | Self::Directory(DirectoryError::Storage(error))
+            | Self::Controller(ControllerError::Storage(error)) => {
+                matches!(error, StorageError::Corrupt { .. })
+            }
+            _ => false,
+        }
+    }
 }
 
 impl From<BrokerError> for StartError {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_config::BrokerConfig;
 use klamm_controller::{Controller, ControllerError, FoundMetadata, NodeIdentity};
 use klamm_storage::checkpoint::{
-    LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, render_partition_metadata,
+    LOCK_FILE, META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE, render_partition_metadata,
 };
 use klamm_storage::disk::{LockError, replace_file};
 use klamm_storage::{DirectoryError, Disk, LogDirectories, StorageError};
@@ -44,7 +44,7 @@ pub(super) fn lock(
     config: &BrokerConfig,
     may_lack_disks: bool,
 ) -> Result<(LogDirectories, Validated), StartError> {
-    let paths = all_paths(config);
+    let paths = config.all_dirs();
     let is_metadata_separate = paths.len() > config.log_dirs.len();
     let examine = || examine(disk, config, &paths, may_lack_disks);
     let unused = validate_before_creating(&**disk, &paths, examine)?;
@@ -70,12 +70,6 @@ pub(super) fn lock(
         );
     }
     Ok((directories, validated))
-}
-
-/// The log directories, after the metadata directory if that is not one of them.
-pub(super) fn all_paths(config: &BrokerConfig) -> Vec<PathBuf> {
-    let separate = Some(&config.metadata_log_dir).filter(|path| !config.log_dirs.contains(path));
-    separate.into_iter().chain(&config.log_dirs).cloned().collect()
 }
 
 /// Locking creates the directory and its lock file, so if one is missing, validation also runs before locking. Returns
@@ -114,6 +108,10 @@ pub(super) fn examine(
     may_lack_disks: bool,
 ) -> Result<Validated, StartError> {
     let scans = scan_all(&**disk, paths, &config.metadata_log_dir)?;
+    let is_from_zookeeper = scans.iter().flat_map(|scan| &scan.meta).any(MetaProperties::is_from_zookeeper);
+    if is_from_zookeeper && !scans.iter().any(|scan| scan.has_metadata_log) {
+        return Err(StartError::ZooKeeperMode(paths.to_vec()));
+    }
     let (node_id, cluster_id) = identity(&scans, config)?;
     let home =
         scans.iter().find(|scan| scan.path == config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
@@ -132,6 +130,10 @@ pub(super) fn examine(
     };
     let (found, is_alone) =
         read_metadata(&node_identity, config).map_err(|error| blame_properties(error, home))?;
+    // During a migration, a broker fetches the metadata log before it leaves ZooKeeper.
+    if found.image().broker(node_id).is_some_and(|broker| broker.is_migrating_zk_broker) {
+        return Err(StartError::ZooKeeperMode(paths.to_vec()));
+    }
     let failed = paths.len() - scans.len();
     let Findings { absent, lost_topic_ids } = if is_alone {
         StandaloneChecks {

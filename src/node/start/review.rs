@@ -49,7 +49,7 @@ impl StartReview {
         let disk: Arc<dyn Disk> = RealDisk::new();
         review.check_listeners(config);
         review.reject(connection_limits::of(config).err());
-        let paths = all_paths(config);
+        let paths = config.all_dirs();
         review.scan(&disk, &paths, config);
         let examine = || examine(&disk, config, &paths, true);
         // The running node may delete a snapshot or create a partition between two reads.

@@ -7,11 +7,14 @@ use std::time::Duration;
 use klamm_config::{BrokerConfig, ControllerAddress, QuorumConfig};
 use klamm_controller::Controller;
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
+use klamm_storage::rescue;
 use tracing::{info, warn};
 
 /// The delays before successive warnings; the last one repeats.
 const PAUSES: [Duration; 4] =
     [Duration::from_secs(1), Duration::from_secs(10), Duration::from_secs(30), Duration::from_secs(120)];
+/// The warning after which the log says what to do if the voters never return.
+const WAY_OUT_LINE: usize = 2;
 /// How long a controller may take to respond before it counts as unreachable.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -19,10 +22,10 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: ConnectionOptions) {
     let Some(quorum) = &config.quorum else { return };
     let clock = Arc::clone(&calls.clock);
-    let mut leader = controller.leader();
+    let mut leader = controller.hears_leader();
     let mut lines = 0;
     loop {
-        if leader.borrow_and_update().id.is_some() {
+        if *leader.borrow_and_update() {
             if std::mem::take(&mut lines) > 0 {
                 info!("the quorum has a leader");
             }
@@ -38,6 +41,9 @@ pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: Con
                 match silent(&controller, quorum, config.node_id, &calls).await {
                     names if names.is_empty() => warn!("waiting for the quorum to elect a leader; all controllers are reachable"),
                     names => warn!("waiting for the quorum: {}", names.join("; ")),
+                }
+                if lines == WAY_OUT_LINE && quorum.is_broker && controller.image().topics().iter().next().is_some() {
+                    warn!("the quorum still has no leader. {}", rescue::after_lost_majority(&config.all_dirs()));
                 }
             }
         }

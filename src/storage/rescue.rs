@@ -1,0 +1,54 @@
+//! The way out of log directories that no broker can serve: a restore into a new one, which only reads them.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use klamm_types::suggest;
+use klamm_types::suggestion::Suggestion;
+
+/// Separates the log directories of a node in one argument, as in `log.dirs`.
+pub const SEPARATOR: &str = ",";
+
+/// The log directories of a node as one argument.
+pub fn joined(dirs: &[impl AsRef<Path>]) -> PathBuf {
+    let names: Vec<OsString> = dirs.iter().map(|dir| dir.as_ref().into()).collect();
+    names.join(SEPARATOR.as_ref()).into()
+}
+
+/// A name for the new directory, beside the first of `dirs`.
+pub fn new_directory(dirs: &[impl AsRef<Path>]) -> PathBuf {
+    let first = dirs.first().map_or(Path::new("."), AsRef::as_ref);
+    match first.file_name() {
+        Some(name) => first.with_file_name(format!("{}-restored", name.display())),
+        None => first.join("../restored"),
+    }
+}
+
+fn restore(dirs: &[impl AsRef<Path>]) -> Suggestion {
+    suggest!("restore {} -d {} --execute", joined(dirs).display(), new_directory(dirs).display())
+}
+
+/// For damage that no repair mends.
+pub fn after_damage(dirs: &[impl AsRef<Path>]) -> String {
+    format!(
+        "{} copies the intact records and the groups into a new directory, with their offsets",
+        restore(dirs).with_flags(["--partial"])
+    )
+}
+
+pub fn after_lost_majority(dirs: &[impl AsRef<Path>]) -> String {
+    format!(
+        "If most voters have lost their disks for good, {} makes a new cluster from this node's replicas (see \
+         docs/recovery.md)",
+        restore(dirs).with_flags(["--partial", "--to-log-end"])
+    )
+}
+
+pub fn from_zookeeper(dirs: &[impl AsRef<Path>]) -> String {
+    format!(
+        "{} is from a broker in ZooKeeper mode, so klamm can only read it. {} copies its records and groups into a new \
+         directory, with their offsets",
+        joined(dirs).display(),
+        restore(dirs)
+    )
+}
