@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::Path;
 
+use klamm_record::{BatchHeader, BatchRef};
 use klamm_types::Offset;
 
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
@@ -105,6 +106,28 @@ pub(crate) fn remove_indexes(location: &LogLocation, base: Offset) -> Result<(),
         location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
     }
     Ok(())
+}
+
+/// The first segment that has an abort marker, and has lost its transaction index together with its offset index.
+pub(super) fn first_with_lost_aborts(
+    location: &LogLocation,
+    files: &Files,
+    segments: &[Segment],
+) -> Result<Option<Offset>, StorageError> {
+    let is_indexed = |base| files.offset_indexes.contains(base) || files.transaction_indexes.contains(base);
+    for segment in segments.iter().filter(|segment| segment.size > 0 && !is_indexed(&segment.base)) {
+        let path = location.file(segment.base, Suffix::Log);
+        let mut window = vec![0; SCAN_WINDOW];
+        let mut scanner = segment.scan(location, 0, &mut window)?;
+        while let Some(scanned) = segment.next_valid(location, &mut scanner, segment.base)? {
+            let Some(header) = scanned.header.filter(BatchHeader::is_control) else { continue };
+            let bytes = scanner.bytes(&scanned).map_err(StorageError::io("read", &path))?;
+            if (BatchRef { header, bytes }).is_abort_marker() {
+                return Ok(Some(segment.base));
+            }
+        }
+    }
+    Ok(None)
 }
 
 fn lost_last(location: &LogLocation, files: &Files, active: Option<&Segment>) -> Option<Offset> {

@@ -156,9 +156,10 @@ pub(super) fn load(
     loaded.losses.start = losses::lost_start(&loader, &loaded, &files);
     losses::log_missing_segments(&loader, &loaded, &files);
     let unreadable = loaded.segments.iter().find(|segment| segment.transactions(location).is_err());
+    let lost = files::first_with_lost_aborts(location, &files, &loaded.segments)?;
+    let without_aborts = unreadable.map(|segment| segment.base).into_iter().chain(lost).min();
     // Leader epochs and aborted transactions can be rebuilt from the batches.
-    let rebuild_from =
-        if epochs_are_whole { unreadable.map(|segment| segment.base) } else { Some(Offset::ZERO) };
+    let rebuild_from = if epochs_are_whole { without_aborts } else { Some(Offset::ZERO) };
     match loader.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| rebuild_from.is_none()) {
         Some(end) => {
             loader.load_clean(&mut loaded, end)?;
