@@ -1,6 +1,6 @@
 //! Finds a record in a segment by timestamp.
 
-use klamm_record::{BatchRef, DecompressionLimits, Scratch};
+use klamm_record::{BatchRef, DecompressionLimits, LegacyMessage, Scratch};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::{Segment, TimestampOffset};
@@ -84,19 +84,14 @@ pub fn newest_before(
     Ok(newest)
 }
 
-/// The first record of a batch that satisfies `matches`. A batch of an old format is treated as one record.
+/// The first record of a batch that satisfies `matches`.
 pub fn record_in(
     bytes: &[u8],
     scanned: &ScannedBatch,
     matches: &impl Fn(&TimestampOffset) -> bool,
 ) -> Option<TimestampOffset> {
     let Some(header) = scanned.header else {
-        let whole = TimestampOffset {
-            timestamp_ms: scanned.max_timestamp_ms,
-            offset: scanned.base_offset,
-            leader_epoch: LeaderEpoch::UNKNOWN,
-        };
-        return matches(&whole).then_some(whole);
+        return message_in(bytes, matches);
     };
     let mut scratch = Scratch::new();
     let batch = BatchRef { header, bytes };
@@ -112,4 +107,24 @@ pub fn record_in(
         }
     }
     None
+}
+
+/// Like [`record_in`], for message formats 0 and 1.
+fn message_in(bytes: &[u8], matches: &impl Fn(&TimestampOffset) -> bool) -> Option<TimestampOffset> {
+    let mut found = None;
+    let visit = |message: &LegacyMessage<'_>| {
+        let candidate = TimestampOffset {
+            timestamp_ms: message.timestamp_ms,
+            offset: message.offset,
+            leader_epoch: LeaderEpoch::UNKNOWN,
+        };
+        if found.is_none() && matches(&candidate) {
+            found = Some(candidate);
+        }
+    };
+    LegacyMessage::first(bytes)
+        .ok()?
+        .for_each(&DecompressionLimits::default(), &mut Scratch::new(), visit)
+        .ok()?;
+    found
 }
