@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use klamm_protocol::EncodeError;
 use klamm_record::{
-    Batch, BatchBuilder, BatchError, BatchHeader, BatchRef, Compression, ControlKey, ControlType,
-    DecompressionLimits, ProducerState, Record,
+    BatchBuilder, BatchError, BatchHeader, Compression, ControlKey, ControlType, DecompressionLimits,
+    ProducerState, Record, first_as_batch,
 };
 use klamm_types::Offset;
 use thiserror::Error;
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::api::Effects;
 use super::records::GroupRecord;
@@ -20,6 +20,8 @@ pub enum LogError {
     Encode(#[from] EncodeError),
     #[error(transparent)]
     Batch(#[from] BatchError),
+    #[error("the batch at offset {offset} is corrupt: {source}")]
+    Corrupt { offset: Offset, source: BatchError },
 }
 
 /// Each batch has at most `batch_bytes_max` bytes, unless a single record is larger.
@@ -84,22 +86,30 @@ pub(crate) fn build_batches(
 }
 
 /// Calls `take` with each record at or after `from` and its batch header. A truncated last batch is left for the next
-/// call. Returns the offset after the last batch.
+/// call. Returns the offset after the last batch. A corrupt batch is an error, unless `skips` accepts it.
 pub(crate) fn read_batches(
     bytes: &Bytes,
     from: Offset,
+    skips: fn(&BatchHeader) -> bool,
     mut take: impl FnMut(&BatchHeader, Record),
 ) -> Result<Offset, LogError> {
     let mut next = from;
     let mut rest = bytes.clone();
     loop {
-        match BatchRef::first(&rest) {
-            Ok(_) => {}
+        let (batch, size) = match first_as_batch(&rest) {
+            Ok(found) => found,
             Err(BatchError::Truncated { .. }) => return Ok(next),
-            Err(error) => return Err(error.into()),
-        }
-        let batch = Batch::first(&rest)?;
-        if batch.header.next_offset() > from {
+            Err(source) => return Err(LogError::Corrupt { offset: next, source }),
+        };
+        rest = rest.slice(size..);
+        if let Err(source) = batch.as_ref().check_crc() {
+            let offset = batch.header.base_offset;
+            if offset >= from && !skips(&batch.header) {
+                return Err(LogError::Corrupt { offset, source });
+            }
+            // Its last offset may be what is corrupt.
+            next = next.max(offset).next();
+        } else if batch.header.next_offset() > from {
             for record in batch.records(&DecompressionLimits::default())? {
                 let record = record?;
                 if record.offset >= from {
@@ -108,8 +118,22 @@ pub(crate) fn read_batches(
             }
             next = batch.header.next_offset();
         }
-        rest = rest.slice(batch.bytes.len()..);
     }
+}
+
+/// Reports a corrupt batch of plain commits, and returns whether it is one. Any field of its header may be wrong, so both
+/// the attributes and the producer ID must say that it belongs to no transaction.
+fn skip_plain_commits(header: &BatchHeader) -> bool {
+    let is_plain =
+        !header.is_control() && !header.is_transactional() && header.producer_id == ProducerState::NONE.id;
+    if is_plain {
+        error!(
+            offset = header.base_offset.0,
+            "skipped a corrupt batch of __consumer_offsets: its groups may repeat records, or lose their offset. \
+             'klamm verify' names the file"
+        );
+    }
+    is_plain
 }
 
 /// Applies the records at or after `from` to a shard. A truncated last batch is left for the next call. Returns the
@@ -117,7 +141,7 @@ pub(crate) fn read_batches(
 ///
 /// A malformed record is logged and skipped, as in Kafka.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
-    read_batches(bytes, from, |header, record| {
+    read_batches(bytes, from, skip_plain_commits, |header, record| {
         if header.is_control() {
             let kind = record.key.as_deref().and_then(ControlKey::parse).map(|key| key.kind);
             match kind {

@@ -7,6 +7,7 @@
 //! Attributes: codec in bits 0-2, LogAppendTime in bit 3. A compressed message wraps other messages in its value, and
 //! has the offset of the last one. The inner offsets are relative in magic 1, and absolute in magic 0.
 
+use bytes::Bytes;
 use flate2::Crc;
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
@@ -20,6 +21,7 @@ use super::error::{BatchError, RecordErrorKind};
 use super::header::{
     BatchFrame, BatchHeader, CODEC_MASK, LOG_APPEND_TIME_BIT, MAGIC, NO_SEQUENCE, NO_TIMESTAMP, TimestampType,
 };
+use crate::Batch;
 
 const CRC_AT: usize = 12;
 const CRC_FROM: usize = 16;
@@ -181,6 +183,19 @@ impl<'a> LegacyMessage<'a> {
         let first = first.ok_or(BatchError::InvalidCount { count: 0 })?;
         builder.at(first, LeaderEpoch::UNKNOWN).build_into(out)
     }
+}
+
+/// The batch at the start of `bytes`, and its size there. An old message is converted, which checks its CRC.
+pub fn first_as_batch(bytes: &Bytes) -> Result<(Batch, usize), BatchError> {
+    if BatchFrame::parse(bytes)?.magic == MAGIC {
+        let batch = Batch::first(bytes)?;
+        let size = batch.bytes.len();
+        return Ok((batch, size));
+    }
+    let message = LegacyMessage::first(bytes)?;
+    let mut converted = Vec::new();
+    message.convert(Offset::ZERO, Codec::None, &mut Scratch::new(), &mut converted)?;
+    Ok((Batch::first(&converted.into())?, message.bytes.len()))
 }
 
 /// Parses the batch or old message at the start of fetched `bytes`, and checks its CRC. An old message gets the header

@@ -67,7 +67,7 @@ pub use header::{
     BATCH_HEADER_SIZE, BatchFrame, BatchHeader, FRAME_SIZE, LOG_OVERHEAD, MAGIC, NO_SEQUENCE, NO_TIMESTAMP,
     TimestampType, advance_sequence, assign_offsets, claimed_offsets,
 };
-pub use legacy::{LegacyMessage, first_replicated};
+pub use legacy::{LegacyMessage, first_as_batch, first_replicated};
 pub use list::RecordList;
 pub use not_before::{InvalidNotBefore, NOT_BEFORE_HEADER};
 pub use reader::{Header, HeaderRef, Headers, HeadersIter, OwnedRecords, Record, RecordReader, RecordRef};

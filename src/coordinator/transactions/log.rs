@@ -24,16 +24,24 @@ pub fn batches_of(
 ///
 /// A malformed record is logged and skipped, as in Kafka.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
-    read_batches(bytes, from, |header, record| {
-        if header.is_control() {
-            return;
-        }
-        match TransactionRecord::decode(record.key.as_ref(), record.value.as_ref()) {
-            Ok(decoded) => shard.replay(&decoded),
-            Err(error) => {
-                warn!(offset = record.offset.0, "ignored a malformed record of __transaction_state: {error}");
-                shard.skip_record();
+    read_batches(
+        bytes,
+        from,
+        |_| false,
+        |header, record| {
+            if header.is_control() {
+                return;
             }
-        }
-    })
+            match TransactionRecord::decode(record.key.as_ref(), record.value.as_ref()) {
+                Ok(decoded) => shard.replay(&decoded),
+                Err(error) => {
+                    warn!(
+                        offset = record.offset.0,
+                        "ignored a malformed record of __transaction_state: {error}"
+                    );
+                    shard.skip_record();
+                }
+            }
+        },
+    )
 }

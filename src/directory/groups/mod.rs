@@ -17,7 +17,7 @@ use klamm_client::{Committed, ShareOffsets, Subscription, read_assignment, read_
 use klamm_coordinator::GroupRecord;
 use klamm_protocol::in_flight::InFlight;
 use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberMetadata};
-use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, batches};
+use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, first_as_batch};
 use klamm_types::{OFFSETS_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
 use self::streams::StoredStreams;
@@ -133,11 +133,13 @@ impl StoredGroups {
         let mut scratch = Scratch::new();
         // The records of open transactions, by producer id.
         let mut pending: HashMap<i64, Vec<GroupRecord>> = HashMap::new();
-        while let Some(bytes) =
+        while let Some(mut bytes) =
             cursor.read_intact(READ_BYTES, end, |damage| self.directory.report(Finding::of(&damage)))?
         {
-            for batch in batches(&bytes) {
-                let batch = batch?;
+            while !bytes.is_empty() {
+                let (batch, size) = first_as_batch(&bytes)?;
+                bytes = bytes.slice(size..);
+                let batch = batch.as_ref();
                 let at = batch.header.base_offset;
                 let producer = batch.header.producer_id.0;
                 let mut records = batch.records(&DecompressionLimits::default(), &mut scratch)?;

@@ -107,7 +107,8 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
         Err(error) if error.is_damage() => {
             error!(
                 partition = %slot.partition.id(),
-                "cannot load {}: {error}. Stop the node, and run {}",
+                "cannot load {}: {error}. Stop the node. If the partition has another in-sync replica, that takes over: \
+                 delete the partition's folder here. Otherwise run {}",
                 S::WHAT,
                 suggest!("verify --repair").with_arguments([slot.partition.directory().display()]).without_target()
             );

@@ -158,13 +158,20 @@ pub fn batches_of(
 /// Applies the complete batches at or after `from` to a shard, and returns the offset after the last. A malformed
 /// record is logged and skipped.
 pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
-    read_batches(bytes, from, |header, record| {
-        if header.is_control() {
-            return;
-        }
-        match StateRecord::decode(&record.key.unwrap_or_default(), record.value.as_ref()) {
-            Ok(decoded) => shard.apply(record.offset, &decoded),
-            Err(error) => warn!(offset = record.offset.0, "ignored a record of __share_group_state: {error}"),
-        }
-    })
+    read_batches(
+        bytes,
+        from,
+        |_| false,
+        |header, record| {
+            if header.is_control() {
+                return;
+            }
+            match StateRecord::decode(&record.key.unwrap_or_default(), record.value.as_ref()) {
+                Ok(decoded) => shard.apply(record.offset, &decoded),
+                Err(error) => {
+                    warn!(offset = record.offset.0, "ignored a record of __share_group_state: {error}")
+                }
+            }
+        },
+    )
 }
