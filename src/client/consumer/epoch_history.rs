@@ -11,6 +11,8 @@ pub(super) struct EpochHistory {
     epochs: Vec<(i32, i64)>,
     /// The position never rewinds below this offset.
     floor: i64,
+    /// The position and the leader's answer at the last rewind.
+    last_rewind: Option<(i64, (i32, i64))>,
 }
 
 impl EpochHistory {
@@ -38,6 +40,12 @@ impl EpochHistory {
     /// `end` of `epoch`. The remaining history is kept, because the next response may diverge earlier still. This
     /// terminates, since each step drops an epoch or lowers the position.
     pub(super) fn rewind(&mut self, position: i64, (epoch, end): (i32, i64)) -> i64 {
+        // The leader has sent the same records again, so its epochs are wrong, and its log was not truncated.
+        if self.last_rewind.replace((position, (epoch, end))) == Some((position, (epoch, end))) {
+            self.forget();
+            self.floor = position;
+            return position;
+        }
         let later = self.epochs.iter().find(|(own, _)| *own > epoch).map_or(position, |(_, first)| *first);
         let to = end.min(later).max(self.floor).min(position);
         self.epochs.retain(|(own, first)| *own <= epoch && *first < to);
@@ -49,8 +57,8 @@ impl From<&Assignment> for EpochHistory {
     /// Without a committed epoch, the caller chose the start offset and does not want earlier records.
     fn from(assignment: &Assignment) -> Self {
         match assignment.start_epoch {
-            Some(epoch) => Self { epochs: vec![(epoch, assignment.start)], floor: 0 },
-            None => Self { epochs: Vec::new(), floor: assignment.start },
+            Some(epoch) => Self { epochs: vec![(epoch, assignment.start)], floor: 0, last_rewind: None },
+            None => Self { epochs: Vec::new(), floor: assignment.start, last_rewind: None },
         }
     }
 }

@@ -62,7 +62,13 @@ pub(super) fn valid_prefix(
         previous_end = end;
         // A broker may include a batch before the position; it does not move the position.
         if end > offset {
-            state.history.read(offset, batch.header.leader_epoch.0);
+            let epoch = batch.header.leader_epoch.0;
+            if (0..epoch).contains(&state.leader_epoch) {
+                // The segment was copied in from another log. The leader would take this epoch for a truncation.
+                state.history.forget();
+            } else {
+                state.history.read(offset, epoch);
+            }
             state.position = end;
         }
         if state.is_at_end() {
