@@ -196,6 +196,7 @@ pub struct Pass {
     metadata_dirs: BTreeMap<PathBuf, PathBuf>,
     /// Findings from comparing a node's directories with each other, and from replaying its metadata log.
     together: BTreeMap<PathBuf, Vec<Finding>>,
+    pub(super) is_for_repair: bool,
 }
 
 impl Pass {
@@ -217,6 +218,7 @@ impl Pass {
         Self {
             disk,
             opened: ReadDisk::local(),
+            is_for_repair: false,
             threads,
             targets: Vec::new(),
             failed: Vec::new(),
@@ -359,6 +361,9 @@ impl Pass {
         let mut logs = plan.take_logs();
         logs.retain(|log| !super::prefix::is_leaving(&location, log.dir()));
         logs.retain(|log| dirs.is_none_or(|dirs| dirs.contains(log.dir())));
+        if self.is_for_repair {
+            logs.iter_mut().for_each(LogCheck::prepare_repair);
+        }
         for (log, error) in self.read_logs(&logs, output) {
             self.failed.push(format!("{}: {error}", logs[log].dir().display()));
         }

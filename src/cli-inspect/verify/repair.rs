@@ -41,6 +41,7 @@ pub(super) fn run(
 ) -> anyhow::Result<Exit> {
     let disk: &Arc<dyn Disk> = &(RegularFiles::on(Arc::clone(disk)) as Arc<dyn Disk>);
     let mut pass = Pass::on(Arc::clone(disk), threads);
+    pass.is_for_repair = true;
     let mut targets: Vec<LockedTarget> = Vec::new();
     for path in paths {
         let target =

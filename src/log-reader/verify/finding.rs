@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use klamm_storage::checkpoint::MetaProperties;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
-/// The most findings stored per log, which bounds the memory for a thoroughly corrupt log.
+/// The most findings that are reported per log, which bounds the memory for a thoroughly corrupt log.
 pub const FINDINGS_MAX: usize = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -258,7 +258,7 @@ impl fmt::Display for Finding {
     }
 }
 
-/// The findings of one log. Only the first [`FINDINGS_MAX`] are stored; the rest are counted.
+/// The findings of one log. Those after the first [`FINDINGS_MAX`] are only counted, unless a repair needs them.
 #[derive(Debug, Default, Clone)]
 pub struct Findings {
     list: Vec<Finding>,
@@ -269,7 +269,8 @@ pub struct Findings {
 impl Findings {
     pub fn push(&mut self, finding: Finding) {
         self.damage += u64::from(finding.severity == Severity::Damage);
-        if self.list.len() < FINDINGS_MAX {
+        if self.list.len() < FINDINGS_MAX || finding.remedy.is_repairable() || finding.remedy.blocks_repair()
+        {
             self.list.push(finding);
         } else {
             self.hidden += 1;
@@ -281,6 +282,12 @@ impl Findings {
         other.list.into_iter().for_each(|finding| self.push(finding));
         self.hidden += other.hidden;
         self.damage += other.damage - counted;
+    }
+
+    /// Leaves what a report lists.
+    pub(super) fn shorten(&mut self) {
+        self.hidden += self.list.len().saturating_sub(FINDINGS_MAX) as u64;
+        self.list.truncate(FINDINGS_MAX);
     }
 
     pub fn list(&self) -> &[Finding] {

@@ -196,6 +196,11 @@ impl LogCheck {
         Ok(Self { context, kind, remote, units, files, findings, metadata, merge: Mutex::default() })
     }
 
+    /// Keeps every finding that a repair needs, however many there are.
+    pub fn prepare_repair(&mut self) {
+        self.merge.get_mut().is_for_repair = true;
+    }
+
     pub fn unit_count(&self) -> usize {
         self.units.len()
     }

@@ -12,7 +12,7 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::context::Context;
 use super::entries::TimeEntry;
-use super::finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
+use super::finding::{Finding, Findings, Remedy, Severity};
 use super::producers::{End, Event, ProducerAnomaly, Producers};
 use super::transactions::{MarkerFindings, Transactions};
 use super::unit::{Counts, EpochTally, ScanBuffers, Unit, UnitReport, WrongEpoch, read_unit};
@@ -24,6 +24,8 @@ pub(super) struct Merger {
     pub(super) next_unit: usize,
     waiting: BTreeMap<usize, UnitReport>,
     joined: MergeState,
+    /// A repair needs all findings: recovery would truncate the log at the first damage that it has left.
+    pub(super) is_for_repair: bool,
 }
 
 #[derive(Debug, Default)]
@@ -86,6 +88,9 @@ impl Merger {
             let report = self.joined.placed(context, unit, report, buffers)?;
             if let Some(report) = report {
                 self.joined.join(context, unit, report)?;
+            }
+            if !self.is_for_repair {
+                self.joined.findings.shorten();
             }
         }
         Ok(())
@@ -246,7 +251,6 @@ impl MergeState {
         mine.wrong += unit.wrong;
         mine.first_wrong = mine.first_wrong.or(unit.first_wrong);
         mine.blamed.append(&mut unit.blamed);
-        mine.blamed.truncate(FINDINGS_MAX);
         // Across units, and then within this one.
         unit.lowest.into_iter().for_each(|lowest| mine.note(lowest));
         mine.went_back = mine.went_back.or(unit.went_back);

@@ -461,7 +461,7 @@ impl EpochTally {
         let due = context.listed_epoch(base, last);
         if due == Some(found) {
             if let Some(wrong) = self.pending.take().filter(|wrong| wrong.found > found) {
-                self.blame(wrong);
+                self.blamed.push(wrong);
             }
             self.last_right = Some(found);
             return;
@@ -473,12 +473,6 @@ impl EpochTally {
         let is_too_high = due.zip(context.epoch_max).is_some_and(|(due, max)| due <= max && max < found);
         if is_too_high || (due.is_some() && self.last_right.is_some_and(|right| found < right)) {
             self.pending = None;
-            self.blame(wrong);
-        }
-    }
-
-    fn blame(&mut self, wrong: WrongEpoch) {
-        if self.blamed.len() < super::finding::FINDINGS_MAX {
             self.blamed.push(wrong);
         }
     }
