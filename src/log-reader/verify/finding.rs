@@ -58,6 +58,10 @@ pub enum Remedy {
     BrokenLink,
     /// A segment has the records of another log.
     ForeignSegment,
+    /// The batches have leader epochs that the partition has not reached, so the next batch would be out of order.
+    LaterEpochs,
+    /// The log is from before Kafka 0.11, which cannot read the empty batches that a repair writes.
+    OldFormat,
     /// Both adjacent batches agree on the base offset.
     SetBaseOffset(Offset),
     /// Both adjacent batches and the checkpoint agree on the epoch.
@@ -138,6 +142,8 @@ impl Remedy {
                 | Self::LostMetadataEnd
                 | Self::BrokenLink
                 | Self::ForeignSegment
+                | Self::LaterEpochs
+                | Self::OldFormat
         )
     }
 }
@@ -173,6 +179,10 @@ impl fmt::Display for Remedy {
                 "--repair does not change this folder: put the right file back, or move this one away and run \
                 --repair to accept the loss",
             ),
+            Self::LaterEpochs => f.write_str("--repair cannot fix it: 'klamm restore' gives these records a new topic"),
+            Self::OldFormat => f.write_str(
+                "--repair does not change this folder, because a Kafka before 0.11 could not read the result",
+            ),
             Self::SetBaseOffset(offset) => write!(f, "--repair sets it to {offset}"),
             Self::SetLeaderEpoch(epoch) => write!(f, "--repair sets it to {epoch}"),
             Self::RebuildIndex => f.write_str("recovery and --repair rebuild it from the log"),
@@ -189,7 +199,7 @@ impl fmt::Display for Remedy {
             Self::Manual(advice) => write!(f, "--repair cannot fix it: {advice}"),
             Self::LostMetadataEnd => f.write_str(
                 "--repair changes nothing on this node: put the lost files back, or replace the node if it is \
-                in a cluster. For a standalone node, 'klamm serve' says how to continue without them",
+                in a cluster. For a standalone node, 'klamm restore' continues without them",
             ),
             Self::LostMetadata { first, last } => write!(
                 f,

@@ -7,8 +7,9 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
-use klamm_storage::disk::Disk;
+use klamm_storage::disk::{Access, Disk};
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
 use klamm_storage::{DamageKind, DirKind, MIRROR_FILE, producer_snapshot};
@@ -165,7 +166,7 @@ impl LogCheck {
             snapshots: names.snapshots.clone(),
             time_ranges: names.time_ranges.clone(),
             epochs: None,
-            epoch_max: replicas.map(|known| known.leader_epoch).filter(|_| state == State::Clean),
+            epoch_max: replicas.map(|known| known.leader_epoch).filter(|_| is_settled(state, known)),
             log_start,
             listed_start,
             recovery_point: of(|info| &info.recovery_points),
@@ -246,6 +247,10 @@ impl LogCheck {
             Some(snapshots) => {
                 snapshots.check_end(&context, end, &mut findings);
                 snapshots.conclude(context.segments.first().map(|first| first.base), end, &mut findings);
+            }
+            None if is_of_old_broker(&context) => {
+                let losses = findings.list_mut().iter_mut().filter(|it| it.remedy.lost_offsets().is_some());
+                losses.for_each(|finding| finding.remedy = Remedy::OldFormat);
             }
             None if kind == DirKind::Current => check_last_snapshot(&context, end, &mut findings),
             None => {}
@@ -337,6 +342,24 @@ impl Names {
             }
         }
     }
+}
+
+/// Whether the metadata log has all that the node has acted on. A standalone node syncs it first.
+fn is_settled(state: State, known: Option<&KnownMetadata>) -> bool {
+    state == State::Clean || (state == State::Unclean && known.is_some_and(KnownMetadata::is_standalone))
+}
+
+/// Whether the log has only messages from before Kafka 0.11, as far as the start of each segment shows. Such a broker wrote
+/// neither leader epochs nor producer snapshots.
+fn is_of_old_broker(context: &Context) -> bool {
+    let magic = |segment: &SegmentFile| {
+        let mut head = [0; FRAME_SIZE];
+        let file = context.disk.open(&context.path(segment.base, Suffix::Log), Access::Read).ok()?;
+        file.read_at(&mut head, 0).ok()?;
+        Some(BatchFrame::parse(&head).ok()?.magic)
+    };
+    context.epochs.as_ref().is_none_or(Vec::is_empty)
+        && context.segments.iter().filter_map(magic).max().is_some_and(|it| it < MAGIC)
 }
 
 /// The log as the commands read it.

@@ -441,6 +441,16 @@ impl MergeState {
             let finding = Finding::damage(log_of(offset), what, Remedy::NeedsOperator);
             self.findings.push(finding.at(position).of(offset));
         }
+        if let Some((highest, known)) = epochs.highest.zip(context.epoch_max)
+            && highest > known
+            && !is_blamed
+        {
+            let what = format!(
+                "its batches reach leader epoch {highest}, but the metadata log is at {known}: the segments were copied in, \
+                 or the metadata log is older"
+            );
+            self.findings.push(Finding::damage(log_of(Offset(i64::MAX)), what, Remedy::LaterEpochs));
+        }
         let Some(first) = epochs.first_wrong else {
             let lacks = context.is_whole && context.state == State::Clean && context.epochs.is_none();
             if lacks && epochs.first.is_some_and(|first| first > LeaderEpoch::UNKNOWN) {
