@@ -18,6 +18,7 @@ use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::LogReader;
+use super::leftovers::is_same_or_compacted;
 
 /// What the batches of a segment contradict.
 #[derive(Debug, Default)]
@@ -206,6 +207,7 @@ impl LogReader {
             other.base_offset == later.base
                 && one.base_offset <= later.base
                 && one.crc != other.crc
+                && !is_same_or_compacted(&one, &other)
                 && !is_filler(&other)
         }))
     }

@@ -7,6 +7,7 @@ mod cursor;
 mod ends;
 mod foreign;
 mod indexes;
+mod leftovers;
 mod salvage;
 mod segment_read;
 mod splice;

@@ -11,7 +11,9 @@ use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use klamm_storage::disk::{Access, Disk};
 use klamm_storage::kept::KEPT_SUFFIX;
-use klamm_storage::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, parse_file_name};
+use klamm_storage::log_files::{
+    CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
+};
 use klamm_storage::{DamageKind, DirKind, MIRROR_FILE, producer_snapshot};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition, Uuid};
 use parking_lot::Mutex;
@@ -145,7 +147,7 @@ impl LogCheck {
             State::Clean if kind == DirKind::Stray => State::Unclean,
             state => state,
         };
-        let names = Names::list(&*disk, dir, state, &mut findings)?;
+        let mut names = Names::list(&*disk, dir, state, &mut findings)?;
         let first_base = names.segments.first().map_or(Offset::ZERO, |first| first.base);
         let current = info.filter(|_| kind == DirKind::Current);
         let of = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
@@ -155,6 +157,13 @@ impl LogCheck {
         let log_start = first_base.max(listed_start.unwrap_or(first_base));
         let topic = partition.as_ref().and_then(|partition| known?.topic(partition));
         let compaction = compaction_state(partition.as_ref(), current, known);
+        if compaction.is_compacted()
+            && state != State::Running
+            && !names.has_cleaned
+            && !disk.has_checksums(dir)
+        {
+            names.remove_leftovers(&LogReader::in_dir(Arc::clone(&disk), dir), &mut findings);
+        }
         let replicas = partition.as_ref().and_then(|partition| known?.partition(partition));
         let mut context = Context {
             is_only_copy: current.is_some() && replicas.is_some_and(|known| known.assigned.len() == 1),
@@ -312,6 +321,25 @@ impl Names {
         names.segments.order_by_key(|segment| segment.base);
         names.snapshots.order();
         Ok(names)
+    }
+
+    /// Reports the segments that compaction has replaced, and leaves them out of all further checks.
+    fn remove_leftovers(&mut self, log: &LogReader, findings: &mut Findings) {
+        const WHY: &str = "it is left over, as in a copy that rsync has updated without --delete";
+        // Reading the segments reports any error.
+        for (base, merged) in log.leftovers(&self.segments).unwrap_or_default() {
+            self.segments.retain(|segment| segment.base != base);
+            let indexes = self.indexes.extract_if(.., |(own, _)| *own == base).map(|(_, suffix)| suffix);
+            for suffix in std::iter::once(Suffix::Log).chain(indexes) {
+                let what =
+                    format!("compaction has merged this segment into {}", file_name(merged, Suffix::Log));
+                findings.push(Finding::damage(
+                    log.dir().join(file_name(base, suffix)),
+                    what,
+                    Remedy::RenameToKept(WHY),
+                ));
+            }
+        }
     }
 
     fn classify_other(&mut self, name: &str, path: PathBuf, state: State, findings: &mut Findings) {
