@@ -3,8 +3,7 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use klamm_types::suggest;
-use klamm_types::suggestion::Suggestion;
+use klamm_types::{Suggestion, suggest};
 
 /// Separates the log directories of a node in one argument, as in `log.dirs`.
 pub const SEPARATOR: &str = ",";

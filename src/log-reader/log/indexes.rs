@@ -185,7 +185,11 @@ impl LogReader {
             let found = self.last_slot(segment.base, Suffix::OffsetIndex, OFFSET_ENTRY_BYTES, holds)?;
             let Some((last_offset, position)) = found.map(|bytes| entry(&bytes)) else { return Ok(0) };
             match Scanner::new(file, position, segment.bytes, &mut [0; BATCH_HEADER_SIZE]).next() {
-                Ok(Some(batch)) if batch.base_offset >= segment.base && batch.last_offset <= last_offset => {
+                // Before Kafka 2.0, an entry has the first offset of its batch, which a compressed old message does not show.
+                Ok(Some(batch))
+                    if (segment.base..=batch.header.map_or(offset, |_| last_offset))
+                        .contains(&batch.base_offset) =>
+                {
                     return Ok(position);
                 }
                 Err(ScanError::Io(error)) => return Err(self.read_error(segment.base, error)),

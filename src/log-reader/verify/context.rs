@@ -40,6 +40,8 @@ pub(super) struct Context {
     pub(super) is_only_copy: bool,
     /// The log's other files and checkpoints are available for comparison.
     pub(super) is_whole: bool,
+    /// A Kafka that used ZooKeeper may have written it.
+    pub(super) may_be_old: bool,
 }
 
 impl Context {

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klamm_record::{BatchRef, DecompressionLimits, Scratch};
+use klamm_record::{BatchRef, DecompressionLimits, NO_TIMESTAMP, Scratch};
 use klamm_storage::log_files::Suffix;
 use klamm_types::Offset;
 
@@ -64,6 +64,9 @@ pub(super) struct IndexCheck {
     largest_ms: i64,
     /// The first batch is one record with timestamp 0, so its time index entry is all zeros.
     begins_in_1970: bool,
+    may_be_old: bool,
+    /// The offset after the previous batch.
+    next_offset: Offset,
     wrong_offsets: WrongEntries,
     wrong_times: WrongEntries,
     report: IndexReport,
@@ -106,6 +109,8 @@ impl IndexCheck {
             time_path,
             largest_ms: i64::MIN,
             begins_in_1970: false,
+            may_be_old: context.may_be_old,
+            next_offset: Offset::ZERO,
             wrong_offsets: WrongEntries::default(),
             wrong_times: WrongEntries::default(),
             report,
@@ -124,11 +129,14 @@ impl IndexCheck {
     ) -> io::Result<()> {
         self.begins_in_1970 |= position == 0 && base == last && max_timestamp_ms == 0;
         self.largest_ms = self.largest_ms.max(max_timestamp_ms);
-        self.offset_entries(position, last)?;
+        // Before Kafka 2.0, an entry has the first offset of an append, which a compressed old message does not show.
+        let first = if batch.is_some() { base } else { self.next_offset };
+        self.offset_entries(position, if self.may_be_old { first } else { last }, last)?;
+        self.next_offset = last.next();
         self.time_entries(base, last, max_timestamp_ms, batch)
     }
 
-    fn offset_entries(&mut self, position: u64, last: Offset) -> io::Result<()> {
+    fn offset_entries(&mut self, position: u64, lowest: Offset, last: Offset) -> io::Result<()> {
         let Some(offsets) = &mut self.offsets else { return Ok(()) };
         while let Some(entry) = offsets.peek()? {
             let at = offsets.position();
@@ -144,7 +152,7 @@ impl IndexCheck {
                 format!("an entry has position {}, after that of the next entry", entry.position)
             } else if entry.position < position {
                 format!("an entry has position {}, where no batch begins", entry.position)
-            } else if entry.offset == last {
+            } else if (lowest..=last).contains(&entry.offset) {
                 continue;
             } else {
                 let offset = entry.offset;
@@ -190,6 +198,9 @@ impl IndexCheck {
             self.report.first_time.get_or_insert(entry);
             let what = if is_disordered {
                 format!("an entry has offset {offset}, after that of the next entry")
+            } else if batch.is_none() && max_timestamp_ms == NO_TIMESTAMP {
+                // A broker that converts a message to format 0 indexes the time that it had before.
+                continue;
             } else if offset < base {
                 format!("an entry has offset {offset}, which is the last offset of no batch")
             } else if listed_ms != max_timestamp_ms {

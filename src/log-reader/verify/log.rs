@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
-use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
+use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::{Access, Disk};
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{
@@ -182,6 +182,7 @@ impl LogCheck {
             is_compacted: compaction.is_compacted() || names.has_cleaned,
             compaction,
             is_whole: true,
+            may_be_old: info.and_then(|it| it.meta.as_ref()).is_none_or(MetaProperties::is_from_zookeeper),
             partition,
         };
         load_epochs(&mut context, &mut findings)?;

@@ -292,7 +292,7 @@ impl MergeState {
     /// with such entries, but a single one indicates corruption.
     fn join_grouped(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
         let Some(first) = report.index_check.first_grouped.take() else { return };
-        if report.index_check.grouped == 1 {
+        if report.index_check.grouped == 1 && !context.may_be_old {
             self.findings.push(first);
             return;
         }

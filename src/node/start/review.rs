@@ -14,7 +14,7 @@ use klamm_storage::scan::{ScanError, Scanner};
 use klamm_storage::{Disk, RealDisk, StorageError};
 use klamm_types::{Clock, SystemClock, TopicPartition};
 
-use super::directories::{all_paths, examine};
+use super::directories::examine;
 use super::scan::DirectoryScan;
 use crate::error::StartError;
 

@@ -169,7 +169,7 @@ pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, 
             match StateRecord::decode(&record.key.unwrap_or_default(), record.value.as_ref()) {
                 Ok(decoded) => shard.apply(record.offset, &decoded),
                 Err(error) => {
-                    warn!(offset = record.offset.0, "ignored a record of __share_group_state: {error}")
+                    warn!(offset = record.offset.0, "ignored a record of __share_group_state: {error}");
                 }
             }
         },
