@@ -36,7 +36,7 @@ pub struct Connection {
     #[arg(short, long, value_name = "HOST:PORT[,…]", conflicts_with = "dir", help_heading = CONNECTION_HEADING)]
     pub bootstrap: Option<String>,
 
-    /// Use a klamm or Apache Kafka log directory; no running broker is needed. Commands that read also take s3://BUCKET/PREFIX [env: KLAMM_DIR]
+    /// Use a klamm or Apache Kafka log directory; no running broker is needed. Commands that read also take s3://BUCKET/PREFIX, or all directories of a node as FIRST,SECOND [env: KLAMM_DIR]
     #[arg(short, long, value_name = "DIR", help_heading = CONNECTION_HEADING)]
     pub dir: Option<PathBuf>,
 

@@ -2,6 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::Write as _;
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::error::{ContextValue, ErrorKind};
@@ -9,8 +10,10 @@ use clap::{ArgMatches, CommandFactory};
 use klamm_cli_base::UNOPTIMIZED;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, print_usage};
+use klamm_directory::paths::split;
 use klamm_observe::journal::{self, Level};
 use klamm_observe::printable;
+use klamm_storage::rescue;
 
 use crate::{Cli, command, flag_aliases, help, scripts};
 
@@ -34,6 +37,11 @@ fn parse_with_aliases(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
     if !error.use_stderr() {
         return Err(error);
     }
+    if error.kind() == ErrorKind::ArgumentConflict
+        && let Some(joined) = with_joined_dirs(line)
+    {
+        return parse_with_aliases(&joined);
+    }
     // Aliases and the text of an error need the whole tree.
     let tree = command();
     let translated = flag_aliases::translate(&tree, line)?;
@@ -44,6 +52,30 @@ fn parse_with_aliases(line: &[OsString]) -> Result<ArgMatches, clap::Error> {
         }
         _ => flag_aliases::with_tips(&command(), line, error),
     })
+}
+
+/// `line` with `-d FIRST,SECOND` in place of `-d FIRST -d SECOND`; `None` unless it names several log directories.
+fn with_joined_dirs(line: &[OsString]) -> Option<Vec<OsString>> {
+    let (mut rest, mut dirs, mut position) = (Vec::new(), Vec::new(), 0);
+    let mut words = line.iter();
+    while let Some(word) = words.next() {
+        let dir = match word.to_str().unwrap_or_default() {
+            "-d" | "--dir" => words.next().map(Path::new),
+            text => text.strip_prefix("--dir=").map(Path::new),
+        };
+        if let Some(dir) = dir {
+            dirs.push(dir);
+            position = rest.len();
+        } else {
+            rest.push(word.clone());
+        }
+    }
+    let joined = rescue::joined(&dirs);
+    if dirs.len() < 2 || split(&joined).len() < 2 {
+        return None;
+    }
+    rest.splice(position..position, ["--dir".into(), joined.into()]);
+    Some(rest)
 }
 
 fn attempt(tree: clap::Command, line: &[OsString]) -> Result<ArgMatches, clap::Error> {

@@ -29,6 +29,9 @@ pub enum CopyError {
     #[error("{bootstrap} was cluster {before}, and is now cluster {now}")]
     ClusterReplaced { bootstrap: String, before: String, now: String },
 
+    /// A log directory that is backed up cannot be read.
+    #[error("{0}")]
+    Source(String),
     #[error("{} is not a backup and is not empty: name a new or empty directory", .0.display())]
     NotABackup(PathBuf),
     #[error(

@@ -44,11 +44,11 @@ pub use engine::{Stop, copy};
 pub(crate) use error::Context;
 pub use error::{CopyError, PartitionError, ReadError};
 pub use event::{Divergence, Event, MissedTombstones, Observer, PartitionEvent, PartitionStatus, Status};
-pub use notice::{Notice, ReopenedTransactions, whole_topic_hint};
+pub use notice::{Notice, ReopenedTransactions, absent_topic, old_format_remedy, whole_topic_hint};
 pub use options::Options;
 pub use report::{Gap, PartitionReport, Report};
 pub use selection::Selection;
-pub use source::{Cursor, EpochEnd, Read, ReadLimits, Source};
+pub use source::{Cursor, EpochEnd, Read, ReadLimits, Source, is_repartition_topic};
 pub use target::{Checkpoint, Cut, CutCause, LastBatch, Position, Prepared, Run, Target};
 
 /// Where a mirror saves the records that it cuts, unless it is told otherwise.

@@ -4,7 +4,7 @@ use std::fmt;
 use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 
-use klamm_types::{TopicPartition, plural, suggest};
+use klamm_types::{TargetFlags, TopicName, TopicPartition, plural, suggest};
 
 use super::{PartitionError, SkippedItem};
 use crate::losses;
@@ -176,4 +176,22 @@ pub fn whole_topic_hint(name: &str) -> String {
         }
         None => String::new(),
     }
+}
+
+/// How to copy a topic that has records from before Kafka 0.11.
+pub fn old_format_remedy(topic: &TopicName, source: &TargetFlags, target: &TargetFlags) -> String {
+    let consume = suggest!("consume {} --skip-damaged --no-schemas --json", topic).at(source);
+    format!(
+        "{} copies its records with new offsets, and '--exclude {topic}' leaves it out",
+        consume.piped_into(suggest!("produce {} --json", topic).at(target))
+    )
+}
+
+/// Why a topic that the user has named is not copied.
+pub fn absent_topic(name: &str, source: &TargetFlags) -> String {
+    format!(
+        "the source does not have it{}; {} shows the existing topics",
+        whole_topic_hint(name),
+        suggest!("topics list").at(source)
+    )
 }

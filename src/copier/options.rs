@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use klamm_types::TargetFlags;
+
 #[derive(Debug, Clone, Default)]
 pub struct Options {
     pub bytes_per_second_max: Option<u64>,
@@ -16,6 +18,8 @@ pub struct Options {
     /// Whether the source removes tombstones and markers as time passes, which a backup does not. A partition that may have
     /// missed some is cut and copied again.
     pub source_compacts: bool,
+    /// The flags with which a suggested command reads the source.
+    pub source_flags: TargetFlags,
     /// How long a partition may fail before it stops. Not used when following.
     pub patience: Duration,
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_types::{Boxed, TopicPartition, Uuid};
+use klamm_types::{Boxed, TopicName, TopicPartition, Uuid};
 
 use super::{Bounds, CopyError, Description, PartitionError};
 
@@ -72,11 +72,25 @@ pub enum Read {
     Batches { bytes: Bytes, bounds: Bounds },
     /// There is no batch from the cursor to `next`, because compaction has removed them.
     Hole { next: i64, bounds: Bounds },
-    /// The records from the cursor to `next` were deleted.
+    /// The records from the cursor to `next` were deleted or lost.
     Deleted { next: i64 },
     /// The log does not include [`Cursor::copied`]. This is the last epoch that both may share, and its end in the
     /// source.
     Diverged(EpochEnd),
     /// The topic has no ID, and it is not the one that was copied.
     Recreated,
+}
+
+/// Those of Kafka Streams: for a changed key, and for the two directions of a foreign-key join.
+const REPARTITION_SUFFIXES: [&str; 3] =
+    ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
+
+/// Streams names its repartition topics after its group, and purges them up to the group's committed offsets.
+pub fn is_repartition_topic(topic: &TopicName, group: &str) -> bool {
+    let Some(rest) = topic.as_str().strip_prefix(group).filter(|rest| rest.starts_with('-')) else {
+        return false;
+    };
+    // A join without a name has a number in the middle, and capitals.
+    let plain = rest.to_lowercase().replace(|it: char| it.is_ascii_digit(), "").replace("--", "-");
+    REPARTITION_SUFFIXES.iter().any(|suffix| plain.ends_with(suffix))
 }

@@ -1,14 +1,31 @@
 //! Rejects paths that would be taken for a local log directory by mistake.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
 use klamm_bucket::{BucketError, MANIFEST_KEY, is_bucket};
+use klamm_log_reader::verify::is_log_directory;
+use klamm_storage::RealDisk;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
+use klamm_storage::rescue::SEPARATOR;
 use klamm_types::{suggest, without_login};
 
 /// An empty directory among the files of `klamm restore -d`, until all are synced. Apache Kafka does not start beside it.
 pub const UNFINISHED_RESTORE: &str = "unfinished-restore";
+
+/// The log directories that `path` names: itself, or several of one node, separated by commas as in `log.dirs`.
+pub fn split(path: &Path) -> Vec<PathBuf> {
+    let Some(text) =
+        path.to_str().filter(|text| text.contains(SEPARATOR) && !is_bucket(path) && !path.exists())
+    else {
+        return vec![path.to_owned()];
+    };
+    let parts: Vec<PathBuf> =
+        text.split(SEPARATOR).filter(|part| !part.is_empty()).map(PathBuf::from).collect();
+    let is_list = parts.len() > 1
+        && parts.iter().any(|part| is_log_directory(&*RealDisk::new(), part).unwrap_or(false));
+    if is_list { parts } else { vec![path.to_owned()] }
+}
 
 /// For commands that write.
 pub fn require_local(dir: &Path) -> anyhow::Result<()> {

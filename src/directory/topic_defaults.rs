@@ -2,8 +2,10 @@
 
 use std::path::Path;
 
+use klamm_bucket::Location;
 use klamm_config::{BrokerConfig, CLEANUP_POLICY, CleanupPolicy, RecordedDefaults, TOPIC_DEFAULTS_FILE};
 use klamm_metadata::{ConfigResource, Image};
+use klamm_storage::backup::MARKER_FILE;
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties};
 use klamm_storage::disk::{Disk, read_small};
 
@@ -16,6 +18,19 @@ pub fn broker_config(disk: &dyn Disk, dir: &Path, image: &Image, broker: Option<
         Some(recorded) => image.broker_config(&config.with_recorded(&recorded), broker),
         None => image.broker_config(&config, broker),
     }
+}
+
+/// Like [`broker_config`], but a retention that is not known deletes nothing. The topics in a bucket and in a backup have
+/// their source's retention as their own.
+pub(crate) fn broker_config_for_copy(location: &Location, image: &Image) -> BrokerConfig {
+    let (disk, dir) = (&*location.disk(), location.path());
+    let (node, recorded) = recorded(disk, dir, image, None);
+    if location.is_bucket() || (recorded.is_none() && location.join(MARKER_FILE).exists()) {
+        return broker_config(disk, dir, image, None);
+    }
+    let mut recorded = recorded.unwrap_or_default();
+    recorded.has_builtin_retention &= recorded.is_complete;
+    image.broker_config(&BrokerConfig::default().with_recorded(&recorded), node)
 }
 
 /// Whether the policy of `topic` compacts it. One that has none of its own is compacted `by_default`.

@@ -1,17 +1,20 @@
 //! The rules for a command that writes to a log directory. It does so as a client of the broker that holds the directory's lock.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::ensure;
 use klamm_client::admin::TransactionFilter;
 use klamm_client::{Acks, Bootstrap, ClientError, ClientOptions, Cluster, ProducerOptions};
+use klamm_log_reader::DirectoryReader;
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, is_entry_of_empty_directory};
 use klamm_storage::disk::RunningWriter;
+use klamm_storage::{RealDisk, rescue};
 use klamm_types::shipping::{POSITIONS_TOPIC, is_shipper};
-use klamm_types::{Backoff, Clock};
+use klamm_types::{Backoff, Clock, METADATA_TOPIC};
 
-use crate::paths::{reject_download, require_local};
+use crate::paths::{reject_download, require_local, split};
 use crate::reject_partition_directory;
 
 /// Another process takes over a released directory within milliseconds.
@@ -24,7 +27,24 @@ pub fn check_path(dir: &Path) -> anyhow::Result<Option<String>> {
     require_local(dir)?;
     reject_download(dir)?;
     reject_partition_directory(dir)?;
+    let dirs = split(dir);
+    reject_zookeeper_mode(&dirs)?;
+    ensure!(
+        dirs.len() == 1,
+        "a command that writes takes one log directory; give all of a node to 'klamm serve' (-d FIRST -d SECOND …), and use \
+         -b HOST:PORT"
+    );
     Ok(other_files_warning(dir))
+}
+
+/// Only its own Kafka knows the topics of such a broker.
+pub(crate) fn reject_zookeeper_mode(dirs: &[PathBuf]) -> anyhow::Result<()> {
+    if dirs.iter().any(|dir| dir.join(format!("{METADATA_TOPIC}-0")).exists()) {
+        return Ok(());
+    }
+    let meta = |dir: &PathBuf| DirectoryReader::open(RealDisk::new(), dir).ok()?.meta_properties().ok()?;
+    ensure!(!dirs.iter().filter_map(meta).any(|it| it.is_from_zookeeper()), rescue::from_zookeeper(dirs));
+    Ok(())
 }
 
 /// For a log directory that is about to be created among unrelated files: `-d .` is easily typed.

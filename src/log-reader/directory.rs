@@ -43,6 +43,7 @@ pub struct DirectoryReader {
     recovery_points: Arc<OnceLock<BTreeMap<TopicPartition, Offset>>>,
     /// The checkpoints that [`Self::checkpoint_entry`] has parsed, by file name.
     parsed_checkpoints: Arc<Mutex<BTreeMap<&'static str, ParsedCheckpoint>>>,
+    ignores_malformed_checkpoints: bool,
 }
 
 #[derive(Debug)]
@@ -95,7 +96,13 @@ impl DirectoryReader {
             path: path.to_owned(),
             recovery_points: Arc::default(),
             parsed_checkpoints: Arc::default(),
+            ignores_malformed_checkpoints: false,
         }
+    }
+
+    /// From now on, malformed log start offsets and high watermarks count as missing.
+    pub fn ignore_malformed_checkpoints(&mut self) {
+        self.ignores_malformed_checkpoints = true;
     }
 
     pub fn path(&self) -> &Path {
@@ -155,7 +162,14 @@ impl DirectoryReader {
 
     /// Reads an offset checkpoint by file name; empty if the file is missing.
     pub fn checkpoint(&self, file: &str) -> Result<BTreeMap<TopicPartition, Offset>, StorageError> {
-        Ok(self.parsed(&self.path.join(file), checkpoint::parse_offsets)?.unwrap_or_default())
+        match self.parsed(&self.path.join(file), checkpoint::parse_offsets) {
+            Err(StorageError::Corrupt { .. })
+                if self.ignores_malformed_checkpoints && file != checkpoint::CLEANER_OFFSET_FILE =>
+            {
+                Ok(BTreeMap::new())
+            }
+            parsed => Ok(parsed?.unwrap_or_default()),
+        }
     }
 
     /// A partition's current entry in an offset checkpoint. The file is parsed again only if it has changed, so looking

@@ -62,17 +62,17 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
-            let mut dir = directory.log_dir()?;
+            let mut dirs = directory.log_dirs()?;
             let named = selector::resolve_in_directory(&directory, &args.topics)?;
             let is_selected =
                 |it: &TopicPartition| selector::selects(&args.topics, it.topic.as_str(), it.partition);
-            dir.replicas.retain(|replica| is_selected(&replica.partition));
+            dirs.iter_mut().for_each(|dir| dir.replicas.retain(|replica| is_selected(&replica.partition)));
             let mut own = directory.own_partitions(|topic| {
                 args.topics.is_empty() || args.topics.iter().any(|it| it.has_topic(topic))
             });
             own.retain(is_selected);
             directory.report_damage(&own);
-            let exit = print(args, &[dir], output)?;
+            let exit = print(args, &dirs, output)?;
             let (_, complete) = expand(&named, |topic| directory.partitions_of(topic), output);
             Ok(if complete { exit } else { Exit::Failed })
         }

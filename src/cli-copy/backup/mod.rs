@@ -12,17 +12,22 @@ use klamm_bucket::{BucketDirectory, Tier, is_bucket};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::buckets;
 use klamm_cli_base::durations::{parse_duration, refuse_ambiguous};
-use klamm_cli_base::embedded::Purpose;
+use klamm_cli_base::embedded::{Embedded, Purpose};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_copier::Options;
-use klamm_copier::backup_source::BackupSource;
+use klamm_copier::backup_source::{BackupSource, Origin};
+use klamm_copier::cluster_source::ClusterSource;
 use klamm_copier::directory_target::{DirectoryTarget, Settings};
+use klamm_directory::backup_source::FileSource;
+use klamm_directory::paths::split;
 use klamm_directory::require_log_directory;
 use klamm_log_reader::backup::Backup;
 use klamm_storage::RealDisk;
 use klamm_storage::backup::{Marker, Stage};
+use klamm_types::TargetFlags;
+use klamm_types::shipping::POSITIONS_TOPIC;
 
 use crate::copying::{self, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
@@ -39,10 +44,10 @@ const CLAIMS_MAX: u32 = 3;
 ///
 /// Copies batches as they are, with topic settings, group offsets, ACLs, quotas and _schemas, from klamm or from Apache
 /// Kafka 2.4 or later. A second run continues where the first one ended or was killed. What the source deletes stays in
-/// the backup. Exit 0 means that everything is synced to disk; exit 3 that the source deleted records before they were
-/// copied.
+/// the backup. Exit 0 means that everything is synced to disk; exit 3 that the source deleted or lost records before they
+/// were copied.
 ///
-/// With -d, other commands can write to the source meanwhile, and the backup starts no retention or compaction there.
+/// With -d, the source is only read. It may be in use, read-only, damaged, or one of Apache Kafka.
 ///
 /// Commands that read work on the backup with -d DIR. 'klamm serve' and commands that write end it, so give them a copy.
 #[derive(Debug, clap::Args)]
@@ -165,7 +170,7 @@ fn check_source(source: &Path, backup: &Path) -> anyhow::Result<()> {
         )));
     }
     require_log_directory(source)?;
-    reject_nested(backup, source)
+    split(source).iter().try_for_each(|source| reject_nested(backup, source))
 }
 
 /// Whether `dir` is a backup that has not been served, released or written to.
@@ -221,6 +226,7 @@ async fn back_up(
         cuts_diverged: args.cut,
         divergence_remedy: "run again with '--cut' to continue, which keeps those records in a topic of their own",
         source_compacts: true,
+        source_flags: TargetFlags::of_process(),
         patience: if timeout.is_given { timeout.time } else { PATIENCE },
     };
     let selection = args.selection.selection();
@@ -229,12 +235,12 @@ async fn back_up(
         backup.as_ref().filter(|_| args.metrics.is_some()).map(Backup::last_run).transpose()?.flatten();
     let success_ms = last_run.and_then(|run| run.last_success()).map_or(0, |(_, time_ms)| time_ms);
     let metrics = Metrics::serve(args.metrics.as_deref(), success_ms, output).await?;
-    let (cluster, embedded) = args.connection.open_for(Purpose::Reading, output, |_| ()).await?;
+    let catalog = backup.map(|it| it.catalog).unwrap_or_default();
+    let (origin, embedded) = open_origin(args, catalog.topics.contains_key(POSITIONS_TOPIC), output).await?;
     if !is_bucket(&args.backup) {
         privacy::protect(&args.backup);
     }
-    let catalog = backup.map(|it| it.catalog).unwrap_or_default();
-    let source = Arc::new(BackupSource::new(cluster, &selection, &catalog, tier));
+    let source = Arc::new(BackupSource::new(origin, &selection, &catalog, tier));
     let copied = copying::copy(source, &mut target, &options, args.copy.json, metrics, output).await;
     let closed = target.close();
     let mut report = copied?;
@@ -247,4 +253,21 @@ async fn back_up(
         embedded.stop().await?;
     }
     Ok(exit_of(&report, args.follow))
+}
+
+/// A directory's files are read without a broker, whose start would recover its logs and remove what awaits deletion.
+async fn open_origin(
+    args: &Args,
+    has_positions: bool,
+    output: &mut Output,
+) -> anyhow::Result<(Arc<dyn Origin>, Option<Embedded>)> {
+    let selection = args.selection.selection();
+    if let Target::Dir(dir) = args.connection.target()? {
+        let files = FileSource::open(&dir, selection.clone(), has_positions, output.findings())?;
+        if !files.needs_broker()? {
+            return Ok((Arc::new(files), None));
+        }
+    }
+    let (cluster, embedded) = args.connection.open_for(Purpose::Reading, output, |_| ()).await?;
+    Ok((Arc::new(ClusterSource::new(cluster, selection).keeping_positions(has_positions)), embedded))
 }

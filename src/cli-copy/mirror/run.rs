@@ -16,6 +16,7 @@ use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::mirror_target::MirrorTarget;
 use klamm_copier::positions::Mirror;
 use klamm_copier::{Options, Report, SAVE_TO, Selection};
+use klamm_types::TargetFlags;
 
 use super::fail_back::FailBackPlan;
 use super::{Clusters, direction, mirrors_in_source, positions};
@@ -221,6 +222,7 @@ pub(super) fn options(patience: Duration) -> Options {
         cuts_diverged: false,
         divergence_remedy: "'klamm mirror run --cut' saves them to a directory, cuts them and continues",
         source_compacts: true,
+        source_flags: TargetFlags::default().with("-b", "SOURCE"),
         patience,
     }
 }

@@ -14,19 +14,21 @@ use std::path::{Path, PathBuf};
 
 use klamm_cli_base::args::{Connection, DryRun, Target, parse_property};
 use klamm_cli_base::buckets::{reject_download, require_local};
-use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::times::{is_relative, parse_utc};
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::contents::{self, Choice};
-use klamm_directory::require_log_directory;
+use klamm_directory::paths::split;
+use klamm_directory::{CopyOptions, Directory, require_log_directory};
+use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties};
+use klamm_storage::rescue;
 use klamm_types::{Clock as _, SystemClock, TopicName};
 use plan::Plan;
 
 use crate::backup::{is_unused_backup, reject_nested};
-use crate::copying::{AccessArgs, CopyArgs, SelectionArgs, time_text};
+use crate::copying::{AccessArgs, CopyArgs, SelectionArgs, parse_pattern, time_text};
 
 const WORKER_THREADS: usize = 2;
 
@@ -37,18 +39,20 @@ const WORKER_THREADS: usize = 2;
 /// tops up topics that nobody has written to. Without --execute, only the plan is shown.
 ///
 /// With -d, other commands can use the directory meanwhile. A whole backup in a bucket is downloaded file by file if the directory is new.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
+#[command(mut_arg("topics", |topics| topics.value_parser(parse_topic_or_directory)))]
 #[command(after_help = "\
-Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the backup is damaged.
+Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the source is damaged.
 
 Examples:
   klamm restore safe -d data-restored
   klamm restore /backup/prod -b new1:9092
   klamm restore /backup/prod -b new1:9092 --execute
   klamm restore /backup/prod -b prod1:9092 orders --until 2026-03-01T09:30Z --as orders-before --execute
+  klamm restore /disk1/kafka,/disk2/kafka -d data --partial --execute
   klamm restore s3://backups/prod -d data --execute")]
 pub struct Args {
-    /// A backup, or any other log directory, also in a bucket; it is only read
+    /// A backup, or any other log directory, also in a bucket; it is only read. Name all directories of a node, as in FIRST,SECOND
     #[arg(value_name = "DIR")]
     directory: PathBuf,
 
@@ -83,9 +87,14 @@ pub struct Args {
     #[arg(long)]
     produce: bool,
 
-    /// Restore what there is of a backup that was not finished, has a defect, or has lost records in a repair or objects in its bucket
+    /// Restore what there is of a damaged or incomplete source. A backup may be unfinished, have a defect, or have lost records
+    /// in a repair or objects in its bucket. In a broker's directory, damaged batches are left out, and missing partitions are created empty
     #[arg(long)]
     partial: bool,
+    /// Restore each replica in a broker's directory to its end, beyond the checkpointed high watermark. The last records may
+    /// not have been acknowledged
+    #[arg(long)]
+    to_log_end: bool,
 
     /// Do not set the offsets of groups
     #[arg(long)]
@@ -133,6 +142,10 @@ fn how_to_continue(until: Option<Until>) -> String {
     }
 }
 
+fn parse_topic_or_directory(text: &str) -> Result<String, String> {
+    if text.contains('/') && Path::new(text).is_dir() { Ok(text.to_owned()) } else { parse_pattern(text) }
+}
+
 fn parse_name(text: &str) -> Result<TopicName, String> {
     match TopicName::new(text).map_err(|error| error.to_string())? {
         name if name.is_internal() => Err("that is the name of a coordinator's topic".to_owned()),
@@ -141,6 +154,7 @@ fn parse_name(text: &str) -> Result<TopicName, String> {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
+    let args = &with_all_directories(args.clone());
     args.zone.apply();
     let until = args.until.as_deref().map(parse_until).transpose()?;
     klamm_cli_base::buckets::reject_misspelled(&args.directory)?;
@@ -166,17 +180,34 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         Some((source, dir)) => download::run(args, &source, dir, output),
         None => block_on(WORKER_THREADS, restore(args, until, output)),
     };
-    match outcome {
+    let exit = match outcome {
         Err(error) if contents::is_damage(&error) => {
             output.error(in_one_line(&error));
-            Ok(Exit::Damage)
+            Exit::Damage
         }
-        Ok(Exit::Interrupted) if args.execute => {
-            output.info(format_args!("interrupted: {}", how_to_continue(until)));
-            Ok(Exit::Interrupted)
-        }
-        outcome => outcome,
+        outcome => outcome?,
+    };
+    if exit == Exit::Interrupted && args.execute {
+        output.info(format_args!("interrupted: {}", how_to_continue(until)));
+    } else if exit == Exit::Damage && !args.partial && !is_bucket && !is_unused_backup(&args.directory)? {
+        output.info("with '--partial', the same command leaves out what is damaged, and restores the rest");
     }
+    Ok(exit)
+}
+
+/// Takes the arguments after DIR for further directories, as `verify` does, if they are of the same node.
+fn with_all_directories(mut args: Args) -> Args {
+    let meta = |dir: &Path| MetaProperties::parse(&std::fs::read(dir.join(META_PROPERTIES_FILE)).ok()?).ok();
+    let node = |dir: &Path| meta(dir).map(|it| (it.cluster_id, it.node_id));
+    let first = node(&args.directory);
+    let is_further = |name: &mut String| {
+        let path = Path::new(name);
+        let is_topic = path == args.directory || args.directory.join(format!("{name}-0")).exists();
+        name.contains('/') || (first.is_some() && node(path) == first && !is_topic)
+    };
+    let mut dirs = vec![args.directory.clone()];
+    dirs.extend(args.selection.topics.extract_if(.., is_further).map(PathBuf::from));
+    Args { directory: rescue::joined(&dirs), ..args }
 }
 
 fn check_target(source: &Path, target: &Path) -> anyhow::Result<()> {
@@ -188,7 +219,7 @@ fn check_target(source: &Path, target: &Path) -> anyhow::Result<()> {
             target.display()
         )));
     }
-    reject_nested(target, source)
+    split(source).iter().try_for_each(|source| reject_nested(target, source))
 }
 
 /// An empty directory that stands for a new target while only the plan is shown, so that the target is not created.
@@ -204,9 +235,13 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
         run: args.run,
         until_ms: until.map(|until| until.time_ms),
         is_partial: args.partial,
+        reads_to_log_end: args.to_log_end,
         takes_earlier_offsets: args.earlier_offsets,
     };
-    let contents = contents::read(open_directory(&args.directory, output)?, choice)?;
+    let options = CopyOptions { reads_to_log_end: args.to_log_end, is_partial: args.partial };
+    let findings = output.findings();
+    let directory = Directory::open_for_copy(&findings.locate(&args.directory), findings, options)?;
+    let contents = contents::read(directory, choice)?;
     let stand_in = stand_in(args)?;
     let mut connection = args.connection.clone();
     connection.dir = stand_in.as_ref().map(|dir| dir.path().to_owned()).or(connection.dir);

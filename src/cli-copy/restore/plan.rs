@@ -148,7 +148,7 @@ impl Plan {
             .extend(plan.steps.iter().filter_map(|step| retention::deleted_since(step, keeps_offsets)));
         plan.choose_settings().await?;
         plan.choose_access(args, &contents);
-        plan.check_defects(args, contents.defects);
+        plan.check_defects(args, contents.defects, contents.is_of_broker);
         plan.check_settings().await?;
         plan.check_groups().await;
         if args.name.is_none() {

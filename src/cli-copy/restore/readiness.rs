@@ -17,12 +17,17 @@ use super::Args;
 use super::plan::Plan;
 
 impl Plan {
-    pub(super) fn check_defects(&mut self, args: &Args, defects: Vec<String>) {
+    pub(super) fn check_defects(&mut self, args: &Args, defects: Vec<String>, is_of_broker: bool) {
         if args.partial {
             return self.warnings.extend(defects);
         }
-        let remedy = "run 'klamm backup' again, with '--cut' if it says so, if the source is still there, or add '--partial' to restore what there is";
-        self.rejections.extend(defects.iter().map(|defect| format!("{defect}; {remedy}")));
+        let again = if is_of_broker {
+            ""
+        } else {
+            "run 'klamm backup' again, with '--cut' if it says so, if the source is still there, or "
+        };
+        let rejection = |defect| format!("{defect}; {again}add '--partial' to restore what there is");
+        self.rejections.extend(defects.iter().map(rejection));
     }
 
     /// A topic's retention is suspended while it is written to, or old records could be deleted meanwhile.

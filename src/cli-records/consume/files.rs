@@ -10,6 +10,7 @@ use klamm_cli_base::args::Target;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::selector;
+use klamm_directory::paths::split;
 use klamm_directory::{Directory, is_log_path};
 use klamm_log_reader::DirectoryReader;
 use klamm_storage::DirKind;
@@ -106,7 +107,10 @@ fn open_topics(
             let mut names: BTreeSet<TopicName> = requested.named.keys().cloned().collect();
             if requested.has_pattern() {
                 // The metadata log may be among what is damaged.
-                let dirs = DirectoryReader::open(dir.disk(), dir.path())?.dirs()?;
+                let mut dirs = Vec::new();
+                for path in split(dir.path()) {
+                    dirs.extend(DirectoryReader::open(dir.disk(), &path)?.dirs()?);
+                }
                 let current = dirs.iter().filter(|it| it.kind == DirKind::Current);
                 let mut existing = Vec::from_iter(current.map(|it| it.partition.topic.to_string()));
                 let listed = Directory::open(dir, Output::discard().findings())

@@ -6,6 +6,7 @@ use std::time::Duration;
 use klamm_cli_base::buckets::reject_misspelled;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
+use klamm_directory::paths::split;
 use klamm_directory::require_log_directory;
 use klamm_storage::checkpoint::is_entry_of_empty_directory;
 use klamm_types::{Clock as _, SystemClock};
@@ -14,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether `dir` is missing or empty, so that a writer can still make it a log directory.
 pub(super) fn is_unformatted(dir: &Path) -> bool {
-    if klamm_bucket::is_bucket(dir) || reject_misspelled(dir).is_err() {
+    if klamm_bucket::is_bucket(dir) || reject_misspelled(dir).is_err() || split(dir).len() > 1 {
         return false;
     }
     match dir.read_dir() {

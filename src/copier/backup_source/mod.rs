@@ -1,30 +1,48 @@
-//! The cluster as the source of a backup. A broker does not list a topic that the user may not describe, so a topic that
-//! disappears is requested by name. Otherwise it would count as deleted, and `--keep` would remove its copy.
+//! The source of a backup. A topic that disappears counts as deleted only if its [`Origin`] confirms that, because `--keep`
+//! then removes its copy.
 
+mod cluster;
 mod tier;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klamm_bucket::Tier;
-use klamm_client::denial::not_authorized_message;
-use klamm_client::{Cluster, Topics};
+use klamm_bucket::{PartitionKey, Tier};
 use klamm_log_reader::backup::Catalog;
-use klamm_protocol::ErrorCode;
-use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_record::BatchHeader;
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use parking_lot::Mutex;
 
-use crate::cluster_source::ClusterSource;
 use crate::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind,
-    Source,
+    Source, Topic,
 };
 
+/// What a backup asks of a cluster or a log directory, besides its description and its batches.
+pub trait Origin: Source {
+    /// An item for each of these topics that may exist, although the last description lacks it.
+    fn unlisted<'a>(&'a self, names: &'a [&'a str]) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>>;
+
+    fn update_bounds<'a>(&'a self, topics: &'a mut [Topic]) -> Boxed<'a, ()>;
+
+    /// The batch with `offset`, or else the next one.
+    fn local_batch<'a>(
+        &'a self,
+        key: &'a PartitionKey,
+        offset: i64,
+    ) -> Boxed<'a, Result<LocalBatch, PartitionError>>;
+}
+
+#[derive(Debug, Clone, Copy)]
+pub enum LocalBatch {
+    Found(BatchHeader),
+    Absent,
+    OnlyInTier,
+}
+
 pub struct BackupSource {
-    cluster: Cluster,
-    source: ClusterSource,
+    source: Arc<dyn Origin>,
     /// The selected topics that have a copy, until the source says that it does not have them.
     known: Mutex<BTreeSet<TopicName>>,
     /// Whether the backup has any topic. Otherwise a source without topics is probably the wrong one.
@@ -35,14 +53,17 @@ pub struct BackupSource {
 }
 
 impl BackupSource {
-    pub fn new(cluster: Cluster, selection: &Selection, catalog: &Catalog, tier: Option<Arc<Tier>>) -> Self {
+    pub fn new(
+        source: Arc<dyn Origin>,
+        selection: &Selection,
+        catalog: &Catalog,
+        tier: Option<Arc<Tier>>,
+    ) -> Self {
         let current = catalog.topics.iter().filter(|(_, it)| it.is_current());
         let names = current.filter_map(|(name, _)| TopicName::new(name).ok());
         let known = Mutex::new(names.filter(|name| selection.includes(name)).collect());
         Self {
-            source: ClusterSource::new(cluster.clone(), selection.clone())
-                .keeping_positions(catalog.topics.contains_key(POSITIONS_TOPIC)),
-            cluster,
+            source,
             known,
             has_topics: AtomicBool::new(!catalog.topics.is_empty()),
             tier,
@@ -60,26 +81,11 @@ impl BackupSource {
         let unlisted = known.iter().map(TopicName::as_str).filter(|name| description.topic(name).is_none());
         let names: Vec<&str> = unlisted.filter(|name| !is_skipped(name)).collect();
         if !names.is_empty() {
-            let metadata = self.cluster.metadata(Topics::Named { names: &names, create: false }).await?;
-            for topic in metadata.topics.values() {
-                let name = &topic.name;
-                match topic.error {
-                    ErrorCode::UnknownTopicOrPartition => drop(known.remove(&TopicName::new(name)?)),
-                    ErrorCode::TopicAuthorizationFailed => {
-                        let denial = not_authorized_message(
-                            self.cluster.options(),
-                            "describe",
-                            &format!("topic:{name}"),
-                        );
-                        let why = format!("{denial}. Its copy is kept, and '--exclude {name}' leaves it out");
-                        description.skipped.push(SkippedItem::failure(SkippedKind::Topic, name, why));
-                    }
-                    _ => {
-                        let why = "it exists, but the source has not listed it";
-                        description.skipped.push(SkippedItem::warning(SkippedKind::Topic, name, why));
-                    }
-                }
-            }
+            let existing = self.source.unlisted(&names).await?;
+            let deleted = names.iter().filter(|name| !existing.iter().any(|it| it.name == **name));
+            let deleted: BTreeSet<String> = deleted.map(ToString::to_string).collect();
+            known.retain(|name| !deleted.contains(name.as_str()));
+            description.skipped.extend(existing);
         }
         *self.known.lock() = known;
         self.has_topics.fetch_or(!description.topics.is_empty(), Ordering::Relaxed);
@@ -89,7 +95,7 @@ impl BackupSource {
             description.skipped.push(SkippedItem::failure(SkippedKind::NoTopics, "", why));
         }
         if let Some(tier) = &self.tier {
-            tier::describe(&self.cluster, tier, &self.checked_ends, &mut description).await?;
+            tier::describe(&self.source, tier, &self.checked_ends, &mut description).await?;
         }
         Ok(description)
     }

@@ -5,17 +5,14 @@ use std::io;
 use std::sync::Arc;
 
 use klamm_bucket::{BucketError, PartitionKey, RemoteLog, Tier};
-use klamm_client::Cluster;
 use klamm_config::{COPY_DISABLE, REMOTE_STORAGE_ENABLE, is_true};
 use klamm_log_reader::LogReader;
-use klamm_record::BatchRef;
 use klamm_types::{Offset, Order as _, TopicPartition, suggest};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
-use crate::batch_search::find;
-use crate::cluster_source::add_bounds;
+use super::{LocalBatch, Origin};
 use crate::{
     Bounds, Context as _, CopyError, Description, PartitionError, SkippedItem, SkippedKind, Topic, Uploaded,
 };
@@ -30,7 +27,7 @@ pub(super) type CheckedEnds = Arc<Mutex<HashMap<PartitionKey, (i64, i64)>>>;
 
 /// Fills [`Description::tiered`], if `tier` is that of the source.
 pub(super) async fn describe(
-    cluster: &Cluster,
+    source: &Arc<dyn Origin>,
     tier: &Arc<Tier>,
     checked: &CheckedEnds,
     description: &mut Description,
@@ -62,7 +59,7 @@ pub(super) async fn describe(
         description.skipped.extend(incomplete?);
     }
     // Ends that are read after the manifests include the markers of all transactions that the tier has.
-    add_bounds(cluster, &mut topics).await;
+    source.update_bounds(&mut topics).await;
     for topic in topics {
         description.tiered.insert(topic.name.clone(), BTreeMap::new());
         if let Ok(at) = description.topics.binary_search_by(|it| it.name.cmp(&topic.name)) {
@@ -70,8 +67,8 @@ pub(super) async fn describe(
         }
     }
     let compared = found.into_iter().flatten().filter_map(|uploaded| {
-        let (cluster, bounds) = (cluster.clone(), description.bounds(&uploaded.log.key().partition)?);
-        Some(async move { (is_continued(&cluster, &uploaded.log, bounds).await, uploaded) })
+        let (source, bounds) = (Arc::clone(source), description.bounds(&uploaded.log.key().partition)?);
+        Some(async move { (is_continued(&*source, &uploaded.log, bounds).await, uploaded) })
     });
     for (is_continued, uploaded) in for_each(compared.collect::<Vec<_>>()).await? {
         let partition = uploaded.log.key().partition.clone();
@@ -182,22 +179,20 @@ async fn check(
 }
 
 /// Whether the source has the tier's last batch, and so all before it. After a start from an older copy of its disk, it has not.
-async fn is_continued(cluster: &Cluster, log: &RemoteLog, bounds: Bounds) -> Result<bool, PartitionError> {
+async fn is_continued(source: &dyn Origin, log: &RemoteLog, bounds: Bounds) -> Result<bool, PartitionError> {
     let (key, manifest) = (log.key(), log.manifest());
     let end = manifest.end_offset;
     let Some(last) = manifest.segments.last().filter(|_| end > bounds.start) else { return Ok(true) };
     if end > bounds.end {
         return Ok(false);
     }
-    // The broker would answer from the tier.
-    if cluster.is_remote(&key.partition, end - 1).await? {
-        return Ok(true);
-    }
-    let is_same = |BatchRef { header, .. }: &BatchRef<'_>| {
-        let has_epoch = manifest.epochs.last().is_none_or(|(epoch, _)| *epoch == header.leader_epoch.0);
-        (header.next_offset().0 >= end).then(|| has_epoch && last.last_crc.is_none_or(|it| it == header.crc))
-    };
-    let found = find(cluster, &key.partition, key.topic_id, end - 1..end, is_same).await?;
-    // Compaction may have removed the batch before the topic was tiered.
-    Ok(found.unwrap_or(last.last_crc.is_none()))
+    Ok(match source.local_batch(key, end - 1).await? {
+        LocalBatch::OnlyInTier => true,
+        LocalBatch::Found(header) => {
+            manifest.epochs.last().is_none_or(|(epoch, _)| *epoch == header.leader_epoch.0)
+                && last.last_crc.is_none_or(|it| it == header.crc)
+        }
+        // Compaction may have removed the batch before the topic was tiered.
+        LocalBatch::Absent => last.last_crc.is_none(),
+    })
 }

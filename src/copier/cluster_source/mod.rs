@@ -27,11 +27,8 @@ use klamm_types::shipping::POSITIONS_TOPIC;
 use crate::positions::{self, PositionsError};
 use crate::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, Source,
+    is_repartition_topic,
 };
-
-/// Those of Kafka Streams: for a changed key, and for the two directions of a foreign-key join.
-const REPARTITION_SUFFIXES: [&str; 3] =
-    ["-repartition", "-subscription-registration-topic", "-subscription-response-topic"];
 
 pub struct ClusterSource {
     cluster: Cluster,
@@ -93,7 +90,7 @@ impl ClusterSource {
 
     /// Copies the positions of shippers even if none of the selected topics is shipped to.
     #[must_use]
-    pub(crate) fn keeping_positions(self, has_copy_of_positions: bool) -> Self {
+    pub fn keeping_positions(self, has_copy_of_positions: bool) -> Self {
         Self { has_copy_of_positions, ..self }
     }
 
@@ -167,17 +164,10 @@ impl ClusterSource {
         matches!(*state, Positions::Copied)
     }
 
-    /// Streams names its internal topics after its group, and purges them up to the group's committed offsets. Those are
-    /// read again, because it may have purged more since the description.
+    /// The committed offsets are read again, because Streams may have purged more since the description.
     async fn has_processed(&self, partition: &TopicPartition, offset: i64) -> bool {
-        let topic = partition.topic.as_str();
-        // A join without a name has a number in the middle, and capitals.
-        let plain = topic.to_lowercase().replace(|it: char| it.is_ascii_digit(), "").replace("--", "-");
-        if !REPARTITION_SUFFIXES.iter().any(|suffix| plain.ends_with(suffix)) {
-            return false;
-        }
         let mut owners = self.groups.lock().clone();
-        owners.retain(|group| topic.strip_prefix(group).is_some_and(|rest| rest.starts_with('-')));
+        owners.retain(|group| is_repartition_topic(&partition.topic, group));
         for owner in owners {
             let group = Group::new(&self.cluster, &owner);
             let committed = group.committed(Some(std::slice::from_ref(partition)), false).await;

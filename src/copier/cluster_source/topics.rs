@@ -11,9 +11,9 @@ use klamm_client::mirror::{MirrorState, Mirrors};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, TopicMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
-use klamm_types::{TopicName, TopicPartition, suggest};
+use klamm_types::{TopicName, TopicPartition};
 
-use crate::{Bounds, Selection, SkippedItem, SkippedKind, Topic, kafka_default, whole_topic_hint};
+use crate::{Bounds, Selection, SkippedItem, SkippedKind, Topic, absent_topic, kafka_default};
 
 const FROM_BROKER: [ConfigSource; 3] = [
     ConfigSource::DynamicBrokerConfig,
@@ -52,11 +52,7 @@ pub(super) async fn select(
                 ErrorCode::TopicAuthorizationFailed => {
                     not_authorized_message(cluster.options(), "describe", &format!("topic:{}", topic.name))
                 }
-                _ => format!(
-                    "the source does not have it{}; {} shows the existing topics",
-                    whole_topic_hint(&topic.name),
-                    suggest!("topics list").at(&cluster.options().target_flags)
-                ),
+                _ => absent_topic(&topic.name, &cluster.options().target_flags),
             };
             skipped.push(SkippedItem::failure(SkippedKind::Topic, &topic.name, why));
         }

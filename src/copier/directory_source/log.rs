@@ -9,8 +9,9 @@ use klamm_record::{Batch, BatchError, BatchHeader, DecompressionLimits, batches}
 use klamm_storage::fillers::{fill_with_markers, new_marker};
 use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome};
 use klamm_storage::{Damage, DamageKind, StorageError};
-use klamm_types::{Offset, Uuid};
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 
+use super::survey::{Survey, with_epochs};
 use crate::ReadError;
 
 pub(super) const READ_BYTES: usize = 1 << 20;
@@ -37,6 +38,8 @@ pub struct StoredLog {
     cut_off: Range<Offset>,
     /// Set if damage is skipped. For each piece, the transactions that may have lost their markers, once that is needed.
     interrupted: Option<Arc<[OnceLock<Vec<InterruptedTransaction>>]>>,
+    /// Set by [`Self::salvaged`]: the leader epochs that the batches get, with their start offsets.
+    epochs: Option<Arc<[(LeaderEpoch, Offset)]>>,
 }
 
 impl StoredLog {
@@ -49,6 +52,7 @@ impl StoredLog {
             until_ms: None,
             cut_off: Offset::ZERO..Offset::ZERO,
             interrupted: None,
+            epochs: None,
         }
     }
 
@@ -60,6 +64,32 @@ impl StoredLog {
     /// From now on, offsets that cannot be read are read as a repair would leave them.
     pub fn skip_damage(&mut self) {
         self.interrupted = Some(self.pieces.iter().map(|_| OnceLock::new()).collect());
+    }
+
+    /// A log whose damage is skipped. It is read once, and `on_damage` gets all that is left out.
+    pub fn salvaged(
+        topic_id: Uuid,
+        reader: LogReader,
+        offsets: Range<Offset>,
+        on_damage: impl Fn(&Damage),
+    ) -> Result<Self, StorageError> {
+        let Survey { end, epochs, interrupted } = Survey::of(&reader, offsets.clone(), on_damage)?;
+        Ok(Self {
+            interrupted: Some([OnceLock::from(interrupted)].into()),
+            epochs: Some(epochs.into()),
+            ..Self::whole(topic_id, reader, offsets.start..end)
+        })
+    }
+
+    pub fn skips_damage(&self) -> bool {
+        self.interrupted.is_some()
+    }
+
+    /// Whether its first intact record is from before Kafka 0.11.
+    pub fn begins_in_old_format(&self) -> bool {
+        let Some((reader, offsets)) = self.parts().next() else { return false };
+        let first = reader.cursor(offsets.start).read_intact(1, offsets.end, drop).ok().flatten();
+        first.is_some_and(|bytes| matches!(BatchHeader::parse(&bytes), Err(BatchError::OldMagic { .. })))
     }
 
     /// The batches in place of `lost` offsets; `None` unless damage is skipped.
@@ -83,7 +113,8 @@ impl StoredLog {
         };
         let markers = open.iter().map(marker).collect::<Result<_, _>>();
         let markers = markers.map_err(StorageError::io("read", reader.dir()))?;
-        let Some(bytes) = fill_with_markers(lost.clone(), &reader.leader_epochs()?, markers) else {
+        let epochs = self.epochs.as_deref().map_or_else(|| reader.leader_epochs(), |it| Ok(it.to_vec()))?;
+        let Some(bytes) = fill_with_markers(lost.clone(), &epochs, markers) else {
             let why = open.last().map(|it| it.describe_unknown()).unwrap_or_default();
             return Err(Damage::new(DamageKind::Missing, reader.dir(), lost, why).into());
         };
@@ -310,13 +341,18 @@ impl Batches {
                 let Some((reader, offsets)) = self.log.parts().find(|(_, it)| it.end > self.next) else {
                     return Ok(None);
                 };
-                self.cursor = Some((reader.cursor(self.next.max(offsets.start)), offsets.end));
+                let cursor = reader.cursor(self.next.max(offsets.start));
+                self.cursor = Some((
+                    if self.log.skips_damage() { cursor.checking_segments() } else { cursor },
+                    offsets.end,
+                ));
                 continue;
             };
             match cursor.read(bytes_max, *end) {
                 Ok(Some(bytes)) => {
                     let at = std::mem::replace(&mut self.next, cursor.next_offset());
-                    return self.check(at, &bytes).map(|()| Some(bytes));
+                    self.check(at, &bytes)?;
+                    return Ok(Some(with_epochs(bytes, self.log.epochs.as_deref().unwrap_or_default())));
                 }
                 Ok(None) => {
                     let rest = std::mem::replace(&mut self.next, *end)..*end;
@@ -325,9 +361,6 @@ impl Batches {
                         return Ok(Some(bytes));
                     }
                 }
-                // `StoredLog::check` has judged the former.
-                Err(StorageError::Damaged(it))
-                    if it.kind == DamageKind::Possible || it.offsets.start >= *end => {}
                 Err(StorageError::Damaged(_)) if self.log.interrupted.is_some() => {
                     let next = cursor.next_offset().min(*end);
                     if let Some(bytes) = self.log.stand_in(self.next..next)? {
@@ -335,6 +368,9 @@ impl Batches {
                         return Ok(Some(bytes));
                     }
                 }
+                // `StoredLog::check` has judged the former.
+                Err(StorageError::Damaged(it))
+                    if it.kind == DamageKind::Possible || it.offsets.start >= *end => {}
                 Err(error) => return Err(error.into()),
             }
         }

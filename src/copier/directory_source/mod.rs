@@ -3,6 +3,7 @@
 mod committed;
 mod log;
 mod reading;
+mod survey;
 
 use std::collections::BTreeMap;
 
@@ -10,6 +11,7 @@ pub use committed::{CommittedRecords, Totals};
 use klamm_types::{TopicName, TopicPartition};
 pub use log::{Piece, StoredLog};
 pub use reading::DirectorySource;
+pub use survey::GAP_MAX;
 
 use crate::{Bounds, Gap, Group, ReadError, Topic};
 

@@ -1,16 +1,21 @@
 //! Serves the copier's reads from stored logs.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use klamm_types::{Boxed, Offset, TopicPartition};
+use klamm_record::BatchError;
+use klamm_types::{Boxed, Offset, TargetFlags, TopicPartition};
 use parking_lot::Mutex;
 
 use super::log::{Batches, READ_BYTES, StoredLog};
 use super::{StoredTopic, merged_groups};
-use crate::{Bounds, CopyError, Cursor, Description, PartitionError, Read, ReadError, ReadLimits, Source};
+use crate::{
+    Bounds, CopyError, Cursor, Description, PartitionError, Read, ReadError, ReadLimits, Source,
+    old_format_remedy,
+};
 
 /// Each has a file open. Without one, a read lists the partition's segments again.
 const READERS_MAX: usize = 128;
@@ -80,7 +85,17 @@ impl Logs {
                 log.ok_or_else(|| PartitionError::Permanent("it is not in the directory".to_owned()))?;
             let read = self.read(cursor, log, share.min(room)).map_err(|error| {
                 self.is_damaged.fetch_or(error.is_damage(), Ordering::Relaxed);
-                PartitionError::Permanent(error.to_string())
+                PartitionError::Permanent(match error {
+                    ReadError::Batch { source: BatchError::OldMagic { .. }, .. } => {
+                        let dir = log.parts().find_map(|(reader, _)| reader.dir().parent());
+                        let source = TargetFlags::default().with("-d", dir.unwrap_or(Path::new(".")));
+                        format!(
+                            "{error}; {}",
+                            old_format_remedy(&cursor.partition.topic, &source, &TargetFlags::of_process())
+                        )
+                    }
+                    _ => error.to_string(),
+                })
             })?;
             if let Read::Batches { bytes, .. } = &read {
                 room = room.saturating_sub(bytes.len());

@@ -5,13 +5,14 @@ mod tombstones;
 use bytes::Bytes;
 use klamm_record::{BatchError, BatchHeader, batches};
 use klamm_storage::gaps::lacks_records;
-use klamm_types::{TopicPartition, Uuid};
+use klamm_types::{TargetFlags, TopicName, TopicPartition, Uuid};
 
 pub(super) use self::tombstones::TombstoneWatch;
 use super::{
     Bounds, Cursor, Cut, CutCause, EpochEnd, Gap, LastBatch, Options, PartitionError, Position, Read, Run,
     Topic,
 };
+use crate::old_format_remedy;
 
 /// The result of one read.
 #[derive(Debug, PartialEq, Eq)]
@@ -80,6 +81,7 @@ pub(super) struct Reading {
     is_slow_pass: bool,
     /// Whether every offset between the source's start and end should have a batch.
     is_contiguous: bool,
+    source_flags: TargetFlags,
     unexplained_hole: Option<i64>,
 }
 
@@ -124,6 +126,7 @@ impl Reading {
             is_slow_pass: false,
             // A backup reports its own losses.
             is_contiguous: options.source_compacts && !may_be_compacted,
+            source_flags: options.source_flags.clone(),
             unexplained_hole: None,
         }
     }
@@ -227,7 +230,9 @@ impl Reading {
                 Ok(header) => header,
                 Err(BatchError::Truncated { .. }) => break,
                 Err(_) if accepted.last.is_some() || self.has_reached(next) => break,
-                Err(error) => return Err(unreadable(next, &error)),
+                Err(error) => {
+                    return Err(unreadable(&self.partition.topic, &self.source_flags, next, &error));
+                }
             };
             if let Some(last) = self.unverified().filter(|last| header.next_offset().0 > last.base_offset) {
                 self.compare(&header, last)?;
@@ -351,11 +356,12 @@ impl Reading {
     }
 }
 
-fn unreadable(offset: i64, error: &BatchError) -> Step {
+fn unreadable(topic: &TopicName, source: &TargetFlags, offset: i64, error: &BatchError) -> Step {
     Step::Failed(PartitionError::Permanent(match error {
         BatchError::OldMagic { magic } => format!(
             "the record at offset {offset} has message format v{magic}, from before Kafka 0.11, which cannot be copied \
-             as it is; save the old records with 'klamm consume' and delete them from the source, or exclude the topic"
+             as it is; {}",
+            old_format_remedy(topic, source, &TargetFlags::default().with("-d", "DIR"))
         ),
         error => format!(
             "the source's batch at offset {offset} is corrupt: {error}; check the source's log directory with 'klamm verify DIR'"

@@ -26,8 +26,10 @@ pub struct Choice<'a> {
     pub selection: &'a Selection,
     pub run: Option<u64>,
     pub until_ms: Option<i64>,
-    /// Whether what a bucket has lost is left out, and does not end the restore.
+    /// Whether what a bucket or a broker's directory has lost is left out, and does not end the restore.
     pub is_partial: bool,
+    /// See [`crate::CopyOptions`].
+    pub reads_to_log_end: bool,
     /// Whether groups get their offsets from the last run before `until_ms`.
     pub takes_earlier_offsets: bool,
 }
@@ -35,7 +37,14 @@ pub struct Choice<'a> {
 impl<'a> Choice<'a> {
     /// All that the directory has of these topics.
     pub fn whole(selection: &'a Selection) -> Self {
-        Self { selection, run: None, until_ms: None, is_partial: false, takes_earlier_offsets: false }
+        Self {
+            selection,
+            run: None,
+            until_ms: None,
+            is_partial: false,
+            reads_to_log_end: false,
+            takes_earlier_offsets: false,
+        }
     }
 
     fn is_named(&self, topic: &TopicName) -> bool {
@@ -54,6 +63,10 @@ impl<'a> Choice<'a> {
 pub struct Contents {
     /// Of the cluster that the records come from.
     pub cluster_id: Option<String>,
+    /// Whether the directory is a broker's, and has never been a backup.
+    pub is_of_broker: bool,
+    /// The chosen topics that cannot be restored.
+    left_out: Vec<TopicName>,
     /// The number and the time of the backup's run that the groups are from.
     pub run: Option<(u64, i64)>,
     /// Sorted by name.
@@ -94,7 +107,7 @@ pub struct GroupChoice {
 }
 
 pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents> {
-    let dir = &directory.path().to_owned();
+    let dir = &directory.named_path().to_owned();
     let location = directory.location().clone();
     let skips_damage = choice.is_partial && location.is_bucket();
     if skips_damage {
@@ -104,7 +117,7 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
             "the backup cannot be read; add '--partial' to restore the tier without it".to_owned()
         ));
     }
-    let mut contents = match (Backup::open(location.disk(), dir)?, choice.run) {
+    let mut contents = match (Backup::open(location.disk(), location.path())?, choice.run) {
         // The lists of a backup do not cover what a broker has written to it since.
         (Some(backup), run) if run.is_some() || backup.marker.stage == Stage::Backup => {
             backup::read(&directory, &backup, choice)?
@@ -118,7 +131,7 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
     contents.topics.order_by(|one, other| one.topic.name.cmp(&other.topic.name));
     let is_there = |pattern: &String| {
         let only = Selection { topics: vec![pattern.clone()], exclude: Vec::new() };
-        let mut names = contents.topics.iter().map(|stored| &stored.topic.name);
+        let mut names = contents.topics.iter().map(|stored| &stored.topic.name).chain(&contents.left_out);
         names.any(|name| only.names(name) && (name.as_str() != SCHEMAS_TOPIC || pattern == SCHEMAS_TOPIC))
     };
     if let Some(missing) = choice.selection.topics.iter().find(|pattern| !is_there(pattern)) {
@@ -133,7 +146,7 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
         for log in &mut stored.logs {
             if skips_damage {
                 log.skip_damage();
-            } else {
+            } else if !log.skips_damage() {
                 contents.warnings.extend(log.check()?.iter().map(ToString::to_string));
             }
         }

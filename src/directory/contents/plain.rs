@@ -1,21 +1,18 @@
-//! The topics and groups of a broker's log directory, according to its metadata log and its coordinators' topics.
+//! The topics and groups of a broker's log directories, and what a restore from them lacks.
 
-use std::collections::BTreeMap;
-
-use anyhow::{Context as _, anyhow};
-use klamm_copier::cluster_target::settings::Settings;
+use anyhow::Context as _;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
-use klamm_copier::{Group, GroupKind, GroupOffset, Quota, Topic, acl_of, kafka_default};
-use klamm_log_reader::DirectoryReader;
+use klamm_copier::old_format_remedy;
 use klamm_log_reader::backup::Backup;
-use klamm_metadata::{ConfigResource, ConfigResourceType, Image};
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_storage::checkpoint::CLEANER_OFFSET_FILE;
+use klamm_storage::{Damage, DamageKind};
+use klamm_types::{TargetFlags, TopicName, TopicPartition, Uuid, abbreviated_list, suggest};
 
 use super::{Choice, Contents, groups_by_topic, tiered};
-use crate::groups::{StoredGroup, StoredGroups};
-use crate::reader::Directory;
-use crate::topic_defaults::broker_config;
-use crate::topics::TopicView;
+use crate::description::{access_of, described, groups_of, has_unknown_retention};
+use crate::findings::{Finding, Severity};
+use crate::groups::StoredGroups;
+use crate::reader::{AbsenceReason, CopiedTopic, Directory};
 
 /// `backup` is given if the directory was one before a broker served it.
 pub(super) fn read(
@@ -29,61 +26,125 @@ pub(super) fn read(
     let (all_groups, idle_groups) =
         groups_of(&stored).into_iter().partition::<Vec<_>, _>(|group| !group.offsets.is_empty());
     let mut groups = groups_by_topic(all_groups.clone());
-    let (disk, tier) = (directory.location().disk(), directory.location().tier());
-    let meta = DirectoryReader::open(disk.clone(), directory.path())?.meta_properties()?;
-    let tier_owner = tier.and_then(|tier| Some(tier.owner.clone().ok()?.cluster_id));
+    let tier_owner = directory.location().tier().and_then(|tier| Some(tier.owner.clone().ok()?.cluster_id));
+    let (acls, quotas) = directory.intact_image().map(access_of).unwrap_or_default();
     let mut contents = Contents {
-        cluster_id: meta.and_then(|meta| meta.cluster_id).or(tier_owner),
+        cluster_id: directory.cluster_id().or(tier_owner),
+        is_of_broker: backup.is_none() && !directory.location().is_bucket(),
+        acls,
+        quotas,
         idle_groups,
         all_groups,
         ..Contents::default()
     };
-    match directory.image() {
-        Some(image) => add_access(&mut contents, image),
-        None => contents.warnings.push(
-            "the directory has no metadata log, so it has no settings, ACLs or quotas, and may lack partitions".to_owned(),
-        ),
-    }
-    if tier.is_some() && directory.location().backup_damage().is_none() {
-        contents.warnings.push(
-            "the prefix has a tier but no backup, so it has no other topics, groups, schemas or ACLs"
-                .to_owned(),
-        );
-    }
-    if backup.is_some() && !klamm_storage::backup::is_complete(&*disk, directory.path()) {
-        let defect =
-            "the directory was a backup whose last run did not finish, so it may lack records and groups";
-        contents.defects.push(defect.to_owned());
-    }
-    if directory.image().is_some_and(|image| image.brokers().iter().count() > 1) {
-        let warning = "the directory is one of several brokers': it has only the groups whose offsets it replicates, and \
-            records up to its last checkpoint of the high watermarks";
-        contents.warnings.push(warning.to_owned());
-    }
-    for view in directory.topics()? {
-        let name = TopicName::new(&view.topic)?;
+    note_origin(directory, backup, &mut contents);
+    for (name, found) in directory.copied_topics()? {
         if let Some(topic) = directory.tiered_topic(&name) {
             let stored = tiered::choose(directory, topic, choice, &mut contents)?;
             contents.topics.extend(stored);
             continue;
         }
-        let listed = backup.and_then(|backup| backup.catalog.topics.get(&view.topic));
+        let listed = backup.and_then(|backup| backup.catalog.topics.get(name.as_str()));
         let is_superseded = listed.is_some_and(|listed| listed.superseded.is_some());
-        if choice.selection.includes(&name) && (!is_superseded || choice.is_named(&name)) {
-            let mut topic = topic_of(directory, &name, &view)?;
-            topic.groups = groups.remove(&name).unwrap_or_default();
-            topic.topic.replication_factor =
-                listed.map_or(topic.topic.replication_factor, |it| it.replication_factor);
-            topic.cut(choice.until_ms_of(&name))?;
-            note_remote(directory, &topic, &mut contents);
-            let defects = listed.into_iter().flat_map(|listed| &listed.defects);
-            contents
-                .defects
-                .extend(defects.map(|defect| format!("in the backup, {}", defect.describe(&view.topic))));
-            contents.topics.push(topic);
+        if !choice.selection.includes(&name) || (is_superseded && !choice.is_named(&name)) {
+            continue;
+        }
+        let Some(mut topic) = topic_of(directory, &name, found, choice, &mut contents)? else {
+            contents.left_out.push(name);
+            continue;
+        };
+        topic.groups = groups.remove(&name).unwrap_or_default();
+        topic.topic.replication_factor =
+            listed.map_or(topic.topic.replication_factor, |it| it.replication_factor);
+        topic.cut(choice.until_ms_of(&name))?;
+        note_remote(directory, &topic, &mut contents);
+        let defects = listed.into_iter().flat_map(|listed| &listed.defects);
+        contents
+            .defects
+            .extend(defects.map(|defect| format!("in the backup, {}", defect.describe(name.as_str()))));
+        contents.topics.push(topic);
+    }
+    note_unknown_settings(directory, &mut contents);
+    note_replicas(directory, choice, &mut contents);
+    Ok(contents)
+}
+
+/// Says what a directory of this kind cannot have.
+fn note_origin(directory: &Directory, backup: Option<&Backup>, contents: &mut Contents) {
+    let location = directory.location();
+    if directory.intact_image().is_none() {
+        contents.warnings.extend([
+            format!("the topics' settings, ACLs, quotas and users {}, and are not restored", directory.where_metadata_was()),
+            "the partition counts come from the folders; other brokers and log directories may have more partitions, topics \
+             and groups"
+                .to_owned(),
+        ]);
+    }
+    if location.tier().is_some() && location.backup_damage().is_none() {
+        let warning =
+            "the prefix has a tier but no backup, so it has no other topics, groups, schemas or ACLs";
+        contents.warnings.push(warning.to_owned());
+    }
+    if backup.is_some() && !klamm_storage::backup::is_complete(&*location.disk(), directory.path()) {
+        let defect =
+            "the directory was a backup whose last run did not finish, so it may lack records and groups";
+        contents.defects.push(defect.to_owned());
+    }
+    if directory.intact_image().is_some_and(|image| image.scram_credentials().next().is_some()) {
+        contents
+            .notes
+            .push("users are not restored; 'klamm users add' creates them in the target".to_owned());
+    }
+}
+
+fn note_unknown_settings(directory: &Directory, contents: &mut Contents) {
+    let unknown = contents.topics.iter().filter(|it| has_unknown_retention(directory, &it.topic));
+    let names: Vec<&TopicName> = unknown.map(StoredTopic::name).collect();
+    if !names.is_empty() {
+        contents.warnings.push(format!(
+            "the retention of {} is unknown, and is unlimited in the target unless '--config retention.ms=…' sets one",
+            abbreviated_list(names.iter())
+        ));
+    }
+    for stored in contents.topics.iter().filter(|it| it.topic.settings.is_none()) {
+        let cleaner_point =
+            |it: TopicPartition| directory.reader_of(&it).checkpoint_entry(CLEANER_OFFSET_FILE, &it).ok()?;
+        if stored.partitions().any(|(partition, _)| cleaner_point(partition).is_some()) {
+            let name = stored.name();
+            contents.warnings.push(format!(
+                "topic {name} has been compacted; {} continues that",
+                suggest!("configs set topic:{} cleanup.policy=compact", name)
+            ));
         }
     }
-    Ok(contents)
+}
+
+/// Says where one of several replicas may lack acknowledged records, or have others.
+fn note_replicas(directory: &Directory, choice: Choice<'_>, contents: &mut Contents) {
+    if directory.image().is_none_or(|image| image.brokers().iter().count() < 2) {
+        return;
+    }
+    let ends = if choice.reads_to_log_end {
+        "each replica is restored to its end, so the last records may not have been acknowledged"
+    } else {
+        "records up to its last checkpoint of the high watermarks. If the other brokers are lost, add '--to-log-end'"
+    };
+    contents.warnings.push(format!("the directory is one of several brokers': it has only the groups whose offsets it replicates, and {ends}"));
+    for (partition, _) in contents.topics.iter().flat_map(StoredTopic::partitions) {
+        let Ok(Some(log)) = directory.log(&partition) else { continue };
+        if directory.is_out_of_sync(&partition) {
+            contents
+                .warnings
+                .push(format!("{partition} may be behind: this node was not among its in-sync replicas"));
+        }
+        if let Some(beyond) = directory.uncommitted(&partition, &log) {
+            contents.warnings.push(format!(
+                "{partition}: offsets {} to {} are beyond the checkpointed high watermark, and only '--to-log-end' restores them",
+                beyond.start,
+                beyond.end + -1
+            ));
+        }
+    }
 }
 
 /// Says what a topic lacks whose tier cannot be read.
@@ -101,109 +162,89 @@ fn note_remote(directory: &Directory, stored: &StoredTopic, contents: &mut Conte
     }
 }
 
-fn topic_of(directory: &Directory, name: &TopicName, view: &TopicView) -> anyhow::Result<StoredTopic> {
-    let id: Option<Uuid> = view.id.as_deref().map(str::parse).transpose()?;
-    let count = view.partitions.last().map_or(0, |last| last.partition + 1);
-    let log = |number| {
-        let partition = TopicPartition::new(name.clone(), number);
-        let reader = directory.log(&partition)?.ok_or_else(|| {
-            let dir = directory.path().display();
-            anyhow!("{dir} does not have {partition}; restore from a backup of the cluster, or use '--exclude {name}'")
-        })?;
-        let end = directory.end_offset(&partition, &reader).with_context(|| partition.to_string())?;
-        let offsets = reader.log_start_offset()?..end;
-        Ok(StoredLog::whole(id.unwrap_or_default(), reader, offsets))
-    };
-    let mut stored = described(directory, name, id, (0..count).map(log).collect::<anyhow::Result<_>>()?);
-    stored.topic.replication_factor = i16::try_from(view.replication_factor())?;
-    stored.topic.leader_epochs = view.partitions.iter().map(|it| it.leader_epoch.unwrap_or(-1)).collect();
-    Ok(stored)
-}
-
-/// A topic with the settings in the directory's metadata, and one replica.
-pub(super) fn described(
+/// `None` if the topic is left out.
+fn topic_of(
     directory: &Directory,
     name: &TopicName,
-    id: Option<Uuid>,
-    logs: Vec<StoredLog>,
-) -> StoredTopic {
-    let own = directory.image().map(|image| settings_of(image, &ConfigResource::topic(name.as_str())));
-    StoredTopic {
-        topic: Topic {
-            name: name.clone(),
-            id,
-            replication_factor: 1,
-            partitions: Vec::new(),
-            leader_epochs: Vec::new(),
-            settings: Some(own.unwrap_or_default()),
-            inherited_settings: inherited_settings(directory),
-            mirrored_ends: BTreeMap::new(),
-        },
-        source_name: name.clone(),
-        logs,
-        groups: Vec::new(),
-        gaps: Vec::new(),
-        replaced_after_run: None,
-    }
-}
-
-fn settings_of(image: &Image, resource: &ConfigResource) -> Settings {
-    image.configs(resource).iter().map(|(key, value)| (key.clone(), value.clone())).collect()
-}
-
-/// The directory's topic defaults, where they are not Kafka's.
-fn inherited_settings(directory: &Directory) -> Settings {
-    let Some(image) = directory.image() else { return Settings::new() };
-    let described = broker_config(&*directory.location().disk(), directory.path(), image, None)
-        .describe_topic(&Default::default());
-    let values = described.into_iter().filter_map(|config| Some((config.name, config.value?)));
-    values.filter(|(key, value)| kafka_default(key).is_some_and(|default| default != value)).collect()
-}
-
-/// Those that have offsets or settings.
-fn groups_of(stored: &StoredGroups) -> Vec<Group> {
-    let mut groups: BTreeMap<&str, Group> =
-        stored.groups.iter().map(|(name, group)| (name.as_str(), group_of(name, group))).collect();
-    if let Some(image) = stored.directory.image() {
-        for resource in image.config_resources().filter(|it| it.type_id == ConfigResourceType::Group.id()) {
-            let idle = || Group { name: resource.name.clone(), ..Group::default() };
-            groups.entry(&resource.name).or_insert_with(idle).settings = settings_of(image, resource);
+    found: CopiedTopic,
+    choice: Choice<'_>,
+    contents: &mut Contents,
+) -> anyhow::Result<Option<StoredTopic>> {
+    if found.is_unlisted {
+        let is_wanted = choice.is_partial || choice.is_named(name);
+        let outcome = if is_wanted { "Its folders are restored" } else { "'--partial' restores its folders" };
+        contents.warnings.push(format!(
+            "the metadata log has no topic {name}: it was deleted, or that log is incomplete. {outcome}"
+        ));
+        if !is_wanted {
+            return Ok(None);
         }
     }
-    groups.into_values().filter(|group| !group.offsets.is_empty() || !group.settings.is_empty()).collect()
-}
-
-fn group_of(name: &str, stored: &StoredGroup) -> Group {
-    let offset = |partition: &TopicPartition, offset| GroupOffset {
-        topic: partition.topic.clone(),
-        partition: partition.partition,
-        offset,
-        leader_epoch: None,
-        metadata: String::new(),
-        is_mirrored: false,
-    };
-    let committed = stored.offsets.iter().map(|(partition, committed)| GroupOffset {
-        leader_epoch: Some(committed.leader_epoch).filter(|epoch| *epoch >= 0),
-        metadata: committed.metadata.clone(),
-        ..offset(partition, committed.offset)
-    });
-    let starts = stored.share_offsets.iter().filter_map(|(at, it)| Some(offset(at, it.ok()?.start?)));
-    let kind = if stored.share_offsets.is_empty() { GroupKind::Consumer } else { GroupKind::Share };
-    Group {
-        name: name.to_owned(),
-        kind,
-        offsets: committed.chain(starts).collect(),
-        settings: BTreeMap::new(),
+    let id = found.id.unwrap_or_default();
+    let skips_damage = choice.is_partial && !directory.location().is_bucket();
+    let mut logs = Vec::new();
+    for partition in (0..found.partitions).map(|number| TopicPartition::new(name.clone(), number)) {
+        let log = log_of(directory, &partition, id, skips_damage).with_context(|| partition.to_string())?;
+        if log.as_ref().is_some_and(StoredLog::begins_in_old_format) {
+            let source = TargetFlags::default().with("-d", directory.named_path());
+            let remedy = old_format_remedy(name, &source, &TargetFlags::of_process());
+            contents.defects.push(format!(
+                "topic {name} has records from before Kafka 0.11, and cannot be restored: {remedy}"
+            ));
+            return Ok(None);
+        }
+        logs.push(log.unwrap_or_else(|| {
+            contents.defects.push(absence(directory, &partition, choice));
+            // The offsets of lost records are not used again.
+            let end = directory.reader_of(&partition).recovery_point(&partition).unwrap_or_default();
+            StoredLog::new(id, Vec::new(), end..end)
+        }));
     }
+    Ok(Some(described(directory, name, found.id, logs)))
 }
 
-fn add_access(contents: &mut Contents, image: &Image) {
-    contents.acls.extend(image.acls().iter().map(|(_, acl)| acl_of(acl.into())));
-    let quotas = image.client_quotas().iter();
-    contents.quotas.extend(
-        quotas.map(|(entity, values)| Quota {
-            entity: entity.iter().cloned().collect(),
-            values: values.clone(),
-        }),
-    );
+fn absence(directory: &Directory, partition: &TopicPartition, choice: Choice<'_>) -> String {
+    let place = match directory.absence_reason(partition) {
+        AbsenceReason::OtherBrokers => "is on other brokers",
+        AbsenceReason::OtherDirectory => {
+            "is in another log directory of this node (name all, as in FIRST,SECOND)"
+        }
+        AbsenceReason::Lost => "has lost its folder",
+        AbsenceReason::NotCreated => {
+            "may be on another broker, or in another log directory (name all, as in FIRST,SECOND)"
+        }
+    };
+    let outcome = if choice.is_partial {
+        "it is created empty".to_owned()
+    } else {
+        format!("'--exclude {}' leaves its topic out", partition.topic)
+    };
+    format!("{} does not have {partition}, which {place}; {outcome}", directory.named_path().display())
+}
+
+/// With `skips_damage`, reads the whole log, and reports what is left out.
+fn log_of(
+    directory: &Directory,
+    partition: &TopicPartition,
+    id: Uuid,
+    skips_damage: bool,
+) -> anyhow::Result<Option<StoredLog>> {
+    let Some(reader) = directory.log(partition)? else { return Ok(None) };
+    if !skips_damage {
+        let offsets = directory.copied_offsets(partition, &reader)?;
+        return Ok(Some(StoredLog::whole(id, reader, offsets)));
+    }
+    let at_ends = Vec::from_iter(reader.damage_at_start()?.into_iter().chain(reader.damage_at_end()?));
+    let reader = reader.for_salvage()?;
+    let mut offsets = directory.copied_offsets(partition, &reader)?;
+    if !directory.is_replicated(partition) {
+        let lost = at_ends.iter().filter(|it| it.kind == DamageKind::Missing);
+        offsets.end = lost.fold(offsets.end, |end, it| end.max(it.offsets.end));
+    }
+    let report = |damage: &Damage| {
+        let severity = if damage.kind == DamageKind::Possible { Severity::Warning } else { Severity::Damage };
+        directory.report(Finding::without_remedy(severity, damage));
+    };
+    at_ends.iter().for_each(report);
+    Ok(Some(StoredLog::salvaged(id, reader, offsets, report)?))
 }

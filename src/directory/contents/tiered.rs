@@ -4,7 +4,8 @@ use anyhow::bail;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_types::{Offset, Order as _, TopicName, Uuid};
 
-use super::{Choice, Contents, Incomplete, plain};
+use super::{Choice, Contents, Incomplete};
+use crate::description::described;
 use crate::findings::{Finding, Severity};
 use crate::reader::{Directory, TieredTopic};
 
@@ -56,7 +57,7 @@ pub(super) fn topic_of(
         bail!("{} has no topic {}", directory.path().display(), topic.name)
     };
     let logs = logs_of(directory, topic, view.id, choice, |_| None)?;
-    let mut stored = plain::described(directory, &topic.name, Some(view.id), logs);
+    let mut stored = described(directory, &topic.name, Some(view.id), logs);
     stored.topic.leader_epochs = view.partitions.values().map(|it| it.leader_epoch).collect();
     if let Some(manifest) = &topic.tier.manifest {
         stored.topic.replication_factor = i16::try_from(manifest.topic.replication_factor)?;

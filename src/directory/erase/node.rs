@@ -21,6 +21,7 @@ use super::log::LogErasure;
 use crate::findings::Findings;
 use crate::reader::{Directory, require_log_directory};
 use crate::suggestions::no_such_topic;
+use crate::writing::reject_zookeeper_mode;
 
 /// The way for a topic that cannot be erased in place.
 pub fn for_a_cluster(topic: &str, cluster: &TargetFlags) -> String {
@@ -59,6 +60,7 @@ impl Node {
         let disk: Arc<dyn Disk> = RealDisk::new();
         let mut held = Vec::new();
         let mut directories: Vec<NodeDirectory> = Vec::new();
+        reject_zookeeper_mode(paths)?;
         for path in paths {
             let (reader, meta) = identify(&disk, path)?;
             if let Some(other) = directories.iter().find(|it| !is_beside(&it.meta, &meta)) {

@@ -9,6 +9,7 @@ mod tiered;
 pub mod view;
 
 use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
@@ -48,6 +49,8 @@ pub struct StoredGroup {
 pub struct StoredGroups {
     pub directory: Arc<Directory>,
     pub groups: BTreeMap<String, StoredGroup>,
+    /// Whether all of `__consumer_offsets` was read, as far as the directory can tell.
+    pub(crate) is_complete: bool,
 }
 
 /// Reports gaps and torn tails in the subscribed records that a group has not yet read. Call it before a broker opens
@@ -96,7 +99,7 @@ fn report_unread(
     if damaged.is_empty() {
         return Ok(None);
     }
-    let StoredGroups { directory, mut groups } = StoredGroups::read(directory)?;
+    let StoredGroups { directory, mut groups, .. } = StoredGroups::read(directory)?;
     let group = groups.remove(group).unwrap_or_default();
     let mut foreign = None;
     for partition in damaged {
@@ -116,8 +119,11 @@ fn report_unread(
 impl StoredGroups {
     /// Replays all partitions of `__consumer_offsets` in this directory.
     pub fn read(directory: Directory) -> anyhow::Result<Self> {
-        let mut stored = Self { directory: Arc::new(directory), groups: BTreeMap::new() };
-        for partition in stored.directory.coordinator_partitions(OFFSETS_TOPIC)? {
+        let partitions = directory.coordinator_partitions(OFFSETS_TOPIC)?;
+        let is_complete =
+            directory.partitions_of(OFFSETS_TOPIC).is_none_or(|all| all.len() == partitions.len());
+        let mut stored = Self { directory: Arc::new(directory), groups: BTreeMap::new(), is_complete };
+        for partition in partitions {
             stored.read_partition(&partition).with_context(|| partition.to_string())?;
         }
         shares::add(&mut stored)?;
@@ -128,14 +134,15 @@ impl StoredGroups {
 
     fn read_partition(&mut self, partition: &TopicPartition) -> anyhow::Result<()> {
         let Some(log) = self.directory.log(partition)? else { return Ok(()) };
-        let end = self.directory.end_offset(partition, &log)?;
-        let mut cursor = log.cursor(log.log_start_offset()?);
+        let Range { start, end } = self.directory.copied_offsets(partition, &log)?;
+        let mut cursor = log.cursor(start);
         let mut scratch = Scratch::new();
         // The records of open transactions, by producer id.
         let mut pending: HashMap<i64, Vec<GroupRecord>> = HashMap::new();
-        while let Some(mut bytes) =
-            cursor.read_intact(READ_BYTES, end, |damage| self.directory.report(Finding::of(&damage)))?
-        {
+        while let Some(mut bytes) = cursor.read_intact(READ_BYTES, end, |damage| {
+            self.is_complete = false;
+            self.directory.report(Finding::of(&damage));
+        })? {
             while !bytes.is_empty() {
                 let (batch, size) = first_as_batch(&bytes)?;
                 bytes = bytes.slice(size..);

@@ -14,7 +14,7 @@ use crate::reader::Directory;
 
 /// Adds the state in this directory to the share groups of `stored`.
 pub(super) fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
-    let StoredGroups { directory, groups } = stored;
+    let StoredGroups { directory, groups, .. } = stored;
     let mut shard = Shard::default();
     let has_state = groups.values().any(|group| !group.shared.is_empty());
     for partition in if has_state { directory.coordinator_partitions(SHARE_STATE_TOPIC)? } else { Vec::new() }

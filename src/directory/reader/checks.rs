@@ -53,11 +53,16 @@ pub fn require_log_directory(dir: &Path) -> anyhow::Result<()> {
 
 /// Fails unless `location` has `meta.properties`, partitions or a tier.
 pub fn check_log_directory(location: &Location) -> anyhow::Result<()> {
+    crate::paths::split(location.path()).iter().try_for_each(|dir| check_one(&location.at(dir)))
+}
+
+fn check_one(location: &Location) -> anyhow::Result<()> {
     let dir = location.path();
     crate::paths::reject_misspelled(dir)?;
     crate::paths::reject_download(dir)?;
     let reader = DirectoryReader::open(location.disk(), dir)?;
-    if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() && location.tier().is_none() {
+    if matches!(reader.meta_properties(), Ok(None)) && reader.dirs()?.is_empty() && location.tier().is_none()
+    {
         reject_partition_at(location)?;
         bail!("{} is not a log directory: it has neither meta.properties nor partitions", dir.display());
     }
@@ -66,7 +71,7 @@ pub fn check_log_directory(location: &Location) -> anyhow::Result<()> {
 
 /// Why a partition has no directory here.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum AbsenceReason {
+pub(crate) enum AbsenceReason {
     OtherBrokers,
     OtherDirectory,
     Lost,
@@ -103,7 +108,7 @@ impl Directory {
 
     /// Fails if the partition's directory belongs to another topic, or to an earlier one of this name. A salvage reads
     /// whatever is there.
-    pub(super) fn check_topic_id(&self, partition: &TopicPartition, found: Uuid) -> anyhow::Result<()> {
+    pub(crate) fn check_topic_id(&self, partition: &TopicPartition, found: Uuid) -> anyhow::Result<()> {
         let other_id = |directory: &Self| {
             directory.image()?.topic(partition.topic.as_str()).map(|topic| topic.id).filter(|id| *id != found)
         };
@@ -112,7 +117,7 @@ impl Directory {
         }
         // The topic may have been recreated since the metadata was read.
         let Some(expected) = other_id(&self.reopen()?) else { return Ok(()) };
-        let dir = self.path().join(partition.to_string());
+        let dir = self.path_of(partition);
         let dir = dir.display();
         bail!(
             "{dir} has the topic id {found}, but topic {} has {expected}: the directory is from another \
@@ -160,7 +165,7 @@ impl Directory {
     }
 
     /// The offsets of a replica that are not known to be committed, if it has any.
-    fn uncommitted(&self, partition: &TopicPartition, log: &LogReader) -> Option<Range<Offset>> {
+    pub(crate) fn uncommitted(&self, partition: &TopicPartition, log: &LogReader) -> Option<Range<Offset>> {
         if !self.is_replicated(partition) {
             return None;
         }
@@ -197,9 +202,9 @@ impl Directory {
         let text = format!(
             "{}: no high watermark for {partition}, so offsets {start} to {} are not known to be committed \
              and are skipped. Read from a broker with -b, or read the files with {}",
-            self.path().join(HIGH_WATERMARK_FILE).display(),
+            self.reader_of(partition).path().join(HIGH_WATERMARK_FILE).display(),
             end + -1,
-            suggest!("dump-segment {}", self.path().join(partition.to_string()).display()).without_target()
+            suggest!("dump-segment {}", self.path_of(partition).display()).without_target()
         );
         Some(Finding::new(severity, text))
     }
@@ -225,7 +230,12 @@ impl Directory {
     pub(crate) fn coordinator_partitions(&self, topic: &str) -> anyhow::Result<Vec<TopicPartition>> {
         let name = TopicName::new(topic)?;
         let Some(numbers) = self.partitions_of(topic) else {
-            return if self.meta.is_some() { self.metadata().map(|_| Vec::new()) } else { Ok(Vec::new()) };
+            if self.uses_zookeeper() {
+                self.report_partitions_unknown(topic, &[]);
+            } else if self.meta.is_some() && self.copy.is_none() {
+                self.metadata()?;
+            }
+            return Ok(Vec::new());
         };
         self.report_partitions_elsewhere(topic);
         let all = numbers.into_iter().map(|number| TopicPartition::new(name.clone(), number));
@@ -255,7 +265,7 @@ impl Directory {
         if let Some(finding) = tiered.and_then(|it| it.lost_manifest) {
             return finding;
         }
-        let not_here = format!("{partition} is not in {}", self.path().display());
+        let not_here = format!("{partition} is not in {}", self.named_path().display());
         match self.absence_reason(partition) {
             AbsenceReason::OtherBrokers => Finding::new(
                 Severity::Warning,
@@ -264,13 +274,14 @@ impl Directory {
             AbsenceReason::OtherDirectory => Finding::new(
                 Severity::Failure,
                 format!(
-                    "{not_here}, but in another log directory of this node: specify that one with -d, or connect to the \
-                     node with -b"
+                    "{not_here}, but in another log directory of this node: name all of them, as in -d FIRST,SECOND, or \
+                     connect to the node with -b"
                 ),
             ),
             AbsenceReason::Lost => {
-                let lost = Offset::ZERO..self.reader.recovery_point(partition).unwrap_or_default();
-                let partition_dir = self.path().join(partition.to_string());
+                let lost =
+                    Offset::ZERO..self.reader_of(partition).recovery_point(partition).unwrap_or_default();
+                let partition_dir = self.path_of(partition);
                 Finding::of(&Damage::new(
                     DamageKind::Missing,
                     &partition_dir,
@@ -282,11 +293,11 @@ impl Directory {
         }
     }
 
-    fn has_partition_dir(&self, partition: &TopicPartition) -> bool {
-        self.tiered_topic(&partition.topic).is_some() || self.location.join(partition.to_string()).exists()
+    pub(crate) fn has_partition_dir(&self, partition: &TopicPartition) -> bool {
+        self.tiered_topic(&partition.topic).is_some() || self.location.at(&self.path_of(partition)).exists()
     }
 
-    fn absence_reason(&self, partition: &TopicPartition) -> AbsenceReason {
+    pub(crate) fn absence_reason(&self, partition: &TopicPartition) -> AbsenceReason {
         if self.tiered_topic(&partition.topic).is_some() {
             return AbsenceReason::Lost;
         }
@@ -294,12 +305,11 @@ impl Directory {
             return AbsenceReason::NotCreated;
         };
         let assigned = registered.directory_of(node.0);
-        let had_records = self.reader.recovery_point(partition).is_some_and(|point| point > Offset::ZERO);
+        let had_records =
+            self.reader_of(partition).recovery_point(partition).is_some_and(|point| point > Offset::ZERO);
         if !registered.replicas.contains(&node.0) {
             AbsenceReason::OtherBrokers
-        } else if !assigned.is_reserved()
-            && self.meta.as_ref().and_then(|meta| meta.directory_id) != Some(assigned)
-        {
+        } else if !assigned.is_reserved() && !self.directory_ids.contains(&assigned) {
             AbsenceReason::OtherDirectory
         } else if had_records && !self.reader.is_in_use().unwrap_or(true) {
             AbsenceReason::Lost
@@ -309,20 +319,26 @@ impl Directory {
     }
 
     pub(super) fn missing_metadata_message(&self) -> String {
-        let path = self.path().display();
+        let path = self.named_path().display();
         if self.is_metadata_damaged {
             return format!("the metadata log in {path} cannot be read");
         }
+        if self.uses_zookeeper() {
+            return format!(
+                "{path} is from a broker in ZooKeeper mode, and its cluster's metadata was in ZooKeeper"
+            );
+        }
         format!(
-            "{path} has no metadata log, which is in a node's first log directory: specify that one with -d, or connect \
-             to the node with -b"
+            "{path} has no metadata log, which is in a node's first log directory: name all of them, as in -d FIRST,SECOND, or \
+             connect to the node with -b"
         )
     }
 
     /// Without the metadata log, a topic's partition count is unknown.
     pub(super) fn report_partitions_unknown(&self, topic: &str, here: &[i32]) {
-        if self.meta.is_none() || (here.is_empty() && TopicName::new(topic).is_ok_and(|it| it.is_internal()))
-        {
+        let may_be_unused = here.is_empty() && TopicName::new(topic).is_ok_and(|it| it.is_internal());
+        // A copy says this once for all topics.
+        if self.meta.is_none() || self.copy.is_some() || (may_be_unused && !self.uses_zookeeper()) {
             return;
         }
         let subject = match here {
@@ -340,10 +356,14 @@ impl Directory {
             .filter(|partition_dir| partition_dir.partition.topic.as_str() == topic);
         let absent =
             (0..).zip(here).find(|(number, partition_dir)| partition_dir.partition.partition != *number);
-        if let Some((number, _)) = absent.filter(|_| self.image.is_none() && self.meta.is_some()) {
-            let text =
-                format!("{topic}-{number} is not in {}: the result is incomplete", self.path().display());
-            self.report(Finding::new(Severity::Failure, text));
+        if let Some((number, _)) = absent.filter(|_| self.image.is_none()) {
+            let text = format!(
+                "{topic}-{number} is not in {}: the result is incomplete",
+                self.named_path().display()
+            );
+            // Without `meta.properties`, the user has probably chosen these folders.
+            let is_failure = self.meta.is_some() && self.copy.is_none();
+            self.report(Finding::new(if is_failure { Severity::Failure } else { Severity::Warning }, text));
         }
     }
 
@@ -352,7 +372,11 @@ impl Directory {
     pub(super) fn report_unlisted_topics(&self) -> anyhow::Result<()> {
         let Some(image) = &self.image else {
             let is_empty = self.current_partition_dirs().next().is_none();
-            let severity = if is_empty && self.has_served()? { Severity::Failure } else { Severity::Warning };
+            let severity = if is_empty && !self.uses_zookeeper() && self.has_served()? {
+                Severity::Failure
+            } else {
+                Severity::Warning
+            };
             if self.meta.is_some() {
                 self.report(
                     Finding::new(severity, self.missing_metadata_message())

@@ -2,7 +2,7 @@
 //! running broker.
 //!
 //! Cluster metadata comes from the metadata log, and offsets and sizes from the partitions' files. Only a broker's
-//! first log directory has the metadata log; for the others, the names of the partition directories are used. In a
+//! first log directory has the metadata log; without it, the names of the partition directories are used. In a
 //! quorum of several nodes, the last records of the metadata log may be uncommitted.
 //!
 //! Damage and absent partitions are added to the [`Findings`] as they are found.
@@ -10,8 +10,10 @@
 mod both_tiers;
 mod checks;
 mod chosen;
+mod copying;
 mod joined;
 mod lag;
+mod log_dirs;
 mod metadata;
 mod prefix;
 mod records;
@@ -21,11 +23,16 @@ mod stream;
 mod tier;
 
 use std::collections::BTreeMap;
+use std::error::Error;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
 use anyhow::Context;
+pub(crate) use checks::AbsenceReason;
 pub use checks::{check_log_directory, has_segments, reject_partition_directory, require_log_directory};
+pub(crate) use copying::CopiedTopic;
+pub use copying::CopyOptions;
 use klamm_bucket::Location;
 use klamm_client::admin::{
     EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,
@@ -38,7 +45,7 @@ use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
 use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir, StorageError};
 use klamm_types::{
     BrokerId, LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TRANSACTION_STATE_TOPIC, TopicName,
-    TopicPartition,
+    TopicPartition, Uuid,
 };
 pub use lag::unread;
 pub use metadata::read_image;
@@ -49,13 +56,20 @@ pub use salvage::{BadPaths, is_log_path};
 pub use stream::copy_of_stream;
 pub use tier::first_difference;
 
-use crate::findings::{Finding, Findings, Severity};
+use crate::findings::{Finding, Findings, Severity, in_one_line};
 use crate::topics::{PartitionView, TopicView};
 
 #[derive(Debug)]
 pub struct Directory {
+    /// It may list several log directories of a node.
+    named: Location,
+    /// The one with the metadata log, or else the first.
     location: Location,
     reader: DirectoryReader,
+    further: Vec<DirectoryReader>,
+    directory_ids: Vec<Uuid>,
+    /// Set for a backup or a restore, which do without the files that are damaged.
+    copy: Option<CopyOptions>,
     findings: Findings,
     meta: Option<MetaProperties>,
     partition_dirs: Vec<PartitionDir>,
@@ -90,19 +104,28 @@ impl Directory {
 
     /// Like [`Self::open`], with the files as they are now.
     pub fn reopen(&self) -> anyhow::Result<Self> {
-        Self::open(&self.location, &self.findings)
+        match self.copy {
+            Some(options) => Self::open_for_copy(&self.named, &self.findings, options),
+            None => Self::open(&self.named, &self.findings),
+        }
     }
 
     /// Leaves out a tier in the same prefix.
     pub fn without_tier(&self) -> anyhow::Result<Self> {
-        Ok(Self::load_files(&self.location, &self.findings)?.0)
+        Ok(Self::load_files(&self.named, &self.findings, None)?.0)
     }
 
     /// A directory of which nothing is known yet.
     fn blank(location: &Location, findings: &Findings) -> anyhow::Result<Self> {
+        let mut further = log_dirs::readers_of(location)?;
+        let reader = further.remove(0);
         Ok(Self {
-            reader: DirectoryReader::open(location.disk(), location.path())?,
-            location: location.clone(),
+            named: location.clone(),
+            location: location.at(reader.path()),
+            reader,
+            further,
+            directory_ids: Vec::new(),
+            copy: None,
             findings: findings.clone(),
             meta: None,
             partition_dirs: Vec::new(),
@@ -118,7 +141,7 @@ impl Directory {
 
     /// Also returns the damage to the metadata log.
     fn load(location: &Location, findings: &Findings) -> anyhow::Result<(Self, Option<Damage>)> {
-        let (mut directory, damage) = Self::load_files(location, findings)?;
+        let (mut directory, damage) = Self::load_files(location, findings, None)?;
         if let Some(tier) = prefix::PrefixTier::open(location)? {
             directory.image = Some(tier.add_to(&directory.image.take().unwrap_or_default())?);
             directory.prefix_tier = Some(tier);
@@ -126,13 +149,24 @@ impl Directory {
         Ok((directory, damage))
     }
 
-    fn load_files(location: &Location, findings: &Findings) -> anyhow::Result<(Self, Option<Damage>)> {
+    fn load_files(
+        location: &Location,
+        findings: &Findings,
+        copy: Option<CopyOptions>,
+    ) -> anyhow::Result<(Self, Option<Damage>)> {
         let disk = location.disk();
         check_log_directory(location)?;
         let mut directory = Self::blank(location, findings)?;
-        directory.meta = directory.reader.meta_properties()?;
-        directory.partition_dirs = directory.reader.dirs()?;
-        directory.high_watermarks = directory.reader.checkpoint(HIGH_WATERMARK_FILE)?;
+        directory.copy = copy;
+        directory.load_own_files()?;
+        if copy.is_some() {
+            directory
+                .further
+                .iter_mut()
+                .chain([&mut directory.reader])
+                .for_each(DirectoryReader::ignore_malformed_checkpoints);
+        }
+        directory.partition_dirs = directory.list_partition_dirs()?;
         let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
         let Some(log) = directory.reader.log(&metadata_log)? else { return Ok((directory, None)) };
         let damage = match read_image(&*disk, &log) {
@@ -153,6 +187,17 @@ impl Directory {
             // The partitions can still be found by their directories.
             Err(error) => match error.downcast_ref() {
                 Some(StorageError::Damaged(damage)) => Some((**damage).clone()),
+                _ if copy.is_some()
+                    && !error.chain().any(<dyn Error>::is::<io::Error>)
+                    && !directory.is_in_use()? =>
+                {
+                    Some(Damage::new(
+                        DamageKind::Corrupt,
+                        log.dir(),
+                        Offset::ZERO..Offset::ZERO,
+                        in_one_line(&error),
+                    ))
+                }
                 _ => return Err(error),
             },
         };
@@ -160,7 +205,10 @@ impl Directory {
         Ok((directory, damage))
     }
 
-    pub fn report(&self, finding: Finding) {
+    pub fn report(&self, mut finding: Finding) {
+        if self.copy.is_some_and(|copy| copy.is_partial) {
+            finding.severity = finding.severity.min(Severity::Damage);
+        }
         self.findings.add(finding);
     }
 
@@ -182,6 +230,20 @@ impl Directory {
         self.meta.as_ref()?.node_id.map(BrokerId)
     }
 
+    pub(crate) fn cluster_id(&self) -> Option<String> {
+        self.meta.as_ref()?.cluster_id.clone()
+    }
+
+    pub(crate) fn is_in_use(&self) -> Result<bool, StorageError> {
+        self.reader.is_in_use()
+    }
+
+    pub(crate) fn uses_zookeeper(&self) -> bool {
+        self.image.is_none()
+            && !self.is_metadata_damaged
+            && self.meta.as_ref().is_some_and(MetaProperties::is_from_zookeeper)
+    }
+
     /// `None` if the directory has no metadata log.
     pub fn image(&self) -> Option<&Image> {
         self.image.as_ref()
@@ -200,7 +262,7 @@ impl Directory {
             found.findings().for_each(|finding| self.report(finding.clone()));
             return Ok(found.log);
         }
-        let Some(log) = self.reader.log(partition)? else { return Ok(None) };
+        let Some(log) = self.reader_of(partition).log(partition)? else { return Ok(None) };
         let topic = partition.topic.as_str();
         // A snapshot stands for the first records of the metadata log.
         let is_tiered = topic == METADATA_TOPIC
@@ -268,7 +330,7 @@ impl Directory {
         if !self.is_replicated(partition) {
             return Ok(log.log_end_offset()?);
         }
-        let high_watermark = self.reader.checkpoint_entry(HIGH_WATERMARK_FILE, partition)?;
+        let high_watermark = self.reader_of(partition).checkpoint_entry(HIGH_WATERMARK_FILE, partition)?;
         Ok(high_watermark.unwrap_or_default().min(log.log_end_offset()?).max(log.log_start_offset()?))
     }
 
@@ -286,11 +348,13 @@ impl Directory {
         Ok(self.log(partition)?.map_or(Ok(end), |log| log.last_stable_offset(end))?)
     }
 
-    fn is_replicated(&self, partition: &TopicPartition) -> bool {
-        self.registration(partition).is_some_and(|registered| registered.replicas.len() > 1)
+    /// Whether it is read only up to its high watermark.
+    pub(crate) fn is_replicated(&self, partition: &TopicPartition) -> bool {
+        !self.copy.is_some_and(|copy| copy.reads_to_log_end)
+            && self.registration(partition).is_some_and(|registered| registered.replicas.len() > 1)
     }
 
-    fn registration(&self, partition: &TopicPartition) -> Option<&PartitionRegistration> {
+    pub(crate) fn registration(&self, partition: &TopicPartition) -> Option<&PartitionRegistration> {
         self.image.as_ref()?.partition(partition.topic.as_str(), partition.partition)
     }
 
@@ -476,11 +540,15 @@ impl Directory {
         })
     }
 
-    /// Describes the directory as DescribeLogDirs would.
-    pub fn log_dir(&self) -> anyhow::Result<LogDir> {
-        let space = self.reader.space()?;
+    /// Describes the directories as DescribeLogDirs would.
+    pub fn log_dirs(&self) -> anyhow::Result<Vec<LogDir>> {
+        self.readers().map(|reader| self.log_dir(reader)).collect()
+    }
+
+    fn log_dir(&self, reader: &DirectoryReader) -> anyhow::Result<LogDir> {
+        let space = reader.space()?;
         let mut replicas = Vec::new();
-        for partition_dir in &self.partition_dirs {
+        for partition_dir in &reader.dirs()? {
             let is_future = partition_dir.kind == DirKind::Future;
             let is_metadata = partition_dir.partition.topic.as_str() == METADATA_TOPIC;
             if is_metadata || !(is_future || partition_dir.kind == DirKind::Current) {
@@ -497,7 +565,7 @@ impl Directory {
         }
         Ok(LogDir {
             broker: self.node(),
-            path: absolute(self.reader.path()).display().to_string(),
+            path: absolute(reader.path()).display().to_string(),
             error: None,
             total_bytes: i64::try_from(space.total_bytes).ok(),
             usable_bytes: i64::try_from(space.usable_bytes).ok(),

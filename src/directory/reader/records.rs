@@ -298,7 +298,7 @@ impl PartitionReader {
         if damage.kind == DamageKind::Corrupt && !self.skips_corrupt {
             let TopicPartition { topic, partition } = &self.assignment.partition;
             let offset = self.position;
-            let dir = self.directory.path().display();
+            let dir = self.directory.named_path().display();
             // Named files need not be in a log directory.
             let (intact, next) = if self.directory.salvage.is_some() {
                 ("'--skip-damaged'".to_owned(), format!("'-p {partition} -o {offset}'"))
@@ -460,10 +460,7 @@ impl PartitionReader {
     /// A reader for another partition of this topic, whose directory may not exist yet.
     fn waiting_for(&self, number: i32) -> Self {
         let partition = TopicPartition::new(self.assignment.partition.topic.clone(), number);
-        let log = LogReader::in_dir(
-            self.directory.location.disk(),
-            &self.directory.path().join(partition.to_string()),
-        );
+        let log = LogReader::in_dir(self.directory.location.disk(), &self.directory.path_of(&partition));
         let assignment = Assignment { partition, ..self.assignment.clone() };
         Self {
             stage: Stage::Deleted,

@@ -101,7 +101,7 @@ impl Directory {
         findings: &Findings,
     ) -> anyhow::Result<Self> {
         let mut directory = Self::blank(dir, findings)?;
-        let partition_dirs = directory.reader.dirs()?;
+        let partition_dirs = directory.list_partition_dirs()?;
         if partition_dirs.is_empty() {
             check_log_directory(dir)?;
         }
@@ -128,6 +128,12 @@ impl Directory {
             let known = whole.as_ref().and_then(|whole| whole.image.as_ref()?.topic(topic.as_str()));
             let numbers: Vec<i32> = known.iter().flat_map(|known| known.partitions.keys().copied()).collect();
             anyhow::ensure!(!here.is_empty() || !numbers.is_empty(), no_such_topic(topic.as_str()));
+            if let Some(whole) = whole.as_ref().filter(|it| it.image.is_none() && !it.is_metadata_damaged) {
+                whole.report_partitions_unknown(
+                    topic.as_str(),
+                    &Vec::from_iter(here.iter().map(|it| it.partition.partition)),
+                );
+            }
             let partitions = numbers.into_iter().map(|number| TopicPartition::new(topic.clone(), number));
             for partition in partitions.filter(&is_requested) {
                 if here.binary_search_by(|partition_dir| partition_dir.partition.cmp(&partition)).is_err() {

@@ -79,7 +79,7 @@ impl Directory {
         }
         if matches!(self.named_tier(), Ok(None)) {
             // The start of a tiered log is always listed, and that of another only if no segment begins there.
-            let listed = self.reader.checkpoint_entry(LOG_START_OFFSET_FILE, partition)?;
+            let listed = self.reader_of(partition).checkpoint_entry(LOG_START_OFFSET_FILE, partition)?;
             return Ok(listed
                 .zip(log.segments()?.first())
                 .is_some_and(|(listed, first)| listed < first.base));
@@ -132,7 +132,7 @@ impl Directory {
     }
 
     /// For a read that needs `offsets`, which are in a tier that it cannot reach; `None` if there are none.
-    pub(super) fn unreachable(&self, offsets: &Range<Offset>) -> Option<Finding> {
+    pub(crate) fn unreachable(&self, offsets: &Range<Offset>) -> Option<Finding> {
         let end = offsets.end;
         let text = match self.named_tier.failure.get() {
             Some(why) => format!(

@@ -1,0 +1,194 @@
+//! Describes a log directory at the start of a backup's round.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use klamm_copier::directory_source::StoredLog;
+use klamm_copier::{
+    Bounds, Description, GroupOffset, PartitionError, Selection, SkippedItem, SkippedKind, Topic,
+    absent_topic, positions,
+};
+use klamm_protocol::mirror::MirrorState;
+use klamm_storage::DamageKind;
+use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{OFFSETS_TOPIC, Offset, Order as _, TargetFlags, TopicName, TopicPartition, Uuid};
+
+use super::reading::SourceLog;
+use crate::description::{self, access_of, groups_of};
+use crate::findings::{Finding, Severity};
+use crate::groups::StoredGroups;
+use crate::reader::Directory;
+
+pub(super) struct Round {
+    pub(super) directory: Arc<Directory>,
+    /// `None` for a partition that has no folder yet.
+    pub(super) logs: BTreeMap<TopicPartition, Result<Option<SourceLog>, PartitionError>>,
+    pub(super) groups: Vec<String>,
+}
+
+impl Round {
+    pub(super) fn new(directory: Arc<Directory>) -> Self {
+        Self { directory, logs: BTreeMap::new(), groups: Vec::new() }
+    }
+
+    pub(super) fn describe(
+        &mut self,
+        stored: &StoredGroups,
+        selection: &Selection,
+        copies_positions: bool,
+    ) -> anyhow::Result<Description> {
+        let directory = &*stored.directory;
+        let (acls, quotas) = directory.intact_image().map(access_of).unzip();
+        let mut description =
+            Description { cluster_id: directory.cluster_id(), acls, quotas, ..Description::default() };
+        for (name, found) in directory.copied_topics()? {
+            if !selection.includes(&name) || (name.as_str() == POSITIONS_TOPIC && !copies_positions) {
+                continue;
+            }
+            let mut topic =
+                description::topic(directory, &name, found.id, usize::try_from(found.partitions)?);
+            topic.partitions = topic.topic_partitions().map(|(it, _)| self.open_log(&it)).collect();
+            description.skipped.extend(topic.topic_partitions().flat_map(|(it, _)| self.left_out_of(&it)));
+            description.skipped.extend(add_mirrored_ends(directory, &mut topic));
+            if found.is_unlisted {
+                let why = "the metadata log lacks that topic, so it may have been deleted";
+                description.skipped.push(SkippedItem::warning(SkippedKind::TopicSettings, &name, why));
+            }
+            description.topics.push(topic);
+        }
+        for mut group in groups_of(stored) {
+            group.offsets.retain(|it| description.topic(it.topic.as_str()).is_some());
+            group.offsets.order_by_key(GroupOffset::topic_partition);
+            if !group.offsets.is_empty() || !group.settings.is_empty() {
+                self.groups.push(group.name.clone());
+                description.groups.push(group);
+            }
+        }
+        description.skipped.extend(unmatched(selection, &description));
+        description.skipped.extend(left_out_of_metadata(stored));
+        Ok(description)
+    }
+
+    /// Looks at the partition's files again. Without bounds, the copier tries again in the next round.
+    pub(super) fn open_log(&mut self, partition: &TopicPartition) -> Option<Bounds> {
+        let log = SourceLog::open(&self.directory, partition);
+        let bounds = match &log {
+            Ok(Some(log)) => Some(log.bounds),
+            Err(PartitionError::Transient(_)) => None,
+            // Reading the partition reports the error.
+            Ok(None) | Err(PartitionError::Permanent(_)) => Some(Bounds::default()),
+        };
+        self.logs.insert(partition.clone(), log);
+        bounds
+    }
+
+    fn left_out_of(&self, partition: &TopicPartition) -> Vec<SkippedItem> {
+        let Some(Ok(Some(log))) = self.logs.get(partition) else { return Vec::new() };
+        let mut reasons = Vec::new();
+        if let Some(beyond) = self.directory.uncommitted(partition, &log.reader) {
+            reasons.push(format!(
+                "offsets {} to {} are beyond the checkpointed high watermark; if the cluster is lost, 'klamm restore' with \
+                 '--to-log-end' takes them from this directory",
+                beyond.start,
+                beyond.end + -1
+            ));
+        }
+        if self.directory.is_out_of_sync(partition) {
+            reasons.push("this node is not among its in-sync replicas, and may be behind".to_owned());
+        }
+        reasons.iter().map(|why| SkippedItem::warning(SkippedKind::Records, partition, why)).collect()
+    }
+
+    /// Warns of lost records, also of those that the backup has. Those that it lacks become gaps, if their offsets are known.
+    pub(super) fn report_damage(&self) {
+        for log in self.logs.values().flatten().flatten() {
+            for damage in log.reader.damage_from(Offset::ZERO).unwrap_or_default() {
+                if damage.kind == DamageKind::Missing {
+                    let is_gap = !damage.offsets.is_empty() && damage.offsets.end.0 <= log.bounds.end;
+                    let mut finding = Finding::of(&damage);
+                    finding.severity = if is_gap { Severity::Warning } else { Severity::Damage };
+                    self.directory.report(finding);
+                }
+            }
+        }
+    }
+
+    /// Whether a shipper has positions for a selected topic. The copy of the positions reports any error.
+    pub(super) fn is_shipped_to(&self, selection: &Selection) -> bool {
+        let directory = &*self.directory;
+        let has_positions = || {
+            let name = TopicName::new(POSITIONS_TOPIC)?;
+            let Some(reader) = directory.log(&TopicPartition::new(name.clone(), 0))? else {
+                return Ok(false);
+            };
+            let offsets = reader.log_start_offset()?..reader.log_end_offset()?;
+            let logs = vec![StoredLog::whole(Uuid::ZERO, reader, offsets)];
+            let history = positions::stored(&description::described(directory, &name, None, logs), None)?;
+            let mut selected = directory.copied_topics()?.into_keys().filter(|it| selection.includes(it));
+            anyhow::Ok(selected.any(|it| history.versions(it.as_str()).next().is_some()))
+        };
+        has_positions().unwrap_or(true)
+    }
+}
+
+/// Returns an item if a restore is still writing the topic.
+fn add_mirrored_ends(directory: &Directory, topic: &mut Topic) -> Option<SkippedItem> {
+    let listed = directory.image()?.topic(topic.name.as_str())?;
+    let state = listed.mirror_state();
+    for (number, partition) in listed.partitions.iter() {
+        let Some(mirror) = &partition.mirror else { continue };
+        let promoted_at = mirror.promotions.last().map_or(0, |promotion| promotion.offset);
+        topic.mirrored_ends.insert(*number, if state.is_read_only() { i64::MAX } else { promoted_at });
+    }
+    let why = "its restore into the source has not finished";
+    (state == MirrorState::Restore).then(|| SkippedItem::warning(SkippedKind::Records, &topic.name, why))
+}
+
+/// The names and patterns that select nothing.
+fn unmatched(selection: &Selection, description: &Description) -> Vec<SkippedItem> {
+    let mut items = Vec::new();
+    for name in selection.named().filter(|name| description.topic(name.as_str()).is_none()) {
+        let why = absent_topic(name.as_str(), &TargetFlags::of_process());
+        items.push(SkippedItem::failure(SkippedKind::Topic, name, why));
+    }
+    for pattern in selection.unmatched(&Vec::from_iter(description.topics.iter().map(|it| &it.name))) {
+        items.push(SkippedItem::failure(SkippedKind::Topic, pattern, "no topic of the source matches it"));
+    }
+    items
+}
+
+fn left_out_of_metadata(stored: &StoredGroups) -> Vec<SkippedItem> {
+    let directory = &*stored.directory;
+    let Some(image) = directory.intact_image() else {
+        let lost = format!("they {}", directory.where_metadata_was());
+        let elsewhere = "other brokers and log directories may have more, and more partitions";
+        let kinds = [SkippedKind::GroupSettings, SkippedKind::Acl, SkippedKind::Quota];
+        let mut items = Vec::from(kinds.map(|kind| SkippedItem::warning(kind, "", &lost)));
+        items.extend([
+            SkippedItem::warning(
+                SkippedKind::Setting,
+                "",
+                format!("{lost}. The copies delete and compact nothing"),
+            ),
+            SkippedItem::warning(SkippedKind::HiddenTopics, "", elsewhere),
+            SkippedItem::warning(
+                SkippedKind::Group,
+                "",
+                format!("{OFFSETS_TOPIC} may have partitions elsewhere"),
+            ),
+        ]);
+        return items;
+    };
+    let users: BTreeSet<&str> = image.scram_credentials().map(|it| it.name.as_str()).collect();
+    let why = "a backup has no SCRAM credentials; 'klamm users add' creates them in the target";
+    let mut items: Vec<_> =
+        users.iter().map(|user| SkippedItem::warning(SkippedKind::User, user, why)).collect();
+    if !stored.is_complete {
+        items.push(SkippedItem::warning(
+            SkippedKind::Group,
+            "",
+            format!("a part of {OFFSETS_TOPIC} is damaged or elsewhere"),
+        ));
+    }
+    items
+}
