@@ -8,6 +8,7 @@ mod against;
 mod compacted;
 mod comparison;
 pub(crate) mod metadata;
+mod next_step;
 mod pass;
 pub(crate) mod paths;
 mod prefix;
@@ -27,7 +28,7 @@ use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::selector::TopicSelector;
-use klamm_storage::{Disk, RealDisk};
+use klamm_storage::{Disk, RealDisk, rescue};
 
 pub use crate::verify::pass::{Checked, Pass};
 
@@ -183,7 +184,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         pass.add(path);
     }
     let checked = pass.run(output);
-    report::conclude(&checked, &pass, shown, output)
+    let exit = report::conclude(&checked, &pass, shown, output)?;
+    next_step::messages(&checked, &pass).iter().for_each(|message| output.info(message));
+    Ok(exit)
 }
 
 /// Repairs a log directory or partition directory on `disk`, and checks it again. The `directory` fuzz target calls
@@ -207,13 +210,10 @@ fn bootstrap_of_environment() -> Option<String> {
 
 /// Compares the topics of `-b` or `-d` with those of `other`.
 fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Result<Exit> {
-    if args.dir.len() > 1 {
-        return Err(usage("'--against' compares one directory: give '-d' once"));
-    }
     let to_cluster = |servers: &str, properties| Connection::to_cluster(servers, args.timeout, properties);
     let one = Connection {
         bootstrap: args.bootstrap.clone(),
-        dir: args.dir.first().cloned(),
+        dir: (!args.dir.is_empty()).then(|| rescue::joined(&args.dir)),
         ..to_cluster("", &args.properties)
     };
     let properties = ClientProperties::of_second_cluster("--against-config", args.against_config.as_deref())?;

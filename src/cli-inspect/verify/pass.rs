@@ -193,7 +193,7 @@ pub struct Pass {
     /// The metadata of each directory's node.
     known: BTreeMap<PathBuf, Arc<KnownMetadata>>,
     /// The directory with that metadata.
-    metadata_dirs: BTreeMap<PathBuf, PathBuf>,
+    pub(super) metadata_dirs: BTreeMap<PathBuf, PathBuf>,
     /// Findings from comparing a node's directories with each other, and from replaying its metadata log.
     together: BTreeMap<PathBuf, Vec<Finding>>,
     pub(super) is_for_repair: bool,

@@ -8,6 +8,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
 use klamm_cli_base::selector::{self, TopicSelector};
+use klamm_directory::paths::split;
 use klamm_log_reader::verify::is_log_directory;
 use klamm_storage::{DirKind, PartitionDir};
 use klamm_types::Order as _;
@@ -29,6 +30,8 @@ pub(crate) fn resolve(
         [] => Vec::from_iter(directory_of_environment()),
         _ => flagged.to_vec(),
     };
+    let directories = Vec::from_iter(directories.iter().flat_map(|list| split(list)));
+    let names = &Vec::from_iter(names.iter().flat_map(|list| split(list)));
     // A variable is not read for nothing.
     let is_used = |_: &&PathBuf| {
         names.is_empty()

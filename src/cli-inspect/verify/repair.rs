@@ -92,6 +92,7 @@ pub(super) fn run(
     for locked in &targets {
         index_times(disk, locked, &mut found, shown, output)?;
     }
+    let next_steps = super::next_step::messages(&found, &pass);
     // The repaired log no longer shows these, so this is their only report.
     for (target, finding) in undecided {
         output.error(format_args!("{}: {}", finding.file.display(), finding.what));
@@ -101,7 +102,9 @@ pub(super) fn run(
         }
     }
     pass.failed.extend(tiers.failed.into_values());
-    report::conclude(&found, &pass, shown, output)
+    let exit = report::conclude(&found, &pass, shown, output)?;
+    next_steps.iter().for_each(|message| output.info(message));
+    Ok(exit)
 }
 
 /// Brings the time range indexes up to date, and removes the notes about them.

@@ -143,7 +143,7 @@ pub(super) fn done(done: &[RepairAction], shown: ReportOptions, output: &mut Out
 }
 
 /// The path relative to the working directory, if it is inside it.
-fn near(path: &Path) -> PathBuf {
+pub(super) fn near(path: &Path) -> PathBuf {
     let here = std::env::current_dir().ok();
     let below = here.and_then(|here| Some(path.strip_prefix(here).ok()?.to_owned()));
     below.unwrap_or_else(|| path.to_owned())

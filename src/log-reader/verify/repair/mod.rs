@@ -61,7 +61,7 @@ impl RepairAction {
 #[derive(Debug, Default)]
 pub struct PartitionRepair {
     pub done: Vec<RepairAction>,
-    /// The transactions that were aborted although they may have been committed.
+    /// Intact records that the repair has given up, such as transactions that may have been committed.
     pub undecided: Vec<Finding>,
 }
 
@@ -83,7 +83,7 @@ pub fn repair_partition(
         return Ok(PartitionRepair::default());
     }
     let repaired = repair_files(&PartitionFiles::new(Arc::clone(disk), &log.dir), log, findings);
-    let PartitionRepair { mut done, undecided } = repaired.map_err(StorageError::io("repair", dir))?;
+    let PartitionRepair { mut done, mut undecided } = repaired.map_err(StorageError::io("repair", dir))?;
     tier.map(|tier| tier::restore_state(&**disk, log, tier)).transpose()?;
     let listed = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
         offsets(info?).as_ref()?.get(&partition).copied()
@@ -123,6 +123,13 @@ pub fn repair_partition(
     );
     done.push(RepairAction::new(dir, what));
     if let Some(error) = recovered.error {
+        if recovered.segments_dropped > 0 {
+            let what = format!(
+                "recovery has moved the segments from offset {} on to .kept files, which 'klamm consume FILE' reads",
+                opened.log_end_offset()
+            );
+            undecided.push(Finding::damage(dir, what, Remedy::Nothing));
+        }
         done.push(RepairAction::new(
             dir,
             format!("{} bytes removed from the end: {error}", recovered.bytes_truncated),
