@@ -102,7 +102,7 @@ impl Report {
         if self.json {
             output.json(&json!({"severity": "difference", kind: name, "what": what}))?;
         } else {
-            output.line(format_args!(
+            output.sentence(format_args!(
                 "difference: {kind} {}: {what}",
                 String::from_utf8_lossy(&escape_text(name.as_bytes()))
             ))?;
@@ -121,7 +121,7 @@ impl Report {
         if self.json {
             output.json(&json!({"severity": "not compared", "what": what}))?;
         } else {
-            output.line(format_args!("not compared: {what}"))?;
+            output.sentence(format_args!("not compared: {what}"))?;
         }
         Ok(())
     }
@@ -141,7 +141,7 @@ impl Report {
         if self.json {
             output.json(&json!({"severity": "difference", "topic": topic.as_str(), "what": what}))?;
         } else {
-            output.line(format_args!("difference: topic {topic}: {what}"))?;
+            output.sentence(format_args!("difference: topic {topic}: {what}"))?;
         }
         Ok(())
     }
@@ -161,7 +161,7 @@ impl Report {
                 "what": why,
             }))?;
         } else {
-            output.line(format_args!("not compared: {partition}: {why}"))?;
+            output.sentence(format_args!("not compared: {partition}: {why}"))?;
         }
         Ok(())
     }
@@ -228,7 +228,7 @@ impl Report {
         if self.json {
             output.json(&finding.to_json(partition, "sides", |ids| json!(names(ids))))?;
         } else {
-            output.line(finding.describe(partition, |ids| names(ids).join(" and ")))?;
+            output.sentence(finding.describe(partition, |ids| names(ids).join(" and ")))?;
         }
         Ok(())
     }

@@ -77,7 +77,7 @@ impl Report {
             if self.json {
                 output.json(&finding.to_json(partition, "brokers", |ids| json!(ids)))?;
             } else {
-                output.line(finding.describe(partition, brokers))?;
+                output.sentence(finding.describe(partition, brokers))?;
             }
         }
         if (compared.lowest_start + 1..=compared.from).contains(&compared.to) {
@@ -125,7 +125,7 @@ impl Report {
         for ((broker, why), mut partitions) in self.not_compared {
             partitions.order();
             let named = abbreviated_to(NAMED_MAX, partitions.iter());
-            output.line(format_args!("not compared: broker {broker}: {why}: {named}"))?;
+            output.sentence(format_args!("not compared: broker {broker}: {why}: {named}"))?;
         }
         let unjudged: u64 = self.rows.values().map(|row| row.unjudged).sum();
         if unjudged > 0 {
