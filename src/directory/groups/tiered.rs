@@ -7,7 +7,7 @@ use klamm_types::{TopicName, TopicPartition};
 
 use super::StoredGroups;
 
-pub(super) fn add(StoredGroups { directory, groups }: &mut StoredGroups) {
+pub(super) fn add(StoredGroups { directory, groups, .. }: &mut StoredGroups) {
     let Some(run) = directory.run_beside_tier() else { return };
     let is_tiered = |topic: &TopicName| directory.tiered_topic(topic).is_some_and(|it| !it.is_former());
     for group in groups.values_mut() {

@@ -17,6 +17,7 @@ mod state;
 mod steps;
 mod times;
 mod world;
+mod wrecks;
 mod writers;
 
 use std::collections::BTreeMap;

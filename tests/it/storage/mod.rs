@@ -9,6 +9,7 @@ mod follower_duties;
 mod kafka_directories;
 mod log;
 pub mod moves;
+mod older_kafkas;
 mod power_cuts;
 mod released;
 mod retention;
