@@ -125,7 +125,10 @@ pub enum AppendError {
         last_sequence: Option<i32>,
     },
     /// The producer was fenced by a newer epoch.
-    #[error("epoch {epoch} of producer {producer_id} is fenced by {current}")]
+    #[error(
+        "epoch {epoch} of producer {producer_id} is fenced by {current}; if that persists after damage to \
+         __transaction_state, use a new transactional ID"
+    )]
     InvalidProducerEpoch {
         producer_id: ProducerId,
         /// The batch's epoch.

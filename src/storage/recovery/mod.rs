@@ -484,8 +484,9 @@ impl LogLoader<'_> {
         let kept = rename_to_kept(&*self.location.disk, &path).map_err(StorageError::io("rename", &path))?;
         let kept = kept.as_ref().unwrap_or(&path).display();
         tracing::error!(
-            "{}: {why}. It is renamed to {kept}, which 'klamm dump-segment' reads",
-            path.display()
+            "{}: {why}. It is renamed to {kept}, where 'klamm dump-segment' reads its records from offset {} on",
+            path.display(),
+            segment.base
         );
         Ok(())
     }

@@ -6,7 +6,7 @@ use std::io::IoSlice;
 use std::ops::Range;
 
 use klamm_record::{BATCH_HEADER_SIZE, BatchRef, claimed_offsets};
-use klamm_types::Offset;
+use klamm_types::{Offset, suggest};
 
 use super::Segment;
 use super::rebuild::IndexMarks;
@@ -282,7 +282,7 @@ impl Segment {
             if !rules.is_only_copy {
                 if expected < rules.saves_below && self.next_intact_batch(location, bad, expected)?.is_some()
                 {
-                    self.save_tail(location, bad)?;
+                    self.save_tail(location, bad, expected)?;
                 }
                 return Ok(Some(why));
             }
@@ -300,7 +300,7 @@ impl Segment {
             };
             let Some((position, offset)) = resume.filter(|_| is_tolerated) else {
                 if intact.is_some() || expected < rules.synced_to {
-                    self.save_tail(location, bad)?;
+                    self.save_tail(location, bad, expected)?;
                 }
                 return Ok(Some(why));
             };
@@ -344,10 +344,10 @@ impl Segment {
     }
 
     /// Saves the bytes that are about to be truncated in a `.kept` file, if the disk has space.
-    fn save_tail(&self, location: &LogLocation, position: u64) -> Result<(), StorageError> {
+    fn save_tail(&self, location: &LogLocation, position: u64, offset: Offset) -> Result<(), StorageError> {
         let path = location.file(self.base, Suffix::Log);
         let cut = format!(
-            "{}: the {} bytes from position {position} on are truncated",
+            "{}: the {} bytes from position {position} on are truncated, with the records from offset {offset} on",
             path.display(),
             self.size - position
         );
@@ -357,7 +357,8 @@ impl Segment {
         }
         let kept = save_range(&*location.disk, &**self.log_file(location)?, &path, position..self.size);
         let kept = kept.map_err(StorageError::io("copy the end of", &path))?;
-        tracing::error!("{cut}. They are saved in {}, which 'klamm dump-segment' reads", kept.display());
+        let read = suggest!("consume {} --skip-damaged", kept.display()).without_target();
+        tracing::error!("{cut}. They are saved in {}, which {read} reads", kept.display());
         Ok(())
     }
 
