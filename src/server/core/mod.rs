@@ -84,7 +84,7 @@ impl Absence {
 }
 
 impl Core {
-    /// Whether nothing expires and nothing is compacted: in a backup that is served, and in the source of `backup -d`.
+    /// Whether nothing expires and nothing is compacted: in a backup that is served, and for a command that only reads.
     pub(crate) fn holds_records(&self) -> bool {
         self.has_only_readers.load(Ordering::Relaxed) || self.directories.holds_records()
     }

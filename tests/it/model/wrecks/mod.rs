@@ -2,6 +2,7 @@
 //! wreck. Within three steps, a directory verifies and takes writes, and has every intact committed record at its offset, unless
 //! klamm has named that offset.
 
+mod cases;
 mod harms;
 mod original;
 mod rescue;

@@ -28,7 +28,7 @@ abort() {
 }"#;
 const FLAGS: &str = "--set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1 \
     --set group.initial.rebalance.delay.ms=0 --set log.cleaner.backoff.ms=20 --set log.retention.ms=-1 \
-    --set log.retention.check.interval.ms=50 --set log.initial.task.delay.ms=0";
+    --set log.retention.check.interval.ms=50 --set log.initial.task.delay.ms=0 --set log.index.size.max.bytes=1024";
 
 pub struct Original {
     pub records: Vec<Record>,

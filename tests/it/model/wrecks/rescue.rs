@@ -14,11 +14,12 @@ use super::original::{Original, Record, TOPICS, records_in};
 use crate::support::suggestions::suggested;
 
 const STEPS_MAX: usize = 3;
+const NEW_ID: &str = "use a new transactional ID";
 
 const READERS: [&str; 17] = [
     "consume orders paid -e -d w",
     "consume ^ --skip-damaged -d w",
-    "consume w/orders-0",
+    "consume w/[op]*-?",
     "tail orders -e -d w",
     "count ^ --since 45d -d w",
     "get state --table -d w",
@@ -83,14 +84,17 @@ fn follow_advice(shell: &mut Shell, wreck: &Wreck) -> Result<(String, String), V
     let mut dir = "w".to_owned();
     let mut said = String::new();
     let mut done = BTreeSet::new();
-    let mut advice = if wreck.writes_first { shell.run(&writes(&dir))?.stderr } else { String::new() };
+    let mut advice = if wreck.writes_first { shell.run(&writes(&dir, &said))?.stderr } else { String::new() };
     loop {
-        let output =
-            shell.run(&format!("klamm verify -q {dir} && {} && klamm verify -q {dir}", writes(&dir)))?;
+        let output = shell
+            .run(&format!("klamm verify -q {dir} && {} && klamm verify -q {dir}", writes(&dir, &said)))?;
         advice = format!("{advice}{}{}", output.stdout, output.stderr);
         said += &advice;
         if output.code == 0 {
             return Ok((dir, said));
+        }
+        if output.stderr.contains(NEW_ID) && done.len() < STEPS_MAX && done.insert(NEW_ID.to_owned()) {
+            continue;
         }
         let mut commands: Vec<String> = suggested(&advice).into_iter().map(str::to_owned).collect();
         commands.retain(|it| {
@@ -114,11 +118,11 @@ fn follow_advice(shell: &mut Shell, wreck: &Wreck) -> Result<(String, String), V
 }
 
 /// They need every partition and both coordinators, and apply retention.
-fn writes(dir: &str) -> String {
+fn writes(dir: &str, said: &str) -> String {
     let mut lines =
         Vec::from(TOPICS.map(|topic| format!("seq -f %g:new 9 | klamm produce {topic} -K : -d {dir}")));
-    lines[1] += " --transactional-id x";
-    lines.push(format!("klamm groups reset g orders --to latest --execute -d {dir} > /dev/null"));
+    lines[1] += if said.contains(NEW_ID) { " --transactional-id y" } else { " --transactional-id x" };
+    lines.push(format!("klamm groups reset new orders --to latest --execute -d {dir} > /dev/null"));
     lines.join(" && ")
 }
 

@@ -1,0 +1,174 @@
+//! Wrecks whose exit codes and messages matter, or that the seeded ones do not reach.
+
+use super::super::binary;
+use super::super::shell::{Output, Shell};
+use crate::support::Nodes;
+
+const THREE_SEGMENTS: &str =
+    "for age in 40 20 0; do seq 10 | klamm produce t --timestamp -${age}d -d d; done";
+const ONE_PARTITION_EACH: &str =
+    "--set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1";
+
+struct User(Shell);
+
+impl User {
+    fn after(line: &str) -> Self {
+        let mut user = Self(Shell::start(&binary()));
+        user.run(line, 0);
+        user
+    }
+
+    #[track_caller]
+    fn run(&mut self, line: &str, code: i32) -> Output {
+        let output = self.0.run(line).unwrap_or_else(|it| panic!("{line}: {}", it.details));
+        assert_eq!(output.code, code, "{line}: {output:?}");
+        output
+    }
+
+    #[track_caller]
+    fn hears(&mut self, line: &str, code: i32, phrases: &[&str]) {
+        let output = self.run(line, code);
+        assert!(phrases.iter().all(|it| output.stderr.contains(it)), "{line}: {output:?}");
+    }
+
+    #[track_caller]
+    fn sees(&mut self, line: &str, words: &str) {
+        assert_eq!(Vec::from_iter(self.run(line, 0).stdout.split_whitespace()).join(" "), words, "{line}");
+    }
+
+    fn serve(&mut self) {
+        self.0.start_broker("broker", "d", ONE_PARTITION_EACH).unwrap_or_else(|it| panic!("{}", it.details));
+        self.run(r#"at="-b $broker_address""#, 0);
+    }
+}
+
+#[test]
+fn a_backup_stops_at_a_corrupt_batch_and_continues_after_the_repair() {
+    let mut user = User::after("true");
+    user.serve();
+    user.run("for w in one two six ten; do echo $w | klamm produce t $at; done; kill -9 $broker; wait", 0);
+    user.run("sed -i s/ten/teX/ d/t-0/*.log; klamm backup torn -d d", 0);
+    user.sees("klamm consume t -e -d torn", "one two six");
+    user.hears("sed -i s/two/twX/ d/t-0/*.log; klamm backup safe -d d", 1, &["verify d --repair"]);
+    user.run("klamm verify d --repair && klamm backup safe -d d", 0);
+    user.sees("klamm consume t -e -d safe", "one six");
+}
+
+#[test]
+fn a_backup_records_a_lost_segment_as_a_gap() {
+    let mut user = User::after(THREE_SEGMENTS);
+    for base in [0, 10, 20] {
+        user.run(&format!("rm -rf w safe new; cp -a d w; rm w/t-0/{base:020}.log"), 0);
+        let offsets = format!("offsets {base} to {}", base + 9);
+        user.hears("klamm backup safe -d w", 3, &["has a gap", &offsets]);
+        user.hears(
+            "klamm restore safe -d new --execute && klamm verify safe && klamm verify new",
+            0,
+            &[&offsets],
+        );
+        user.sees("klamm count t -d new", "20");
+    }
+}
+
+#[test]
+fn a_backup_keeps_what_its_source_has_lost() {
+    let mut user = User::after(&format!("{THREE_SEGMENTS}; klamm backup safe -d d"));
+    user.hears("rm d/t-0/*000.log; klamm backup safe --keep 30d -d d", 0, &["offsets 0 to 9 are missing"]);
+    user.sees("klamm count t -d safe", "30");
+}
+
+#[test]
+fn a_following_backup_fails_when_its_source_is_replaced() {
+    let mut user = User::after("echo a | klamm produce t -d d");
+    user.run("klamm backup safe --follow -d d 2> log & await $! 'klamm count t -d safe | grep -x 1'", 0);
+    user.run("echo b | klamm produce t -d d; await $! 'klamm count t -d safe | grep -x 2'", 0);
+    user.run("mv d old; echo c | klamm produce t -d d; wait $!", 1);
+    user.run("grep 'removed, moved or replaced' log", 0);
+}
+
+#[test]
+fn unknown_settings_delete_nothing_unless_the_user_sets_them() {
+    let mut user = User::after(&format!("{THREE_SEGMENTS}; rm d/__cluster_metadata-0/*.log"));
+    user.hears("echo x | klamm produce t -d d", 1, &["klamm restore d -d d-restored"]);
+    user.hears("klamm restore d -d new --execute", 0, &["unlimited"]);
+    user.sees("echo x | klamm produce t -d new; klamm count t -d new", "31");
+    user.run("klamm restore d -d set --config retention.ms=86400000 --json | grep -F 86400000", 0);
+}
+
+#[test]
+fn a_repair_mends_more_places_than_a_report_lists() {
+    let mut user = User::after(r"seq 1100 | sed 's/.*/bad\ngood/' | klamm produce t -X batch.size=1 -d d");
+    user.hears(
+        "LC_ALL=C sed -i s/bad/bax/g d/t-0/*.log; klamm verify d",
+        3,
+        &["more findings are not listed"],
+    );
+    user.sees("klamm verify d --repair > /dev/null && klamm consume t -e -d d | uniq -c", "1100 good");
+}
+
+#[test]
+fn a_consumer_reads_segments_of_later_epochs_once() {
+    let segments = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean/segments-0");
+    let mut user = User::after(&format!("klamm topics create t -d d; cp {segments:?}/*.log d/t-0"));
+    user.run("klamm verify d --repair; echo x | klamm produce t -d d", 0);
+    user.serve();
+    user.sees(r"klamm consume t -e -f '%o\n' $at | head -n 500 | wc -l", "122");
+}
+
+#[test]
+fn a_broker_rebuilds_all_three_indexes() {
+    let mut user = User::after(
+        r#"{ echo '{"value":"aborted"}'; await $$ "grep -qs aborted d/t-0/*.log"; echo malformed; } |
+           klamm produce t --json --transactional-id x -d d; echo kept | klamm produce t -d d; rm d/t-0/*index"#,
+    );
+    user.serve();
+    user.sees("klamm consume t -e $at", "kept");
+}
+
+#[test]
+fn coordinators_skip_only_corrupt_commits() {
+    let mut user = User::after("true");
+    user.serve();
+    user.run("seq 9 | klamm produce t --transactional-id first $at; seq 9 | klamm produce u --transactional-id other $at", 0);
+    user.run(
+        "for g in first other; do klamm groups reset $g t --to 5 --execute $at; done; kill $broker; wait",
+        0,
+    );
+    user.run("LC_ALL=C sed -i s/first/firsX/g d/__{consumer_offsets,transaction_state}-0/*.log", 0);
+    user.serve();
+    user.sees("klamm groups list $at | grep -o 'firs.\\|other'", "other");
+    user.run("grep 'may repeat records, or lose their offset' broker.log", 0);
+    user.run("echo x | klamm produce t --transactional-id other $at", 1);
+    user.run("grep 'cannot load.*another in-sync replica.*--repair' broker.log", 0);
+}
+
+#[test]
+fn the_survivor_of_a_lost_majority_restores_all_its_records() {
+    let mut nodes = Nodes::start_with(&["--set", "replica.high.watermark.checkpoint.interval.ms=600000"]);
+    nodes.output_of(&["topics", "create", "all", "-r", "3", "--config", "min.insync.replicas=3"], "");
+    nodes.output_of(&["topics", "create", "spread", "-r", "1", "-p", "3"], "");
+    nodes.output_of(&["produce", "all"], &"x\n".repeat(30));
+    (0..3).for_each(|number| drop(nodes.output_of(&["produce", "spread", "-p", &number.to_string()], "x\n")));
+    (0..3).for_each(|index| nodes.kill(index));
+    let mut user = User::after(&format!("cp -a '{}' d", nodes.dir(0).display()));
+    user.hears(
+        "klamm serve -d d --listen 127.0.0.1:0",
+        1,
+        &["klamm restore d -d d-restored", "--to-log-end"],
+    );
+    user.hears("klamm backup safe all -d d", 0, &["to 29 are beyond the checkpointed high watermark"]);
+    user.hears(
+        "klamm restore d -d new --execute",
+        1,
+        &["does not have spread-", "'--partial'", "'--to-log-end'"],
+    );
+    user.hears(
+        "klamm restore d -d new --execute --partial --to-log-end",
+        0,
+        &["may not have been acknowledged", "created empty"],
+    );
+    user.sees(
+        "echo x | klamm produce spread -p 2 -d new; klamm count all -d new; klamm count spread -d new",
+        "30 2",
+    );
+}
