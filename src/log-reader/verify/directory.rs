@@ -9,7 +9,7 @@ use std::sync::Arc;
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{
     CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
-    META_PROPERTIES_FILE, RECOVERY_POINT_FILE,
+    META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE,
 };
 use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
@@ -268,7 +268,11 @@ impl Plan {
                 let is_lost = known.is_some_and(|known| known.missing.contains(partition));
                 if !self.present.contains(partition) && !is_lost {
                     let what = format!("it lists {partition}, which is not in this directory");
-                    findings.push(Finding::damage(info.path().join(name), what, Remedy::WriteCheckpoint));
+                    // Only the next cleaning is sure to rewrite that file in an older broker.
+                    let is_stale = name == CLEANER_OFFSET_FILE
+                        && info.meta.as_ref().is_some_and(MetaProperties::is_from_zookeeper);
+                    let finding = Finding::damage(info.path().join(name), what, Remedy::WriteCheckpoint);
+                    findings.push(if is_stale { finding.with_severity(Severity::Note) } else { finding });
                 }
             }
         }

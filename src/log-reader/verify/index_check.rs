@@ -1,6 +1,7 @@
 //! Checks every entry of a segment's offset index and time index against its batches, in one pass.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use klamm_record::{BatchRef, DecompressionLimits, NO_TIMESTAMP, Scratch};
@@ -130,13 +131,13 @@ impl IndexCheck {
         self.begins_in_1970 |= position == 0 && base == last && max_timestamp_ms == 0;
         self.largest_ms = self.largest_ms.max(max_timestamp_ms);
         // Before Kafka 2.0, an entry has the first offset of an append, which a compressed old message does not show.
-        let first = if batch.is_some() { base } else { self.next_offset };
-        self.offset_entries(position, if self.may_be_old { first } else { last }, last)?;
+        let firsts = if batch.is_some() { base..base.next() } else { self.next_offset..last };
+        self.offset_entries(position, firsts, last)?;
         self.next_offset = last.next();
         self.time_entries(base, last, max_timestamp_ms, batch)
     }
 
-    fn offset_entries(&mut self, position: u64, lowest: Offset, last: Offset) -> io::Result<()> {
+    fn offset_entries(&mut self, position: u64, firsts: Range<Offset>, last: Offset) -> io::Result<()> {
         let Some(offsets) = &mut self.offsets else { return Ok(()) };
         while let Some(entry) = offsets.peek()? {
             let at = offsets.position();
@@ -152,7 +153,7 @@ impl IndexCheck {
                 format!("an entry has position {}, after that of the next entry", entry.position)
             } else if entry.position < position {
                 format!("an entry has position {}, where no batch begins", entry.position)
-            } else if (lowest..=last).contains(&entry.offset) {
+            } else if entry.offset == last || (self.may_be_old && firsts.contains(&entry.offset)) {
                 continue;
             } else {
                 let offset = entry.offset;
