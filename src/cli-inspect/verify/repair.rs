@@ -42,20 +42,7 @@ pub(super) fn run(
     let disk: &Arc<dyn Disk> = &(RegularFiles::on(Arc::clone(disk)) as Arc<dyn Disk>);
     let mut pass = Pass::on(Arc::clone(disk), threads);
     pass.is_for_repair = true;
-    let mut targets: Vec<LockedTarget> = Vec::new();
-    for path in paths {
-        let target =
-            Target::of(&**disk, &Location::local(path)).with_context(|| path.display().to_string())?;
-        let locked = match &target {
-            Target::File { .. } => {
-                return Err(usage("'--repair' takes log directories and partition directories, not files"));
-            }
-            other => other.directory().map(Path::to_owned).unwrap_or_default(),
-        };
-        let held = targets.iter().any(|one| one.directory == locked);
-        targets.push(LockedTarget::take(disk, target.path(), locked, held)?);
-        pass.add(path);
-    }
+    let targets = lock_all(disk, paths, &mut pass)?;
     let mut found = pass.run(output);
     let targets = with_whole_metadata(&targets, &found, &pass);
     let (tiers, done) = Tiers::restore(disk, &targets, &found, &pass);
@@ -105,6 +92,25 @@ pub(super) fn run(
     let exit = report::conclude(&found, &pass, shown, output)?;
     next_steps.iter().for_each(|message| output.info(message));
     Ok(exit)
+}
+
+/// Locks the log directories of `paths`, and adds these to `pass`.
+fn lock_all(disk: &Arc<dyn Disk>, paths: &[PathBuf], pass: &mut Pass) -> anyhow::Result<Vec<LockedTarget>> {
+    let mut targets: Vec<LockedTarget> = Vec::new();
+    for path in paths {
+        let target =
+            Target::of(&**disk, &Location::local(path)).with_context(|| path.display().to_string())?;
+        let locked = match &target {
+            Target::File { .. } => {
+                return Err(usage("'--repair' takes log directories and partition directories, not files"));
+            }
+            other => other.directory().map(Path::to_owned).unwrap_or_default(),
+        };
+        let held = targets.iter().any(|one| one.directory == locked);
+        targets.push(LockedTarget::take(disk, target.path(), locked, held)?);
+        pass.add(path);
+    }
+    Ok(targets)
 }
 
 /// Brings the time range indexes up to date, and removes the notes about them.

@@ -17,7 +17,7 @@ use crate::paths::split;
 pub(super) fn readers_of(named: &Location) -> Result<Vec<DirectoryReader>, StorageError> {
     let mut paths = split(named.path());
     if paths.len() > 1 {
-        paths.sort_by_key(|path| !path.join(format!("{METADATA_TOPIC}-0")).exists());
+        paths.order_by_key(|path| !path.join(format!("{METADATA_TOPIC}-0")).exists());
     }
     paths.iter().map(|path| DirectoryReader::open(named.disk(), path)).collect()
 }

@@ -128,19 +128,9 @@ impl Directory {
             let known = whole.as_ref().and_then(|whole| whole.image.as_ref()?.topic(topic.as_str()));
             let numbers: Vec<i32> = known.iter().flat_map(|known| known.partitions.keys().copied()).collect();
             anyhow::ensure!(!here.is_empty() || !numbers.is_empty(), no_such_topic(topic.as_str()));
-            if let Some(whole) = whole.as_ref().filter(|it| it.image.is_none() && !it.is_metadata_damaged) {
-                whole.report_partitions_unknown(
-                    topic.as_str(),
-                    &Vec::from_iter(here.iter().map(|it| it.partition.partition)),
-                );
-            }
-            let partitions = numbers.into_iter().map(|number| TopicPartition::new(topic.clone(), number));
-            for partition in partitions.filter(&is_requested) {
-                if here.binary_search_by(|partition_dir| partition_dir.partition.cmp(&partition)).is_err() {
-                    let text =
-                        whole.as_ref().map(|whole| whole.absence(&partition).to_string()).unwrap_or_default();
-                    findings.add(Finding::new(Severity::Damage, text));
-                }
+            if let Some(whole) = &whole {
+                let listed = numbers.into_iter().map(|number| TopicPartition::new(topic.clone(), number));
+                whole.report_absent(topic, listed.filter(&is_requested), &here);
             }
             for partition_dir in
                 here.into_iter().filter(|partition_dir| is_requested(&partition_dir.partition))
@@ -167,6 +157,22 @@ impl Directory {
         }
         directory.salvage = Some(salvage);
         Ok(directory)
+    }
+
+    /// Reports the `listed` partitions of a topic that are not `here`, or that no metadata lists them.
+    fn report_absent(
+        &self,
+        topic: &TopicName,
+        listed: impl Iterator<Item = TopicPartition>,
+        here: &[&PartitionDir],
+    ) {
+        let numbers = Vec::from_iter(here.iter().map(|dir| dir.partition.partition));
+        if self.image.is_none() && !self.is_metadata_damaged {
+            self.report_partitions_unknown(topic.as_str(), &numbers);
+        }
+        for partition in listed.filter(|it| numbers.binary_search(&it.partition).is_err()) {
+            self.report(Finding::new(Severity::Damage, self.absence(&partition).to_string()));
+        }
     }
 
     /// Opens partition directories and segment files, of any name. `-` is standard input. The files of one directory form

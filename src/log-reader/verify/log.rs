@@ -190,21 +190,20 @@ impl LogCheck {
         check_orphans(&context, &names, &mut findings);
         let metadata = known.filter(|_| kind == DirKind::Current);
         check_topic_id(&context, metadata, topic.map(|it| it.id), &mut findings)?;
-        let is_quorum = context.is_metadata_log();
-        let mut files = names.files;
-        if is_quorum {
-            let node_id = info.and_then(|info| info.meta.as_ref()?.node_id);
-            files += quorum::check_state(&context, node_id, known, &mut findings)?;
-        }
-        let mut snapshots = MetadataSnapshots::new(known);
-        for (offset, epoch, path) in &names.metadata_snapshots {
-            snapshots.check(&*context.disk, path, *offset, *epoch)?;
-        }
+        let metadata = check_quorum_files(&context, &mut names, info, known, &mut findings)?;
         let mut units = Vec::new();
         (0..context.segments.len()).try_for_each(|slot| plan_units(&context, slot, &mut units))?;
-        let metadata = is_quorum.then_some(snapshots);
         let remote = check_remote(&context, known, &mut findings);
-        Ok(Self { context, kind, remote, units, files, findings, metadata, merge: Mutex::default() })
+        Ok(Self {
+            context,
+            kind,
+            remote,
+            units,
+            files: names.files,
+            findings,
+            metadata,
+            merge: Mutex::default(),
+        })
     }
 
     /// Keeps every finding that a repair needs, however many there are.
@@ -371,6 +370,26 @@ impl Names {
             }
         }
     }
+}
+
+/// Returns the snapshots of the metadata log; `None` for any other log.
+fn check_quorum_files(
+    context: &Context,
+    names: &mut Names,
+    info: Option<&DirectoryInfo>,
+    known: Option<&KnownMetadata>,
+    findings: &mut Findings,
+) -> io::Result<Option<MetadataSnapshots>> {
+    if !context.is_metadata_log() {
+        return Ok(None);
+    }
+    let node_id = info.and_then(|info| info.meta.as_ref()?.node_id);
+    names.files += quorum::check_state(context, node_id, known, findings)?;
+    let mut snapshots = MetadataSnapshots::new(known);
+    for (offset, epoch, path) in &names.metadata_snapshots {
+        snapshots.check(&*context.disk, path, *offset, *epoch)?;
+    }
+    Ok(Some(snapshots))
 }
 
 /// Whether the metadata log has all that the node has acted on. A standalone node syncs it first.
