@@ -130,7 +130,7 @@ fn skip_plain_commits(header: &BatchHeader) -> bool {
         error!(
             offset = header.base_offset.0,
             "skipped a corrupt batch of __consumer_offsets: its groups may repeat records, or lose their offset. \
-             'klamm verify' names the file"
+             'klamm verify DIR' names the file"
         );
     }
     is_plain

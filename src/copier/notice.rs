@@ -182,7 +182,8 @@ pub fn whole_topic_hint(name: &str) -> String {
 pub fn old_format_remedy(topic: &TopicName, source: &TargetFlags, target: &TargetFlags) -> String {
     let consume = suggest!("consume {} --skip-damaged --no-schemas --json", topic).at(source);
     format!(
-        "{} copies its records with new offsets, and '--exclude {topic}' leaves it out",
+        "{} copies its records with new offsets, into one partition unless you create the topic first, and \
+         '--exclude {topic}' leaves it out",
         consume.piped_into(suggest!("produce {} --json", topic).at(target))
     )
 }

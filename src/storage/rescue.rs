@@ -37,8 +37,8 @@ pub fn after_damage(dirs: &[impl AsRef<Path>]) -> String {
 
 pub fn after_lost_majority(dirs: &[impl AsRef<Path>]) -> String {
     format!(
-        "If most voters have lost their disks for good, {} makes a new cluster from this node's replicas (see \
-         docs/recovery.md)",
+        "If most voters have lost their disks for good, a node that has kept its own can make a new cluster (see \
+         docs/recovery.md); if this is one, run {}",
         restore(dirs).with_flags(["--partial", "--to-log-end"])
     )
 }

@@ -143,7 +143,7 @@ fn how_to_continue(until: Option<Until>) -> String {
 }
 
 fn parse_topic_or_directory(text: &str) -> Result<String, String> {
-    if text.contains('/') && Path::new(text).is_dir() { Ok(text.to_owned()) } else { parse_pattern(text) }
+    if text.contains('/') { Ok(text.to_owned()) } else { parse_pattern(text) }
 }
 
 fn parse_name(text: &str) -> Result<TopicName, String> {

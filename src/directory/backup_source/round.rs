@@ -88,7 +88,7 @@ impl Round {
         if let Some(beyond) = self.directory.uncommitted(partition, &log.reader) {
             reasons.push(format!(
                 "offsets {} to {} are beyond the checkpointed high watermark; if the cluster is lost, 'klamm restore' with \
-                 '--to-log-end' takes them from this directory",
+                 '--to-log-end' takes them from the node's directory",
                 beyond.start,
                 beyond.end + -1
             ));
@@ -168,7 +168,7 @@ fn left_out_of_metadata(stored: &StoredGroups) -> Vec<SkippedItem> {
             SkippedItem::warning(
                 SkippedKind::Setting,
                 "",
-                format!("{lost}. The copies delete and compact nothing"),
+                format!("{lost}. The copies delete and compact nothing; 'klamm restore --run' has those of earlier runs"),
             ),
             SkippedItem::warning(SkippedKind::HiddenTopics, "", elsewhere),
             SkippedItem::warning(

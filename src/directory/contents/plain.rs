@@ -64,6 +64,9 @@ pub(super) fn read(
             .extend(defects.map(|defect| format!("in the backup, {}", defect.describe(name.as_str()))));
         contents.topics.push(topic);
     }
+    if contents.topics.is_empty() && contents.left_out.is_empty() {
+        contents.warnings.push(format!("{} has no topic to restore", directory.named_path().display()));
+    }
     note_unknown_settings(directory, &mut contents);
     note_replicas(directory, choice, &mut contents);
     Ok(contents)

@@ -28,7 +28,7 @@ pub enum Incomplete {
     #[error(
         "{}: the metadata log can be read up to offset {end}, but it had reached offset {reached}: it is truncated \
         or corrupt. Restore the directory from a backup. To continue without the lost changes to topics, \
-        configurations and ACLs, remove {}; that works only if they created no partition",
+        configurations and ACLs, if they created no partition, remove {}",
         dir.display(),
         paths(evidence)
     )]

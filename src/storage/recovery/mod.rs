@@ -563,7 +563,8 @@ fn find_first_epochs(location: &LogLocation, loaded: &mut LoadedLog) -> Result<(
         PartitionDir::parse(&location.dir).is_some_and(|dir| dir.partition.topic.as_str() == METADATA_TOPIC);
     if !earlier.entries().is_empty() && !is_metadata {
         tracing::warn!(
-            "{}: {} before the first leader epoch. They were probably deleted, and are readable again because \
+            "{}: {} before the first leader epoch. Unless their segments were copied in, they were probably \
+             deleted, and are readable again because \
             {LOG_START_OFFSET_FILE} has lost that: 'klamm offsets trim' deletes them",
             location.dir.display(),
             describe_offsets(&(log_start_offset..end))

@@ -2,7 +2,7 @@
 
 use super::super::binary;
 use super::super::shell::{Output, Shell};
-use crate::support::Nodes;
+use crate::support::nodes::Nodes;
 
 const THREE_SEGMENTS: &str =
     "for age in 40 20 0; do seq 10 | klamm produce t --timestamp -${age}d -d d; done";
