@@ -23,7 +23,7 @@ use klamm_copier::directory_target::{DirectoryTarget, Settings};
 use klamm_directory::backup_source::FileSource;
 use klamm_directory::paths::split;
 use klamm_directory::require_log_directory;
-use klamm_log_reader::backup::Backup;
+use klamm_log_reader::backup::{Backup, Catalog};
 use klamm_storage::RealDisk;
 use klamm_storage::backup::{Marker, Stage};
 use klamm_types::TargetFlags;
@@ -236,7 +236,7 @@ async fn back_up(
     let success_ms = last_run.and_then(|run| run.last_success()).map_or(0, |(_, time_ms)| time_ms);
     let metrics = Metrics::serve(args.metrics.as_deref(), success_ms, output).await?;
     let catalog = backup.map(|it| it.catalog).unwrap_or_default();
-    let (origin, embedded) = open_origin(args, catalog.topics.contains_key(POSITIONS_TOPIC), output).await?;
+    let (origin, embedded) = open_origin(args, &catalog, output).await?;
     if !is_bucket(&args.backup) {
         privacy::protect(&args.backup);
     }
@@ -258,16 +258,17 @@ async fn back_up(
 /// A directory's files are read without a broker, whose start would recover its logs and remove what awaits deletion.
 async fn open_origin(
     args: &Args,
-    has_positions: bool,
+    catalog: &Catalog,
     output: &mut Output,
 ) -> anyhow::Result<(Arc<dyn Origin>, Option<Embedded>)> {
     let selection = args.selection.selection();
     if let Target::Dir(dir) = args.connection.target()? {
-        let files = FileSource::open(&dir, selection.clone(), has_positions, output.findings())?;
+        let files = FileSource::open(&dir, selection.clone(), catalog.clone(), output.findings())?;
         if !files.needs_broker()? {
             return Ok((Arc::new(files), None));
         }
     }
     let (cluster, embedded) = args.connection.open_for(Purpose::Reading, output, |_| ()).await?;
+    let has_positions = catalog.topics.contains_key(POSITIONS_TOPIC);
     Ok((Arc::new(ClusterSource::new(cluster, selection).keeping_positions(has_positions)), embedded))
 }

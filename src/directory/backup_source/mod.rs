@@ -15,8 +15,10 @@ use klamm_copier::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind,
     Source, Topic, is_repartition_topic,
 };
+use klamm_log_reader::backup::Catalog;
 use klamm_storage::checkpoint::SOCKET_FILE;
 use klamm_storage::disk::OpenDirectory;
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Boxed, Clock, Offset, SystemClock, TopicPartition};
 use parking_lot::Mutex;
 use tokio::task::spawn_blocking;
@@ -40,15 +42,16 @@ struct State {
     opened: Vec<(PathBuf, Arc<OpenDirectory>)>,
     selection: Selection,
     copies_positions: bool,
+    /// What the backup had at the start.
+    catalog: Catalog,
     round: Round,
 }
 
 impl FileSource {
-    /// With `has_positions`, the positions of shippers are copied even if none of the selected topics is shipped to.
     pub fn open(
         path: &Path,
         selection: Selection,
-        has_positions: bool,
+        catalog: Catalog,
         findings: &Findings,
     ) -> anyhow::Result<Self> {
         let mut opened = Vec::new();
@@ -57,8 +60,11 @@ impl FileSource {
             opened.push((dir, directory));
         }
         let directory = Directory::open_for_copy(&Location::local(path), findings, CopyOptions::default())?;
-        let copies_positions = has_positions || selection.topics.is_empty() || selection.asks_for_positions();
-        let state = State { opened, selection, copies_positions, round: Round::new(Arc::new(directory)) };
+        let copies_positions = catalog.topics.contains_key(POSITIONS_TOPIC)
+            || selection.topics.is_empty()
+            || selection.asks_for_positions();
+        let state =
+            State { opened, selection, copies_positions, catalog, round: Round::new(Arc::new(directory)) };
         Ok(Self { state: Arc::new(Mutex::new(state)), clock: SystemClock::new() })
     }
 
@@ -125,7 +131,7 @@ impl State {
         let stored = StoredGroups::read(self.round.directory.reopen()?)?;
         let mut round = Round::new(Arc::clone(&stored.directory));
         self.copies_positions = self.copies_positions || round.is_shipped_to(&self.selection);
-        let description = round.describe(&stored, &self.selection, self.copies_positions)?;
+        let description = round.describe(&stored, &self.selection, self.copies_positions, &self.catalog)?;
         if self.round.logs.is_empty() {
             round.report_damage();
         }

@@ -8,6 +8,7 @@ use klamm_copier::{
     Bounds, Description, GroupOffset, PartitionError, Selection, SkippedItem, SkippedKind, Topic,
     absent_topic, positions,
 };
+use klamm_log_reader::backup::Catalog;
 use klamm_protocol::mirror::MirrorState;
 use klamm_storage::DamageKind;
 use klamm_types::shipping::POSITIONS_TOPIC;
@@ -36,6 +37,7 @@ impl Round {
         stored: &StoredGroups,
         selection: &Selection,
         copies_positions: bool,
+        catalog: &Catalog,
     ) -> anyhow::Result<Description> {
         let directory = &*stored.directory;
         let (acls, quotas) = directory.intact_image().map(access_of).unzip();
@@ -45,8 +47,15 @@ impl Round {
             if !selection.includes(&name) || (name.as_str() == POSITIONS_TOPIC && !copies_positions) {
                 continue;
             }
-            let mut topic =
-                description::topic(directory, &name, found.id, usize::try_from(found.partitions)?);
+            // Without an ID, fewer partitions would count as a new topic, but their folders may only be elsewhere.
+            let copy = catalog.topics.get(name.as_str()).filter(|it| found.id.is_none_or(|id| id == it.id));
+            let copied = copy.filter(|_| directory.intact_image().is_none()).map_or(0, |it| it.partitions);
+            let mut topic = description::topic(
+                directory,
+                &name,
+                found.id,
+                usize::try_from(found.partitions.max(copied))?,
+            );
             topic.partitions = topic.topic_partitions().map(|(it, _)| self.open_log(&it)).collect();
             description.skipped.extend(topic.topic_partitions().flat_map(|(it, _)| self.left_out_of(&it)));
             description.skipped.extend(add_mirrored_ends(directory, &mut topic));
@@ -183,6 +192,17 @@ fn left_out_of_metadata(stored: &StoredGroups) -> Vec<SkippedItem> {
     let why = "a backup has no SCRAM credentials; 'klamm users add' creates them in the target";
     let mut items: Vec<_> =
         users.iter().map(|user| SkippedItem::warning(SkippedKind::User, user, why)).collect();
+    let is_behind = |partition: &TopicPartition| {
+        directory
+            .log(partition)
+            .ok()
+            .flatten()
+            .is_some_and(|log| directory.uncommitted(partition, &log).is_some())
+    };
+    if directory.own_partitions(|topic| topic == OFFSETS_TOPIC).iter().any(is_behind) {
+        let why = "the last commits are beyond the checkpointed high watermark, so groups may repeat records";
+        items.push(SkippedItem::warning(SkippedKind::Records, OFFSETS_TOPIC, why));
+    }
     if !stored.is_complete {
         items.push(SkippedItem::warning(
             SkippedKind::Group,

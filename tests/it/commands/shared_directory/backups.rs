@@ -48,7 +48,7 @@ fn a_backup_deletes_nothing_but_a_writer_beside_it_does() {
     let mut follower = dir.start(&format!("backup {} --follow --json", safe.path.display()));
     follower.line();
     copy(&dir, "backup", &second, "");
-    assert_eq!((dir.holder(), &*dir.output_of("count old", "")), (Some(follower.pid()), "1\n"));
+    assert_eq!((dir.holder(), &*dir.output_of("count old", "")), (None, "1\n"));
 
     dir.output_of("produce new", "y\n");
     assert_eq!(dir.output_of("count old", ""), "0\n");

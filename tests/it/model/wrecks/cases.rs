@@ -4,6 +4,7 @@ use super::super::binary;
 use super::super::shell::{Output, Shell};
 use crate::support::nodes::Nodes;
 
+const TESTDATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata");
 const THREE_SEGMENTS: &str =
     "for age in 40 20 0; do seq 10 | klamm produce t --timestamp -${age}d -d d; done";
 const ONE_PARTITION_EACH: &str =
@@ -108,8 +109,9 @@ fn a_repair_mends_more_places_than_a_report_lists() {
 
 #[test]
 fn a_consumer_reads_segments_of_later_epochs_once() {
-    let segments = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean/segments-0");
-    let mut user = User::after(&format!("klamm topics create t -d d; cp {segments:?}/*.log d/t-0"));
+    let mut user = User::after(&format!(
+        "klamm topics create t -d d; cp {TESTDATA:?}/kafka/clean/segments-0/*.log d/t-0"
+    ));
     user.run("klamm verify d --repair; echo x | klamm produce t -d d", 0);
     user.serve();
     user.sees(r"klamm consume t -e -f '%o\n' $at | head -n 500 | wc -l", "122");
@@ -170,5 +172,17 @@ fn the_survivor_of_a_lost_majority_restores_all_its_records() {
     user.sees(
         "echo x | klamm produce spread -p 2 -d new; klamm count all -d new; klamm count spread -d new",
         "30 2",
+    );
+}
+
+#[test]
+fn a_forgotten_disk_stops_partitions_of_a_backup_but_replaces_no_topic() {
+    let mut user = User::after(&format!(
+        "cp -a {TESTDATA:?}/older-kafkas/2.8/. .; klamm backup safe -d broker -d second-disk"
+    ));
+    user.hears("klamm backup safe -d second-disk", 1, &["is not in second-disk"]);
+    user.sees(
+        "klamm backup safe -d broker,second-disk > /dev/null && klamm topics list -d safe | grep events",
+        "events",
     );
 }
