@@ -303,6 +303,7 @@ impl StoredLog {
             next: offset.max(self.offsets.start),
             cursor: None,
             unread: Bytes::new(),
+            highest_epoch: LeaderEpoch::UNKNOWN,
         }
     }
 
@@ -323,6 +324,7 @@ pub(super) struct Batches {
     cursor: Option<(LogCursor, Offset)>,
     /// The rest of the chunk of [`Self::next_batch`].
     unread: Bytes,
+    highest_epoch: LeaderEpoch,
 }
 
 impl Batches {
@@ -352,7 +354,8 @@ impl Batches {
                 Ok(Some(bytes)) => {
                     let at = std::mem::replace(&mut self.next, cursor.next_offset());
                     self.check(at, &bytes)?;
-                    return Ok(Some(with_epochs(bytes, self.log.epochs.as_deref().unwrap_or_default())));
+                    let epochs = self.log.epochs.as_deref().unwrap_or_default();
+                    return Ok(Some(with_epochs(bytes, epochs, &mut self.highest_epoch)));
                 }
                 Ok(None) => {
                     let rest = std::mem::replace(&mut self.next, *end)..*end;

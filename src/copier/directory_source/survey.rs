@@ -75,15 +75,20 @@ impl Survey {
     }
 }
 
-/// Gives the batches in `chunk` the leader epochs that `epochs` lists for their offsets.
-pub(super) fn with_epochs(chunk: Bytes, epochs: &[(LeaderEpoch, Offset)]) -> Bytes {
-    if epochs.is_empty() {
-        return chunk;
-    }
+/// Gives the batches in `chunk` the leader epochs that `epochs` lists for their offsets, or else keeps theirs from falling below
+/// `highest`. The target's recovery would truncate its log where they fall.
+pub(super) fn with_epochs(
+    chunk: Bytes,
+    epochs: &[(LeaderEpoch, Offset)],
+    highest: &mut LeaderEpoch,
+) -> Bytes {
     let mut changed: Option<Vec<u8>> = None;
     let mut position = 0;
     for header in batches(&chunk).map_while(Result::ok).map(|batch| batch.header) {
-        if let Some(epoch) = epoch_at(epochs, header.base_offset).filter(|it| *it != header.leader_epoch) {
+        *highest = header.leader_epoch.max(*highest);
+        let own = if header.leader_epoch == LeaderEpoch::UNKNOWN { header.leader_epoch } else { *highest };
+        let epoch = epoch_at(epochs, header.base_offset).unwrap_or(own);
+        if epoch != header.leader_epoch {
             assign_offsets(
                 &mut changed.get_or_insert_with(|| chunk.to_vec())[position..],
                 header.base_offset,

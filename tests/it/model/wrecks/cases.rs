@@ -115,6 +115,7 @@ fn a_consumer_reads_segments_of_later_epochs_once() {
     user.run("klamm verify d --repair; echo x | klamm produce t -d d", 0);
     user.serve();
     user.sees(r"klamm consume t -e -f '%o\n' $at | head -n 500 | wc -l", "122");
+    user.run("klamm restore d -d new --execute && klamm verify new", 0);
 }
 
 #[test]
