@@ -312,6 +312,12 @@ impl Log<'_, '_> {
         message: &LegacyMessage<'_>,
         scratch: &mut Scratch,
     ) -> Result<Result<(), BatchError>, DumpError> {
+        if !self.dump.selection.conditions.is_empty() {
+            return Err(DumpError::Condition(anyhow::anyhow!(
+                "{}: '--where' cannot select messages from before Kafka 0.11; use 'klamm consume FILE --where CONDITION'",
+                self.target
+            )));
+        }
         let is_valid = message.is_valid();
         if is_valid {
             self.seen.legacy(self.target.segment().unwrap_or(message.offset), message.offset);

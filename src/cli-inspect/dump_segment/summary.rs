@@ -10,7 +10,9 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_log_reader::inspect::{Content, LogWalk, RawBatch, Step};
 use klamm_log_reader::verify::RegularFiles;
-use klamm_record::{BatchError, BatchRef, Codec, LegacyMessage, MAGIC, NO_TIMESTAMP};
+use klamm_record::{
+    BatchError, BatchRef, Codec, DecompressionLimits, LegacyMessage, MAGIC, NO_TIMESTAMP, Scratch,
+};
 use klamm_storage::DamageKind;
 use klamm_storage::disk::Disk;
 use klamm_types::{ByteSize, Offset};
@@ -90,12 +92,20 @@ impl Segment {
     }
 
     fn legacy(&mut self, position: u64, message: &LegacyMessage<'_>) {
-        self.offsets(position, message.offset, message.offset);
+        let mut first = message.offset;
+        let read = message.for_each(&DecompressionLimits::default(), &mut Scratch::new(), |inner| {
+            first = first.min(inner.offset);
+            self.records += 1;
+            self.timestamp(inner.timestamp_ms);
+        });
+        self.offsets(position, first, message.offset);
         self.timestamp(message.timestamp_ms);
         self.old_messages += 1;
         self.codecs.insert(message.codec().map_or("unknown", Codec::name));
         if !message.is_valid() {
             self.damage.push(format!("position {position}: offset {}: CRC-32 mismatch", message.offset));
+        } else if let Err(error) = read {
+            self.damage.push(format!("position {position}: {error}"));
         }
     }
 

@@ -187,3 +187,14 @@ fn a_forgotten_disk_stops_partitions_of_a_backup_but_replaces_no_topic() {
         "events",
     );
 }
+
+#[test]
+fn old_messages_are_counted_and_never_pass_a_condition_unchecked() {
+    let mut user = User::after(&format!("cp -a {TESTDATA:?}/older-kafkas/0.10/broker/events-0 ."));
+    user.sees(
+        "klamm dump-segment events-0/*24.log --summary | tail -n 1 | tr -s ' ' | cut -d ' ' -f 2-5",
+        "24 47 2 24",
+    );
+    user.hears("klamm dump-segment events-0/*24.log -f %s --where false", 1, &["klamm consume FILE --where"]);
+    user.sees(r"klamm consume events-0/*24.log -f '%o\n' --where '$offset == 30'", "30");
+}
