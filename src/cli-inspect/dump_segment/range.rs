@@ -78,7 +78,7 @@ impl Range {
         if !has_any && self.to.is_some() {
             // One that cannot be decompressed is judged by its outside.
             let _ = message.for_each(&LIMITS, scratch, |inner| {
-                has_any |= self.has_record(inner.offset, inner.timestamp_ms)
+                has_any |= self.has_record(inner.offset, inner.timestamp_ms);
             });
         }
         has_any

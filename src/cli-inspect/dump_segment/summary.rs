@@ -166,7 +166,7 @@ pub(super) fn run(
             output.json(&as_json(log, &segment))?;
             output.flush_all()?;
         } else {
-            rows.push((log, row(log, &segment, output.is_terminal())));
+            rows.push((log, row(log, &segment)));
             if segment.bytes > 0 || !segment.damage.is_empty() {
                 filled.insert(log.path.parent());
             }
@@ -279,15 +279,14 @@ fn read(
     Ok(segment)
 }
 
-/// Records in the old formats are not counted, so a terminal gets no number for a segment that has some.
-fn row(log: &Target, segment: &Segment, is_terminal: bool) -> Row {
+fn row(log: &Target, segment: &Segment) -> Row {
     let offset = |offset: Option<Offset>| offset.map(|offset| offset.to_string()).unwrap_or_default();
     [
         log.to_string(),
         offset(segment.first_offset),
         offset(segment.last_offset),
         segment.batches.to_string(),
-        if is_terminal && segment.old_messages > 0 { String::new() } else { segment.records.to_string() },
+        segment.records.to_string(),
         ByteSize(segment.bytes).to_string(),
         time(segment.first_timestamp_ms),
         time(segment.last_timestamp_ms),
