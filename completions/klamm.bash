@@ -4353,7 +4353,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__restore)
-            opts="-r -c -b -d -F -X -h --exclude --until --earlier-offsets --run --as --replication-factor --config --produce --partial --no-groups --acls --no-acls --execute --dry-run --throttle --json --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-r -c -b -d -F -X -h --exclude --until --earlier-offsets --run --as --replication-factor --config --produce --partial --to-log-end --no-groups --acls --no-acls --execute --dry-run --throttle --json --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
