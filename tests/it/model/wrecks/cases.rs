@@ -50,7 +50,7 @@ fn a_backup_stops_at_a_corrupt_batch_and_continues_after_the_repair() {
     user.run("for w in one two six ten; do echo $w | klamm produce t $at; done; kill -9 $broker; wait", 0);
     user.run("sed -i s/ten/teX/ d/t-0/*.log; klamm backup torn -d d", 0);
     user.sees("klamm consume t -e -d torn", "one two six");
-    user.hears("sed -i s/two/twX/ d/t-0/*.log; klamm backup safe -d d", 1, &["verify d --repair"]);
+    user.hears("sed -i s/two/twX/ d/t-0/*.log; klamm backup safe -d d", 1, &["klamm verify --repair d"]);
     user.run("klamm verify d --repair && klamm backup safe -d d", 0);
     user.sees("klamm consume t -e -d safe", "one six");
 }
@@ -196,5 +196,5 @@ fn old_messages_are_counted_and_never_pass_a_condition_unchecked() {
         "24 47 2 24",
     );
     user.hears("klamm dump-segment events-0/*24.log -f %s --where false", 1, &["klamm consume FILE --where"]);
-    user.sees(r"klamm consume events-0/*24.log -f '%o\n' --where '$offset == 30'", "30");
+    user.sees(r"klamm consume events-0/*24.log -f '%o\n' -R --where '$offset == 30'", "30");
 }

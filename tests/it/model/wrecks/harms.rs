@@ -41,7 +41,10 @@ pub struct Wreck {
 
 impl Wreck {
     pub fn of_seed(seed: u64) -> Self {
-        use Harm::*;
+        use Harm::{
+            AdoptedSegments, ChangedByte, CutFile, EarlierFolder, ForeignSegment, MissingFile, MissingFolder,
+            MissingKind, RepeatedCopy, ZeroedPage,
+        };
         const FIRST: [Harm; 2] = [AdoptedSegments, RepeatedCopy];
         const LATER: [Harm; 12] = [
             ChangedByte,

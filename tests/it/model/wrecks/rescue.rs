@@ -1,4 +1,4 @@
-//! A user who looks at a wreck, and then does only what klamm's messages say.
+//! A user who does only what klamm's messages say, and one who only looks at the wreck.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -41,13 +41,16 @@ pub fn run(shell: &mut Shell, original: &Original, wreck: &Wreck) -> Result<(), 
     if wreck.harms.contains(&Harm::AdoptedSegments) {
         intact.extend(records_in(&shell.path("w"), "adopted-0"));
     }
+    shell.must("cp -a w w-untouched")?;
+    let (dir, said) = follow_advice(shell, wreck)?;
+    compare(shell, &dir, &intact, &said)?;
+    shell.must("rm -r w; mv w-untouched w")?;
     let backup = look(shell)?;
     if backup.code == 0 {
         shell.note("klamm backup safe -d w");
         compare(shell, "safe", &intact, &backup.stderr)?;
     }
-    let (dir, said) = follow_advice(shell, wreck)?;
-    compare(shell, &dir, &intact, &said)
+    Ok(())
 }
 
 /// Runs all readers, and returns the output of the backup.
@@ -98,9 +101,10 @@ fn follow_advice(shell: &mut Shell, wreck: &Wreck) -> Result<(String, String), V
         }
         let mut commands: Vec<String> = suggested(&advice).into_iter().map(str::to_owned).collect();
         commands.retain(|it| {
-            (it.starts_with("klamm restore") && it.contains(" -d ")) || it.ends_with("--repair")
+            (it.starts_with("klamm restore") && it.contains(" -d "))
+                || it.starts_with("klamm verify --repair ")
         });
-        commands.extend(advice.contains("--repair").then(|| format!("klamm verify {dir} --repair")));
+        commands.extend(advice.contains("--repair").then(|| format!("klamm verify --repair {dir}")));
         let next = commands.into_iter().find(|it| done.len() < STEPS_MAX && done.insert(it.clone()));
         let Some(next) = next else {
             return Err(Violation::new("the advice leads nowhere", &output).with(&advice));
