@@ -142,11 +142,7 @@ impl LogCheck {
         known: Option<&KnownMetadata>,
     ) -> io::Result<Self> {
         let mut findings = Findings::default();
-        let state = match info.map_or(State::Copy, DirectoryInfo::state) {
-            // The startup that renamed it did not recover it first, so the clean shutdown file does not apply to it.
-            State::Clean if kind == DirKind::Stray => State::Unclean,
-            state => state,
-        };
+        let state = state_of_log(info, kind);
         let mut names = Names::list(&*disk, dir, state, &mut findings)?;
         let first_base = names.segments.first().map_or(Offset::ZERO, |first| first.base);
         let current = info.filter(|_| kind == DirKind::Current);
@@ -191,8 +187,7 @@ impl LogCheck {
         let metadata = known.filter(|_| kind == DirKind::Current);
         check_topic_id(&context, metadata, topic.map(|it| it.id), &mut findings)?;
         let metadata = check_quorum_files(&context, &mut names, info, known, &mut findings)?;
-        let mut units = Vec::new();
-        (0..context.segments.len()).try_for_each(|slot| plan_units(&context, slot, &mut units))?;
+        let units = plan_all_units(&context)?;
         let remote = check_remote(&context, known, &mut findings);
         Ok(Self {
             context,
@@ -369,6 +364,14 @@ impl Names {
                 findings.push(note("not a file of Kafka's", Remedy::Nothing));
             }
         }
+    }
+}
+
+fn state_of_log(info: Option<&DirectoryInfo>, kind: DirKind) -> State {
+    match info.map_or(State::Copy, DirectoryInfo::state) {
+        // The startup that renamed it did not recover it first, so the clean shutdown file does not apply to it.
+        State::Clean if kind == DirKind::Stray => State::Unclean,
+        state => state,
     }
 }
 
@@ -616,6 +619,12 @@ fn has_lost_topic(metadata: &KnownMetadata, id: Uuid) -> bool {
         && metadata.claimed.len() == 1
         && metadata.brokers.values().all(|broker| broker.directories.len() == 1)
         && metadata.topics.values().all(|topic| topic.id != id)
+}
+
+fn plan_all_units(context: &Context) -> io::Result<Vec<Unit>> {
+    let mut units = Vec::new();
+    (0..context.segments.len()).try_for_each(|slot| plan_units(context, slot, &mut units))?;
+    Ok(units)
 }
 
 /// Splits a segment into units, at positions from its offset index.
