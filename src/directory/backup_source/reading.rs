@@ -25,6 +25,8 @@ pub(super) struct SourceLog {
     pub(super) reader: LogReader,
     /// They include the offsets of `lost_ends`.
     pub(super) bounds: Bounds,
+    /// Where the files ended at the last look, with a torn batch and without a lost end.
+    file_end: Offset,
     lost_ends: Vec<Damage>,
     cursor: Option<LogCursor>,
     /// Read at the first loss.
@@ -72,6 +74,9 @@ impl Round {
         if ids.is_some_and(|(copied, found)| copied != found) && self.directory.intact_image().is_some() {
             let why = "the source's topic was deleted and created again during the copy";
             return Err(PartitionError::Transient(why.to_owned()));
+        }
+        if matches!(read, Ok(Read::Diverged(_))) && !self.directory.has_partition_dir(partition) {
+            return Err(PartitionError::Transient("the source no longer has the topic".to_owned()));
         }
         read.map_err(|error| classified(&self.directory, partition, &error))
     }
@@ -129,6 +134,7 @@ impl SourceLog {
         if let (Some(_), Ok(Some(id))) = (directory.intact_image(), reader.topic_id()) {
             directory.check_topic_id(partition, id)?;
         }
+        let file_end = directory.end_offset(partition, &reader)?;
         let offsets = directory.copied_offsets(partition, &reader)?;
         let remote = reader.remote_offsets()?;
         let mut bounds = Bounds {
@@ -142,14 +148,17 @@ impl SourceLog {
         for Damage { offsets, .. } in &lost_ends {
             bounds = Bounds { start: bounds.start.min(offsets.start.0), end: bounds.end.max(offsets.end.0) };
         }
-        Ok(Some(Self { reader, bounds, lost_ends, cursor: None, interrupted: None }))
+        Ok(Some(Self { reader, bounds, file_end, lost_ends, cursor: None, interrupted: None }))
     }
 
     fn read(&mut self, directory: &Directory, cursor: &Cursor, bytes_max: usize) -> anyhow::Result<Read> {
         let partition = &cursor.partition;
         let copied_end = cursor.copied.map_or(cursor.offset, |copied| copied.end.max(cursor.offset));
-        if copied_end >= self.bounds.end && cursor.until.is_none() && directory.is_in_use()? {
-            self.bounds.end = directory.current_end_offset(partition, &self.reader)?.0;
+        if copied_end >= self.bounds.end && cursor.until.is_none() {
+            let end = directory.current_end_offset(partition, &self.reader)?;
+            if std::mem::replace(&mut self.file_end, end) != end {
+                self.bounds.end = end.0;
+            }
         }
         if copied_end > self.bounds.end && directory.is_replicated(partition) {
             // What a broker has given to an earlier run is committed, whatever the checkpoint says.
