@@ -8,6 +8,7 @@ use super::super::shell::Shell;
 use super::original::PARTITIONS;
 use crate::support::random::Random;
 
+const LATER_EPOCHS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/kafka/clean/segments-0");
 const PAGE_BYTES: usize = 512;
 const INTERNAL: [&str; 3] = ["__cluster_metadata-0", "__consumer_offsets-0", "__transaction_state-0"];
 
@@ -25,7 +26,7 @@ pub enum Harm {
     /// One segment comes from another partition.
     ForeignSegment,
     ChangedTopicName,
-    /// A new topic gets the segments of another.
+    /// New topics get the segments of others, also with later leader epochs than their own.
     AdoptedSegments,
     /// The directory is copied over an earlier copy, as by `rsync` without `--delete`.
     RepeatedCopy,
@@ -87,7 +88,9 @@ impl Wreck {
             let line = match harm {
                 Harm::RepeatedCopy => format!("rm -r w; cp -a earlier w; cp -a {state}/. w"),
                 Harm::AdoptedSegments => {
-                    "klamm topics create adopted -d w; cp clean/orders-0/*.log w/adopted-0".to_owned()
+                    format!(
+                        "klamm topics create adopted later -d w; cp clean/orders-0/*.log w/adopted-0; cp {LATER_EPOCHS:?}/*.log w/later-0"
+                    )
                 }
                 Harm::ChangedTopicName => {
                     "LC_ALL=C sed -i s/orders/orderz/ w/__cluster_metadata-0/*.log".to_owned()
