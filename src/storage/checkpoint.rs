@@ -299,7 +299,9 @@ mod tests {
         let parsed = MetaProperties::parse(text).unwrap();
         assert_eq!((parsed.node_id, parsed.cluster_id.as_deref()), (Some(1), Some("c-1")));
         assert_eq!(MetaProperties::parse(&parsed.render()).unwrap(), parsed);
-        assert!(MetaProperties::parse(b"version=0\nbroker.id=1\n").unwrap_err().why.contains("version 0"));
+        let of_zookeeper = b"broker.id=1\nversion=0\n";
+        assert_eq!(MetaProperties::parse(of_zookeeper).unwrap().render(), of_zookeeper);
+        assert!(MetaProperties::parse(b"version=2\nnode.id=1\n").unwrap_err().why.contains("version 2"));
         assert!(MetaProperties::parse(b"node.id=x\nversion=1\n").is_err());
         assert!(MetaProperties::parse(b"").is_err());
     }
