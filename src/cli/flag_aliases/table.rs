@@ -431,7 +431,7 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     (
         "dump-segment",
         "-n -c --count --limit --tail --last",
-        Hint("'-o START:END' selects offsets, and '-o -N' the last N"),
+        Hint("'-o START:END' selects offsets, and '--offset=-5' the last five"),
     ),
     ("dump-segment", "--index --timeindex", Hint("give the path of the index file")),
     ("verify", "-t --topic", Positional(0)),
