@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use klamm_cli_base::embedded::{Embedded, Purpose, StartOptions, Unavailable};
 use klamm_cli_base::output::{hint, warn_directly};
-use klamm_directory::writing::check_path;
+use klamm_directory::writing::{check_path, reject_zookeeper_mode};
 use klamm_node::embedded::{EmbeddedBroker, EmbeddedError, release_directories_on_suspension};
 use klamm_types::Boxed;
 
@@ -13,6 +13,7 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
         let StartOptions { dir, purpose, timeout, keeps_waiting, listen } = options;
         // The command reports a full disk itself.
         klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
+        reject_zookeeper_mode(std::slice::from_ref(&dir))?;
         check_path(&dir)?.into_iter().for_each(warn_directly);
         if !dir.exists() {
             hint(format_args!("creating the log directory {}", dir.display()));

@@ -27,18 +27,17 @@ pub fn check_path(dir: &Path) -> anyhow::Result<Option<String>> {
     require_local(dir)?;
     reject_download(dir)?;
     reject_partition_directory(dir)?;
-    let dirs = split(dir);
-    reject_zookeeper_mode(&dirs)?;
     ensure!(
-        dirs.len() == 1,
+        split(dir).len() == 1,
         "a command that writes takes one log directory; give all of a node to 'klamm serve' (-d FIRST -d SECOND …), and use \
          -b HOST:PORT"
     );
     Ok(other_files_warning(dir))
 }
 
-/// Only its own Kafka knows the topics of such a broker.
-pub(crate) fn reject_zookeeper_mode(dirs: &[PathBuf]) -> anyhow::Result<()> {
+/// Only its own Kafka knows the topics of such a broker. `dirs` are all of its directories: one has the metadata log.
+pub fn reject_zookeeper_mode(dirs: &[PathBuf]) -> anyhow::Result<()> {
+    let dirs = &Vec::from_iter(dirs.iter().flat_map(|list| split(list)));
     if dirs.iter().any(|dir| dir.join(format!("{METADATA_TOPIC}-0")).exists()) {
         return Ok(());
     }

@@ -36,7 +36,7 @@ use klamm_cli_base::process::return_large_allocations;
 use klamm_cli_base::text_file;
 use klamm_client::files::{ClientCertificate, ClientFiles};
 use klamm_config::{BrokerConfig, ConfigError, Layers, ListenerTls, SecurityProtocol, properties};
-use klamm_directory::writing::check_path;
+use klamm_directory::writing::{check_path, reject_zookeeper_mode};
 use klamm_node::embedded::{LockHolder, unwritable_partition};
 use klamm_node::registry::{RegistryConfig, SupervisedRegistry};
 use klamm_node::{
@@ -207,6 +207,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
     metrics::warn_if_public(&config);
     ipv6::warn(&config);
+    reject_zookeeper_mode(&config.all_dirs())?;
     for dir in &config.log_dirs {
         check_path(dir)?.inspect(|warning| tracing::warn!("{warning}"));
         unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));

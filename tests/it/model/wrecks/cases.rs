@@ -198,3 +198,18 @@ fn old_messages_are_counted_and_never_pass_a_condition_unchecked() {
     user.hears("klamm dump-segment events-0/*24.log -f %s --where false", 1, &["klamm consume FILE --where"]);
     user.sees(r"klamm consume events-0/*24.log -f '%o\n' -R --where '$offset == 30'", "30");
 }
+
+#[test]
+fn serve_judges_zookeeper_mode_by_all_directories_of_a_node() {
+    let mut user = User::after(&format!("cp -a {TESTDATA:?}/older-kafkas/2.8/. ."));
+    user.hears(
+        "klamm serve -d broker -d second-disk --listen 127.0.0.1:0",
+        1,
+        &["restore broker,second-disk"],
+    );
+    for _ in 0..2 {
+        user.0.start_broker("broker", "a", "-d b").unwrap_or_else(|it| panic!("{}", it.details));
+        user.run("kill $broker && wait $broker", 0);
+        user.run("sed -i 's/^version=1/version=0/; s/^node.id/broker.id/' {a,b}/meta.properties", 0);
+    }
+}
