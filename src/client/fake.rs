@@ -1,7 +1,12 @@
-//! An in-process broker for tests, with scripted responses.
+//! An in-process broker for tests, with scripted responses, and a clock for its clients.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+use std::time::Duration;
 
 use klamm_test_support::mock_broker;
 pub(crate) use klamm_test_support::mock_broker::{MockRequest, MockResponse};
+use klamm_types::{Boxed, Clock, SystemClock};
 
 use crate::address::Bootstrap;
 
@@ -12,5 +17,35 @@ impl Fake {
         script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static,
     ) -> Bootstrap {
         Bootstrap::Dial(mock_broker::MockBroker::dialer(script))
+    }
+}
+
+/// Real timers, and a wall clock that moves only in steps, as across the suspension of a machine.
+pub(crate) struct SteppedClock {
+    timers: Arc<SystemClock>,
+    days: AtomicI64,
+}
+
+impl SteppedClock {
+    pub(crate) fn new() -> Arc<Self> {
+        Arc::new(Self { timers: SystemClock::new(), days: 20_000.into() })
+    }
+
+    pub(crate) fn step_days(&self, days: i64) {
+        self.days.fetch_add(days, Ordering::SeqCst);
+    }
+}
+
+impl Clock for SteppedClock {
+    fn now_ms(&self) -> i64 {
+        self.days.load(Ordering::SeqCst) * 86_400_000
+    }
+
+    fn elapsed(&self) -> Duration {
+        self.timers.elapsed()
+    }
+
+    fn wait_until(&self, deadline: Duration) -> Boxed<'_, ()> {
+        self.timers.wait_until(deadline)
     }
 }

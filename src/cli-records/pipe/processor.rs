@@ -493,7 +493,13 @@ impl Processor<'_> {
         is_last: bool,
     ) -> Result<(), AbortReason> {
         if !std::mem::replace(&mut pending.has_begun, true) {
-            self.producer.begin().await?;
+            match self.producer.begin().await {
+                // No transaction was open that could time out, so a newer process has this `group.instance.id`.
+                Err(error @ TransactionError::Fenced { .. }) if self.config.group.instance_id.is_some() => {
+                    return Err(AbortReason::Fatal(error.into()));
+                }
+                begun => begun?,
+            }
         }
         let count = i32::try_from(self.producer.partition_count(self.destination)).unwrap_or(i32::MAX);
         let now_ms = self.clock.now_ms();

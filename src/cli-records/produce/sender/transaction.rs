@@ -26,10 +26,6 @@ const COORDINATOR: &str = "the transaction coordinator";
 /// How often free disk space is checked while waiting for a transaction to begin.
 const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
-/// After this long without a transaction, the coordinator may have forgotten the transactional id. Clients need not be
-/// authorized to read `transactional.id.expiration.ms`, so this is below any practical value of it.
-const RENEW_AFTER_MS: u64 = 1_000;
-
 const DISK_FULL: &str =
     "the disk is full: cannot begin a transaction until space is freed; delete topics or trim records";
 
@@ -91,8 +87,6 @@ pub(super) struct Transaction<'a> {
     /// When its first record was appended.
     since: Option<Duration>,
     records: u64,
-    /// When it was begun, by the wall clock, which also runs while the machine is suspended.
-    begun_ms: i64,
     pub(super) waits_for_space: bool,
     /// Whether its commit has got no response.
     pub(super) is_in_doubt: bool,
@@ -109,7 +103,6 @@ impl<'a> Transaction<'a> {
             has_committed: false,
             since: None,
             records: 0,
-            begun_ms: 0,
             waits_for_space: false,
             is_in_doubt: false,
         }
@@ -130,6 +123,7 @@ impl<'a> Transaction<'a> {
     }
 
     pub(super) fn begin(&mut self, producer: &mut Producer) -> Result<(), SendError> {
+        self.renew_if_idle(producer)?;
         let Session { runtime, cluster, clock, interrupt, .. } = self.session;
         let is_directory = matches!(cluster.bootstrap(), Bootstrap::Dial(_));
         let limit = self.options.begin_timeout.filter(|_| !is_directory && !self.has_committed);
@@ -151,7 +145,6 @@ impl<'a> Transaction<'a> {
         })?;
         begun.map_err(|error| self.explain(error))?;
         self.is_open = true;
-        self.begun_ms = clock.now_ms();
         Ok(())
     }
 
@@ -160,17 +153,14 @@ impl<'a> Transaction<'a> {
     #[inline]
     pub(super) fn renew_if_idle(&mut self, producer: &mut Producer) -> Result<(), SendError> {
         let Session { runtime, cluster, clock, interrupt, .. } = self.session;
-        if self.since.is_some()
-            || clock.now_ms().abs_diff(self.begun_ms) < RENEW_AFTER_MS
-            || interrupt.stops_reading()
-        {
+        if self.since.is_some() || !producer.needs_renewal() || interrupt.stops_reading() {
             return Ok(());
         }
         self.wait_for_space();
         let deadline = clock.elapsed() + self.options.delivery_timeout;
         let renew = async {
             loop {
-                match producer.renew().await {
+                match producer.begin().await {
                     Err(TransactionError::Rejected(error))
                         if error.is_retriable() && clock.elapsed() < deadline =>
                     {
@@ -192,7 +182,6 @@ impl<'a> Transaction<'a> {
                 () = stopped, if self.is_repeatable() => Err(SendError::Interrupted),
             }
         })?;
-        self.begun_ms = clock.now_ms();
         renewed.map_err(|error| self.explain(error))
     }
 

@@ -49,6 +49,9 @@ const COMMIT_EXPLICIT_MAX: i16 = 4;
 const COMMIT_NAMES_MAX: i16 = 5;
 /// The first InitProducerId version that carries the current producer id and epoch.
 const INIT_KNOWN_FROM: i16 = 3;
+/// After this long without a transaction, the coordinator may have forgotten the transactional id. Clients need not be
+/// authorized to read `transactional.id.expiration.ms`, so this is below any practical value of it.
+const RENEW_AFTER_MS: u64 = 1_000;
 
 /// Why a transaction failed.
 #[derive(Debug, Clone, Error)]
@@ -110,6 +113,8 @@ pub(super) struct Transactions {
     /// The epoch must be bumped, because the last sequence numbers are unknown.
     is_stale: bool,
     has_offsets: bool,
+    /// When the coordinator last stored the id, by the wall clock, which also runs while the machine is suspended.
+    used_ms: i64,
 }
 
 /// Sends AddPartitionsToTxn.
@@ -129,17 +134,63 @@ impl Transactions {
             identity: None,
             is_stale: false,
             has_offsets: false,
+            used_ms: 0,
         })
+    }
+
+    fn now_ms(&self) -> i64 {
+        self.coordinator.cluster().clock().now_ms()
+    }
+
+    fn needs_renewal(&self) -> bool {
+        self.identity.is_some() && self.now_ms().abs_diff(self.used_ms) >= RENEW_AFTER_MS
+    }
+
+    /// Fails if InitProducerId would fence a newer producer. Kafka ignores the epoch in that request while a transaction
+    /// is ongoing, and before version 2.5 always.
+    async fn check_ownership(&mut self, own: ProducerIdAndEpoch) -> Result<(), TransactionError> {
+        let described = self.coordinator.cluster().describe_transaction(&self.id).await;
+        match described {
+            Ok(Some((found, _)))
+                if found.transaction_state == "Ongoing"
+                    && (found.producer_id, found.producer_epoch) != (own.id.0, own.epoch.0) =>
+            {
+                Err(self.fenced())
+            }
+            // Before Kafka 3.0, an abort without a transaction checks the epoch, and changes nothing.
+            Err(error) if error.is_unsupported() && !self.is_stale => {
+                let ended = self.end(false).await;
+                self.identity = Some(own);
+                self.is_stale = false;
+                match ended {
+                    Err(TransactionError::Rejected(error))
+                        if error.code() == Some(ErrorCode::InvalidProducerIdMapping) =>
+                    {
+                        Ok(())
+                    }
+                    ended => ended,
+                }
+            }
+            Err(error) if error.is_retriable() => Err(TransactionError::Rejected(error)),
+            _ => Ok(()),
+        }
     }
 
     /// The producer id and epoch for the next transaction.
     async fn identity(&mut self) -> Result<ProducerIdAndEpoch, TransactionError> {
+        if let Some(own) = self.identity
+            && self.needs_renewal()
+        {
+            self.check_ownership(own).await?;
+            self.is_stale = true;
+        }
         match self.identity {
             Some(identity) if !self.is_stale => Ok(identity),
             known => {
                 let identity = self.init_producer_id(known).await?;
                 self.identity = Some(identity);
                 self.is_stale = false;
+                self.used_ms = self.now_ms();
                 Ok(identity)
             }
         }
@@ -219,6 +270,7 @@ impl Transactions {
                 !committed && ErrorCode::from_wire(response.error_code) == ErrorCode::InvalidTxnState;
             return if is_over { Ok(()) } else { Err(error) };
         }
+        self.used_ms = self.now_ms();
         if self.is_implicit && response.producer_id >= 0 {
             let id = ProducerId(response.producer_id);
             let epoch = ProducerEpoch(response.producer_epoch);
@@ -363,7 +415,9 @@ fn rejected(response: &AddPartitionsToTxnResponse) -> (Str, i16) {
 
 /// These methods do nothing unless [`ProducerOptions::transactional_id`] is set.
 impl Producer {
-    /// Begins a transaction. This sends a request only for the first transaction and after a failure.
+    /// Begins a transaction. This sends requests only for the first transaction, after a failure, and to renew the
+    /// transactional id after a pause. A renewal fails with [`TransactionError::Fenced`] if another producer has taken
+    /// the id. A transaction that is still empty may be begun again.
     pub async fn begin(&mut self) -> Result<(), TransactionError> {
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
         let identity = transactions.identity().await?;
@@ -421,14 +475,10 @@ impl Producer {
         transactions.end(false).await
     }
 
-    /// Begins the current transaction again, which must still be empty, after renewing the transactional id. A
-    /// coordinator forgets an id that is unused for `transactional.id.expiration.ms`. Unlike [`Producer::take_over`],
-    /// this fails with [`TransactionError::Fenced`] if another producer has taken the id.
-    pub async fn renew(&mut self) -> Result<(), TransactionError> {
-        if let Some(transactions) = &mut self.transactions {
-            transactions.is_stale = true;
-        }
-        self.begin().await
+    /// Whether [`Producer::begin`] would renew the transactional id. A coordinator forgets an id that is unused for
+    /// `transactional.id.expiration.ms`.
+    pub fn needs_renewal(&self) -> bool {
+        self.transactions.as_ref().is_some_and(Transactions::needs_renewal)
     }
 
     /// Forgets the producer id, so that the next transaction fences whichever producer has the transactional id.

@@ -7,6 +7,9 @@ use klamm_protocol::messages::add_partitions_to_txn_response::{
     AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
 };
 use klamm_protocol::messages::api_versions_response::FinalizedFeatureKey;
+use klamm_protocol::messages::describe_transactions_response::{
+    DescribeTransactionsResponse, TransactionState,
+};
 use klamm_protocol::messages::find_coordinator_response::{Coordinator as Found, FindCoordinatorResponse};
 use klamm_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
@@ -27,7 +30,7 @@ use tokio::sync::mpsc;
 
 use super::super::{Delivery, NewRecord, TopicHandle};
 use super::*;
-use crate::fake::{Fake, MockRequest, MockResponse};
+use crate::fake::{Fake, MockRequest, MockResponse, SteppedClock};
 use crate::options::ClientOptions;
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
@@ -37,6 +40,7 @@ const TOPIC_ID: Uuid = Uuid([7; 16]);
 struct Broker {
     is_implicit: bool,
     epoch: i16,
+    is_ongoing: bool,
     heard: Vec<String>,
     reject: VecDeque<(ApiKey, ErrorCode)>,
 }
@@ -90,6 +94,16 @@ impl Broker {
                     TxnOffsetCommitResponseTopic { partitions: vec![partition], ..Default::default() };
                 requested.respond(&TxnOffsetCommitResponse { topics: vec![topic], ..Default::default() })
             }
+            ApiKey::DescribeTransactions => requested.respond(&DescribeTransactionsResponse {
+                transaction_states: vec![TransactionState {
+                    error_code: code,
+                    transaction_state: if self.is_ongoing { "Ongoing" } else { "Empty" }.into(),
+                    producer_id: 5,
+                    producer_epoch: self.epoch,
+                    ..Default::default()
+                }],
+                ..Default::default()
+            }),
             ApiKey::EndTxn => self.end(&mut requested, version, code),
             other => panic!("{other}"),
         }
@@ -175,6 +189,7 @@ fn metadata() -> MetadataResponse {
 
 struct Client {
     broker: Arc<Mutex<Broker>>,
+    clock: Arc<SteppedClock>,
     cluster: Cluster,
     producer: Producer,
     topic: TopicHandle,
@@ -186,13 +201,15 @@ impl Client {
         let broker = Arc::new(Mutex::new(Broker { is_implicit, epoch: -1, ..Default::default() }));
         let script = Arc::clone(&broker);
         let backoff = Backoff { first: Duration::from_micros(100), max: Duration::from_millis(1) };
-        let options = ClientOptions { backoff, ..ClientOptions::default() };
+        let clock = SteppedClock::new();
+        let options =
+            ClientOptions { backoff, clock: Arc::<SteppedClock>::clone(&clock), ..ClientOptions::default() };
         let bootstrap = Fake::bootstrap(move |request| script.lock().respond(request));
         let cluster = Cluster::connect(bootstrap, options).await.unwrap();
         let options = ProducerOptions { transactional_id: Some("id".to_owned()), ..Default::default() };
         let (mut producer, _deliveries) = Producer::start(cluster.clone(), options).unwrap();
         let topic = producer.open_topic("t").await.unwrap();
-        Self { broker, cluster, producer, topic, _deliveries }
+        Self { broker, clock, cluster, producer, topic, _deliveries }
     }
 
     fn reject(&self, key: ApiKey, code: ErrorCode) {
@@ -320,4 +337,20 @@ async fn a_group_that_has_moved_on_takes_no_offsets() {
     assert!(matches!(error, TransactionError::Rebalanced { .. }), "{error}");
     client.producer.abort().await.unwrap();
     client.transaction().await.unwrap();
+}
+
+#[tokio::test]
+async fn the_id_is_renewed_after_a_pause_unless_a_newer_producer_uses_it() {
+    let mut client = Client::new(true).await;
+    client.transaction().await.unwrap();
+    client.heard();
+    client.clock.step_days(8);
+    client.reject(ApiKey::DescribeTransactions, ErrorCode::TransactionalIdNotFound);
+    client.transaction().await.unwrap();
+    assert_eq!(client.heard(), ["init as 1", "batch 0 of epoch 2", "commit 2"]);
+    client.clock.step_days(1);
+    client.broker.lock().epoch += 1;
+    client.broker.lock().is_ongoing = true;
+    assert!(matches!(client.transaction().await, Err(TransactionError::Fenced { .. })));
+    assert!(client.heard().is_empty());
 }
