@@ -72,8 +72,8 @@ pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};
 pub use mark::{Comparison, Mark};
 pub use membership::{
-    Committed, CommittedOffsets, ConsumerGroupMetadata, Group, Membership, MembershipError, MembershipEvent,
-    Subscription, read_assignment, read_subscribed_topics,
+    Committed, CommittedOffsets, ConsumerGroupMetadata, Group, LastCommit, Membership, MembershipError,
+    MembershipEvent, Subscription, read_assignment, read_subscribed_topics,
 };
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 pub use options::ClientOptions;

@@ -1,5 +1,6 @@
 //! Setup that `consume -g` and `pipe` share for joining a group, on a cluster or a log directory.
 
+pub(crate) mod expiry;
 pub(crate) mod offsets;
 mod subscription;
 

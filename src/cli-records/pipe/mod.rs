@@ -243,6 +243,7 @@ fn config(args: &Args, output: &mut Output) -> anyhow::Result<ClientConfig> {
             usage(format!("'--compression {name}': expected none, gzip, snappy, lz4 or zstd"))
         })?;
     }
+    config.group.commits = true;
     // A restarted static member reuses its transactional id and fences its predecessor. Other members use a random id.
     let instance = match &config.group.instance_id {
         Some(instance) => instance.clone(),

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::protocol::{Call, LeaveRequest, Notification, Protocol, Response, Step};
+use super::renewal::Renewal;
 use super::{ConsumerGroupMetadata, Group, MembershipEvent, Subscription};
 use crate::assignor::{PartitionCounts, PartitionKey};
 use crate::cluster::Channel;
@@ -72,6 +73,7 @@ pub(super) struct Driver {
     subscription: Subscription,
     identity: Arc<Mutex<ConsumerGroupMetadata>>,
     reader: Reader,
+    renewal: Renewal,
     is_paused: bool,
     call: Option<PendingCall>,
     refresh: Option<PendingRefresh>,
@@ -87,6 +89,7 @@ impl Driver {
         subscription: Subscription,
         identity: Arc<Mutex<ConsumerGroupMetadata>>,
         reader: Reader,
+        renewal: Renewal,
     ) -> Self {
         if group.retries_forever {
             protocol.retry_forever();
@@ -97,6 +100,7 @@ impl Driver {
             subscription,
             identity,
             reader,
+            renewal,
             is_paused: false,
             call: None,
             refresh: None,
@@ -127,9 +131,7 @@ impl Driver {
                     continue;
                 }
                 Step::Notify(notification) => {
-                    *self.identity.lock() = self.protocol.identity();
-                    self.releasing += usize::from(matches!(notification, Notification::Revoke(_)));
-                    if events.send(event(notification)).is_err() {
+                    if events.send(self.announce(notification)).is_err() {
                         return;
                     }
                     continue;
@@ -166,13 +168,25 @@ impl Driver {
                     }
                 }
                 Wakeup::Command(Some(Command::RefreshTopics)) => self.refresh_at = Duration::ZERO,
-                Wakeup::Command(Some(Command::Leave)) => return self.leave().await,
+                Wakeup::Command(Some(Command::Leave)) => {
+                    self.renewal.finish(self.protocol.identity()).await;
+                    return self.leave().await;
+                }
                 // Dropped without leaving: the session times out, as after a crash.
                 Wakeup::Command(None) => return,
                 Wakeup::Time => {}
             }
             self.check_poll_interval(clock.elapsed()).await;
         }
+    }
+
+    /// Updates what must precede the application's handling of `notification`.
+    fn announce(&mut self, notification: Notification) -> MembershipEvent {
+        *self.identity.lock() = self.protocol.identity();
+        self.releasing += usize::from(matches!(notification, Notification::Revoke(_)));
+        let event = event(notification);
+        self.renewal.follow(&event);
+        event
     }
 
     fn update_topics(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, layout: &PartitionCounts) {
@@ -201,6 +215,7 @@ impl Driver {
         until: Option<Duration>,
         commands: &mut mpsc::UnboundedReceiver<Command>,
     ) -> Wakeup {
+        self.renewal.start_if_due(self.protocol.identity());
         let watch = if self.is_paused {
             Some(clock.elapsed() + READER_CHECK_INTERVAL)
         } else {
@@ -212,6 +227,7 @@ impl Driver {
             command = commands.recv() => Wakeup::Command(command),
             response = poll_slot(&mut self.call) => Wakeup::Response(response),
             found = poll_slot(&mut self.refresh) => Wakeup::Topics(found),
+            () = self.renewal.complete(), if self.renewal.is_pending() => Wakeup::Time,
             () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Wakeup::Time,
         }
     }

@@ -4,6 +4,7 @@
 //! was lost may be, which is harmless.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use klamm_net::outgoing::{Connection, Pending};
 use klamm_protocol::messages::offset_commit_request::{
@@ -18,6 +19,7 @@ use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::{Boxed, BrokerId, TopicName, TopicPartition, Uuid};
 
 use super::ConsumerGroupMetadata;
+use super::renewal::Commits;
 use crate::cluster::{Channel, Cluster};
 use crate::coordinator::{Coordinator, Kind};
 use crate::error::{BrokerError, ClientError};
@@ -52,12 +54,17 @@ pub type CommittedOffsets = BTreeMap<TopicPartition, Result<Committed, ErrorCode
 pub struct Group {
     coordinator: Coordinator,
     pub(super) retries_forever: bool,
+    pub(super) commits: Arc<Commits>,
 }
 
 impl Group {
     /// The group need not exist.
     pub fn new(cluster: &Cluster, id: &str) -> Self {
-        Self { coordinator: Coordinator::new(cluster, Kind::Group, id), retries_forever: false }
+        Self {
+            coordinator: Coordinator::new(cluster, Kind::Group, id),
+            retries_forever: false,
+            commits: Arc::default(),
+        }
     }
 
     /// If set, a member waits indefinitely for an unreachable coordinator, instead of about a minute.
@@ -168,6 +175,16 @@ impl Group {
         offsets: &BTreeMap<TopicPartition, Committed>,
         topic_ids_read: &BTreeMap<TopicName, Uuid>,
     ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
+        let _turn = self.begin_commit(offsets).await;
+        self.send_commit(identity, offsets, topic_ids_read).await
+    }
+
+    pub(super) async fn send_commit(
+        &self,
+        identity: &ConsumerGroupMetadata,
+        offsets: &BTreeMap<TopicPartition, Committed>,
+        topic_ids_read: &BTreeMap<TopicName, Uuid>,
+    ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
         let known = |partition: &TopicPartition| {
             topic_ids_read.get(&partition.topic).copied().filter(|id| !id.is_zero())
         };
@@ -212,7 +229,13 @@ impl Group {
                 if code == ErrorCode::UnknownTopicId {
                     self.cluster().forget_topic(name.as_str());
                 }
-                outcomes.insert(TopicPartition::new(name.clone(), partition.partition_index), code);
+                let partition = TopicPartition::new(name.clone(), partition.partition_index);
+                if code == ErrorCode::None
+                    && let Some(committed) = offsets.get(&partition)
+                {
+                    self.remember(&partition, committed, topic_ids_read);
+                }
+                outcomes.insert(partition, code);
             }
         }
         Ok(outcomes)

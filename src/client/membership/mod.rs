@@ -14,6 +14,7 @@ mod driver;
 pub(crate) mod group;
 mod protocol;
 mod reconciling;
+mod renewal;
 mod subscription;
 #[cfg(test)]
 mod tests;
@@ -28,6 +29,7 @@ use klamm_protocol::Str;
 use klamm_types::{TopicPartition, task};
 use parking_lot::Mutex;
 use regex::Regex;
+pub use renewal::LastCommit;
 pub use subscription::{read_assignment, read_subscribed_topics};
 use thiserror::Error;
 use tokio::sync::mpsc;
@@ -109,7 +111,7 @@ pub struct Membership {
 
 impl Membership {
     /// Joins in the background, on the current runtime. `member_id` is used by the consumer protocol and must be
-    /// globally unique.
+    /// globally unique. Unless `options.commits` is off, the member renews the committed offsets of its partitions.
     pub fn join(
         group: &Group,
         subscription: Subscription,
@@ -124,6 +126,7 @@ impl Membership {
         let rack = (!rack.is_empty()).then(|| rack.to_owned());
         let backoff = group.cluster().options().backoff;
         let id = group.id();
+        let renewal = renewal::Renewal::new(group.clone(), options.commits);
         let options = options.clone();
         let poll_interval_max = options.poll_interval_max;
         let protocol: Box<dyn protocol::Protocol> = match options.protocol {
@@ -141,8 +144,14 @@ impl Membership {
             }
         };
         let reader = driver::Reader { busy_since: Arc::clone(&busy_since), poll_interval_max };
-        let driver =
-            driver::Driver::new(group.clone(), protocol, subscription, Arc::clone(&identity), reader);
+        let driver = driver::Driver::new(
+            group.clone(),
+            protocol,
+            subscription,
+            Arc::clone(&identity),
+            reader,
+            renewal,
+        );
         let task = task::spawn(driver.run(sender, given));
         Self { events, commands, identity, busy_since, group: group.clone(), task }
     }

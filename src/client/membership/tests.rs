@@ -24,7 +24,7 @@ use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_types::TopicName;
 
 use super::*;
-use crate::fake::{Fake, MockRequest, MockResponse};
+use crate::fake::{Fake, MockRequest, MockResponse, SteppedClock};
 use crate::{ClientOptions, Cluster};
 
 /// A group with one member, which is the leader of a new generation at each join.
@@ -120,7 +120,8 @@ async fn group(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'sta
 
 fn join(group: &Group) -> Membership {
     let subscription = Subscription { topics: BTreeSet::from(["t".into()]), ..Default::default() };
-    let options = GroupOptions { heartbeat_interval: Duration::from_millis(1), ..Default::default() };
+    let options =
+        GroupOptions { heartbeat_interval: Duration::from_millis(1), commits: false, ..Default::default() };
     Membership::join(group, subscription, &options, "", "id")
 }
 
@@ -230,4 +231,56 @@ async fn offsets_are_read_and_committed_once_the_coordinator_is_ready() {
     let outcomes = group.commit(&ConsumerGroupMetadata::default(), &due, &[].into()).await.unwrap();
     assert_eq!(outcomes[&partition(0)], ErrorCode::None);
     assert_eq!(outcomes[&partition(1)], ErrorCode::OffsetMetadataTooLarge);
+}
+
+#[tokio::test]
+async fn offsets_are_renewed_when_assigned_and_after_a_suspension_but_never_over_a_newer_commit() {
+    let coordinator = Coordinator1::default();
+    let (sender, mut heard) = mpsc::unbounded_channel();
+    let (fetching, mut fetches) = mpsc::unbounded_channel();
+    let is_stable = Arc::new(Mutex::new(false));
+    let stable = Arc::clone(&is_stable);
+    let script = move |mut requested: MockRequest| match requested.key() {
+        ApiKey::OffsetFetch => {
+            fetching.send(()).unwrap();
+            let error_code = if *stable.lock() { 0 } else { ErrorCode::UnstableOffsetCommit.code() };
+            let partitions = [0, 1].map(|partition_index| OffsetFetchResponsePartitions {
+                partition_index,
+                committed_offset: 5,
+                error_code,
+                ..Default::default()
+            });
+            let topics = vec![OffsetFetchResponseTopics {
+                name: "t".into(),
+                partitions: partitions.into(),
+                ..Default::default()
+            }];
+            let groups = vec![OffsetFetchResponseGroup { topics, ..Default::default() }];
+            requested.respond(&OffsetFetchResponse { groups, ..Default::default() })
+        }
+        ApiKey::OffsetCommit => {
+            let request: OffsetCommitRequest = requested.read();
+            assert_eq!(request.generation_id_or_member_epoch, 1);
+            let offsets =
+                request.topics[0].partitions.iter().map(|it| (it.partition_index, it.committed_offset));
+            sender.send(offsets.collect::<Vec<_>>()).unwrap();
+            requested.respond(&OffsetCommitResponse::default())
+        }
+        _ => coordinator.reply(requested),
+    };
+    let clock = SteppedClock::new();
+    let options = ClientOptions { clock: Arc::<SteppedClock>::clone(&clock), ..ClientOptions::default() };
+    let group = Group::new(&Cluster::connect(Fake::bootstrap(script), options).await.unwrap(), "g");
+    let subscription = Subscription { topics: BTreeSet::from(["t".into()]), ..Default::default() };
+    let options = GroupOptions { heartbeat_interval: Duration::from_millis(1), ..Default::default() };
+    let member = Membership::join(&group, subscription, &options, "", "id");
+    fetches.recv().await.unwrap();
+    let newer =
+        (TopicPartition::new(TopicName::new("t").unwrap(), 0), Committed { offset: 9, ..Default::default() });
+    group.commit(&member.identity(), &[newer].into(), &[].into()).await.unwrap();
+    *is_stable.lock() = true;
+    assert_eq!(heard.recv().await.unwrap(), [(0, 9)]);
+    assert_eq!(heard.recv().await.unwrap(), [(1, 5)]);
+    clock.step_days(1);
+    assert_eq!(heard.recv().await.unwrap(), [(0, 5), (1, 5)]);
 }

@@ -5,7 +5,9 @@ use std::process::{Child, Command, Stdio};
 
 use nix::sys::signal::Signal;
 
-use crate::support::{CommandOutput, Process, Server, klamm, run, send_signal};
+use crate::support::{
+    CommandOutput, Process, Server, eventually_blocking, klamm, run, run_with_input, send_signal,
+};
 
 const PROTOCOLS: [&str; 2] = ["group.protocol=classic", "group.protocol=consumer"];
 
@@ -360,4 +362,62 @@ fn a_transaction_marker_behind_the_last_record_is_no_lag() {
         let lag = ["groups", "lag", "g", "--fail-above", "0"];
         assert_eq!([broker.run(&lag).code, broker.read(&lag).code], [Some(code); 2], "at {committed}");
     }
+}
+
+fn run_line(broker: &Server, line: &str) -> CommandOutput {
+    let (command, arguments) = line.split_once(' ').unwrap();
+    run_with_input(klamm().args([command, "-b", broker.address()]).args(arguments.split(' ')), "x\n")
+}
+
+#[test]
+fn a_run_without_records_renews_the_offsets_unless_it_never_commits() {
+    let broker = serving();
+    run_line(&broker, "produce quiet").succeeded();
+    run_line(&broker, "consume quiet -g g -e").succeeded();
+    let commits = || count(&run_line(&broker, "consume __consumer_offsets -e --grep k:quiet -f %o\\n"));
+    for protocol in PROTOCOLS {
+        for (line, renews) in [
+            (format!("consume quiet -g g -e -X {protocol}"), true),
+            (format!("pipe quiet out -g g -e -X {protocol} -- cat"), true),
+            (format!("consume quiet -g g -e -X {protocol} --commit never"), false),
+        ] {
+            let before = commits();
+            assert_eq!(run_line(&broker, &line).succeeded(), "");
+            assert_eq!(commits() > before, renews, "{line}");
+        }
+    }
+}
+
+#[test]
+fn a_partition_that_may_have_lost_its_offset_is_named() {
+    let broker = serving();
+    for line in ["produce t -p 1 --timestamp -30d", "produce t -p 1", "produce out"] {
+        run_line(&broker, line).succeeded();
+    }
+    for (group, line) in [("c", "consume t -g c -e"), ("p", "pipe t out -g p -e -- cat")] {
+        broker.run(&["groups", "reset", group, "t:0", "--to", "0", "--execute"]).succeeded();
+        let message = run_line(&broker, line).err;
+        assert!(message.contains("has no offsets in t-1"), "{message}");
+    }
+}
+
+#[test]
+fn a_suspended_member_whose_group_is_deleted_warns_and_starts_anew() {
+    let broker = Server::start(&[
+        "--set",
+        "group.initial.rebalance.delay.ms=0",
+        "--set",
+        "group.min.session.timeout.ms=1",
+    ]);
+    run_line(&broker, "produce t").succeeded();
+    let flags = ["--commit", "before", "-X", "session.timeout.ms=500", "-X", "heartbeat.interval.ms=20"];
+    let member = Process::start(&mut member(&broker, &flags));
+    assert_eq!(member.line(), "x");
+    member.suspend(Signal::SIGSTOP);
+    eventually_blocking("the session has ended", || {
+        broker.run(&["groups", "delete", "g", "--execute"]).code == Some(0)
+    });
+    member.signal(Signal::SIGCONT);
+    member.wait_for_log("were deleted or have expired");
+    assert_eq!(member.line(), "x");
 }

@@ -27,7 +27,7 @@ use positions::Positions;
 
 use super::{Args, CommitWhen};
 use crate::member::{GroupSession, membership_failure, next_event};
-use crate::member::{offsets, subscription};
+use crate::member::{expiry, offsets, subscription};
 use crate::read::follow::{PAUSE, WAITING_HINT};
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
@@ -78,12 +78,13 @@ fn run_member(
     runtime: &Runtime,
     session: &GroupSession,
     subscription: Subscription,
-    config: ClientConfig,
+    mut config: ClientConfig,
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let commit =
         args.commit.unwrap_or(if config.group.commits { CommitWhen::After } else { CommitWhen::Never });
+    config.group.commits = commit != CommitWhen::Never;
     runtime.block_on(session.check_topics(&subscription))?;
     let interrupt = Interrupt::listen(runtime, true);
     let cluster = session.cluster.clone();
@@ -390,6 +391,14 @@ impl Member<'_> {
                 (None, Some(_)) => fresh.push(partition.clone()),
             }
         }
+        let recovered = self.runtime.block_on(expiry::recover(&self.group, &mut fresh, &metadata));
+        for (partition, last) in &recovered {
+            starts.insert(partition.clone(), ((last.offset, last.leader_epoch), None));
+        }
+        // In the other modes, a partition that has not been read has no offset either.
+        if self.commit == CommitWhen::After {
+            self.runtime.block_on(expiry::warn_of_partial_loss(&self.group, &fresh, &committed));
+        }
         let ConsumerOptions { offset_reset, isolation, .. } = self.config.consumer;
         let mut firsts =
             self.runtime.block_on(offsets::initial(&self.group, &fresh, offset_reset, isolation))?;
@@ -401,6 +410,9 @@ impl Member<'_> {
             let end = ends.get(&partition).copied();
             self.notices.found(&partition.topic);
             self.positions.add(partition, topic_id, start, committed, end);
+        }
+        if !recovered.is_empty() {
+            self.commit_written(|partition| recovered.contains_key(partition));
         }
         Ok(())
     }

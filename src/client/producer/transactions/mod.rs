@@ -112,9 +112,16 @@ pub(super) struct Transactions {
     identity: Option<ProducerIdAndEpoch>,
     /// The epoch must be bumped, because the last sequence numbers are unknown.
     is_stale: bool,
-    has_offsets: bool,
+    offsets: Vec<PendingOffsets>,
     /// When the coordinator last stored the id, by the wall clock, which also runs while the machine is suspended.
     used_ms: i64,
+}
+
+/// Offsets in the current transaction.
+struct PendingOffsets {
+    group: Group,
+    offsets: BTreeMap<TopicPartition, Committed>,
+    topic_ids: BTreeMap<TopicName, Uuid>,
 }
 
 /// Sends AddPartitionsToTxn.
@@ -133,7 +140,7 @@ impl Transactions {
             is_implicit: false,
             identity: None,
             is_stale: false,
-            has_offsets: false,
+            offsets: Vec::new(),
             used_ms: 0,
         })
     }
@@ -421,7 +428,7 @@ impl Producer {
     pub async fn begin(&mut self) -> Result<(), TransactionError> {
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
         let identity = transactions.identity().await?;
-        transactions.has_offsets = false;
+        transactions.offsets.clear();
         let adder = PartitionAdder { coordinator: transactions.coordinator.clone() };
         let adder = (!transactions.is_implicit).then_some(adder);
         self.send_event(Event::Begin { identity, adder });
@@ -441,7 +448,12 @@ impl Producer {
         topic_ids: &BTreeMap<TopicName, Uuid>,
     ) -> Result<(), TransactionError> {
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
-        transactions.has_offsets = true;
+        transactions.offsets.push(PendingOffsets {
+            group: group.clone(),
+            offsets: offsets.clone(),
+            topic_ids: topic_ids.clone(),
+        });
+        let _turn = group.begin_commit(offsets).await;
         transactions.commit_offsets(group, member, offsets, topic_ids).await
     }
 
@@ -457,7 +469,15 @@ impl Producer {
                 _ => TransactionError::NotWritten(failure),
             });
         }
-        if flushed.is_known || transactions.has_offsets { transactions.end(true).await } else { Ok(()) }
+        if flushed.is_known || !transactions.offsets.is_empty() {
+            transactions.end(true).await?;
+        }
+        for PendingOffsets { group, offsets, topic_ids } in &transactions.offsets {
+            for (partition, committed) in offsets {
+                group.remember(partition, committed, topic_ids);
+            }
+        }
+        Ok(())
     }
 
     /// Aborts the transaction and discards unsent records. Even if this fails, nothing is committed.
@@ -466,7 +486,7 @@ impl Producer {
         self.send_open();
         let flushed = self.flushed().await;
         let Some(transactions) = &mut self.transactions else { return Ok(()) };
-        if !flushed.is_known && !transactions.has_offsets {
+        if !flushed.is_known && transactions.offsets.is_empty() {
             return Ok(());
         }
         // Without a per-transaction epoch, the next transaction would continue after sequence numbers that may be

@@ -1,0 +1,112 @@
+//! What a member does about partitions whose committed offsets have expired or were deleted.
+
+use std::collections::BTreeMap;
+
+use klamm_cli_base::output::warn_directly;
+use klamm_client::admin::ConfigResource;
+use klamm_client::{Cluster, ClusterMetadata, Committed, CommittedOffsets, Group, IsolationLevel};
+use klamm_types::{TopicPartition, suggest};
+
+const RETENTION: &str = "offsets.retention.minutes";
+const DEFAULT_RETENTION_MINUTES: i64 = 7 * 24 * 60;
+const NAMES_MAX: usize = 5;
+
+/// Takes the partitions out of `missing` whose offsets have expired since this process committed them, and returns those
+/// offsets. The group has processed all records below them. An offset that has gone too early to have expired was deleted
+/// on purpose, so it only gets a warning.
+pub(crate) async fn recover(
+    group: &Group,
+    missing: &mut Vec<TopicPartition>,
+    metadata: &ClusterMetadata,
+) -> BTreeMap<TopicPartition, Committed> {
+    let mut lost = Vec::new();
+    for partition in &*missing {
+        if let Some(last) = group.last_commit(partition)
+            && metadata.topics.get(partition.topic.as_str()).is_some_and(|topic| topic.id == last.topic_id)
+        {
+            lost.push((partition.clone(), last));
+        }
+    }
+    if lost.is_empty() {
+        return BTreeMap::new();
+    }
+    let expired_until_ms = expired_until_ms(group).await;
+    // Without an id, the topic may have been recreated.
+    let (expired, others): (Vec<_>, Vec<_>) =
+        lost.into_iter().partition(|(_, last)| last.time_ms <= expired_until_ms && !last.topic_id.is_zero());
+    let id = group.id();
+    if !expired.is_empty() {
+        warn_directly(format_args!(
+            "the offsets of group {id} in {} have expired ({RETENTION}); continuing after the last commit of this \
+             process, which repeats any records that other members have read since",
+            names(expired.iter().map(|(partition, _)| partition))
+        ));
+    }
+    if !others.is_empty() {
+        warn_directly(format_args!(
+            "the offsets of group {id} in {} were deleted or have expired; starting by auto.offset.reset, so records \
+             may be read again or skipped",
+            names(others.iter().map(|(partition, _)| partition))
+        ));
+    }
+    let recovered: BTreeMap<_, _> =
+        expired.into_iter().map(|(partition, last)| (partition, last.committed)).collect();
+    missing.retain(|partition| !recovered.contains_key(partition));
+    recovered
+}
+
+/// Warns of those of `missing` whose topic has offsets in `committed`, and whose records are so old that an offset can have
+/// expired.
+pub(crate) async fn warn_of_partial_loss(
+    group: &Group,
+    missing: &[TopicPartition],
+    committed: &CommittedOffsets,
+) {
+    let mut suspects = missing.to_vec();
+    suspects.retain(|it| {
+        group.last_commit(it).is_none() && committed.keys().any(|other| other.topic == it.topic)
+    });
+    let mut times = first_times(group.cluster(), &suspects).await;
+    if times.is_empty() {
+        return;
+    }
+    let expired_until_ms = expired_until_ms(group).await;
+    times.retain(|_, time_ms| *time_ms <= expired_until_ms);
+    if let Some(first) = times.keys().next() {
+        warn_directly(format_args!(
+            "group {} has no offsets in {}, but in other partitions; if they have expired ({RETENTION}), records are \
+             read again or skipped. {} says where to continue",
+            group.id(),
+            names(times.keys()),
+            suggest!("groups reset {} {}:{} --to TIME", group.id(), first.topic, first.partition)
+        ));
+    }
+}
+
+/// The timestamp of each partition's first record.
+pub(crate) async fn first_times(
+    cluster: &Cluster,
+    partitions: &[TopicPartition],
+) -> BTreeMap<TopicPartition, i64> {
+    let found = cluster.offsets_at(partitions, 0, IsolationLevel::ReadUncommitted).await;
+    found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.timestamp_ms?))).collect()
+}
+
+/// The time of the latest commit that can have expired. Kafka's default stands in for a retention that cannot be read.
+async fn expired_until_ms(group: &Group) -> i64 {
+    let cluster = group.cluster();
+    let configured = async {
+        let broker = group.coordinator().await.ok()?;
+        let resource = ConfigResource::broker(broker).only(&[RETENTION]);
+        let configs = cluster.describe_configs(Some(broker), &[resource]).await.ok()?;
+        configs.first()?.value(RETENTION)?.parse::<i64>().ok()
+    };
+    let minutes = configured.await.unwrap_or(DEFAULT_RETENTION_MINUTES);
+    cluster.clock().now_ms().saturating_sub(minutes.saturating_mul(60_000))
+}
+
+pub(crate) fn names<'a>(partitions: impl ExactSizeIterator<Item = &'a TopicPartition>) -> String {
+    let more = partitions.len().saturating_sub(NAMES_MAX);
+    let names = partitions.take(NAMES_MAX).map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    if more == 0 { names } else { format!("{names} and {more} more") }
+}
