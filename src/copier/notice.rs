@@ -75,6 +75,7 @@ pub enum Notice {
         file: PathBuf,
     },
     GroupNotRewound(SkippedItem),
+    OffsetsNotRenewed(String),
     /// A fail-back could not cut a partition that only the target has.
     PartitionNotCut {
         partition: TopicPartition,
@@ -144,6 +145,9 @@ impl fmt::Display for Notice {
                 plural(groups, "group"),
                 suggest!("groups reset GROUP --from-file {}", file.display())
             ),
+            Self::OffsetsNotRenewed(why) => {
+                write!(f, "committed offsets may expire early, because they cannot be renewed: {why}")
+            }
             Self::GroupNotRewound(group) => {
                 write!(f, "group {} keeps offsets beyond the cut: {}", group.name, group.reason)
             }

@@ -17,7 +17,7 @@ use klamm_copier::cluster_source::ClusterSource;
 use klamm_copier::cluster_target::access::Scope;
 use klamm_copier::cluster_target::groups::{self, Existing};
 use klamm_copier::mirror_target::MirrorTarget;
-use klamm_copier::{Report, Selection, SkippedKind, Source};
+use klamm_copier::{Notice, Report, Selection, SkippedKind, Source};
 use klamm_types::{TopicName, TopicPartition, plural, print_duration, suggest};
 use serde::Serialize;
 
@@ -377,6 +377,9 @@ impl<'a> Promotion<'a> {
             None => {}
         }
         self.copy_positions().await;
+        if self.args.force {
+            self.renew_offsets(output).await;
+        }
         self.ensure_starts_are_kept(output).await?;
         let mirrors = Mirrors::new(self.target.clone());
         let outcomes = concurrently(&self.topics, |(name, topic)| {
@@ -415,6 +418,18 @@ impl<'a> Promotion<'a> {
             exit = Exit::Failed;
         }
         Ok(exit)
+    }
+
+    /// Gives consumers the whole retention of their offsets to arrive, however long ago the source was lost.
+    async fn renew_offsets(&self, output: &mut Output) {
+        let Some(mirrors) = mirrors_of(&self.topics) else { return };
+        let why = tokio::select! {
+            renewed = groups::renew_present(&self.target, mirrors, true) => renewed.err().map(|it| it.to_string()),
+            () = self.target.clock().wait(FORCED_PATIENCE) => Some("the coordinators take too long".to_owned()),
+        };
+        if let Some(why) = why {
+            output.warn(Notice::OffsetsNotRenewed(why));
+        }
     }
 
     /// A forced promotion does not wait long for the source.

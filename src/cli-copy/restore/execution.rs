@@ -114,6 +114,9 @@ impl<'a> Execution<'a> {
         let cluster = &self.plan.cluster;
         if self.plan.is_later_run() {
             written.append(&mut finished);
+            if let Err(error) = groups::renew(cluster, &written, false).await {
+                self.output.warn(klamm_copier::Notice::OffsetsNotRenewed(error.to_string()));
+            }
         }
         self.warn_of_groups(&finished, Ordering::Less).await;
         finished.extend_from_slice(&self.plan.idle_groups);

@@ -9,7 +9,8 @@ use klamm_protocol::ErrorCode;
 use klamm_types::{Order as _, TopicPartition, suggest};
 
 use super::settings;
-use crate::{Group, GroupKind, GroupOffset, SkippedItem, SkippedKind};
+use crate::cluster_source::ClusterSource;
+use crate::{CopyError, Group, GroupKind, GroupOffset, Selection, SkippedItem, SkippedKind, Source as _};
 
 /// What happens to an offset that a group already has in the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,6 +56,44 @@ pub async fn commit(cluster: &Cluster, groups: Vec<Group>, existing: Existing) -
     outcomes.await.into_iter().flatten().collect()
 }
 
+/// Commits the target's offsets again that equal those of `groups`, so that their retention begins anew. The offsets of
+/// share groups do not expire. Returns the first error, other than that a group has members.
+pub async fn renew(cluster: &Cluster, groups: &[Group], is_mirrored: bool) -> Result<(), ClientError> {
+    let groups: Vec<Group> =
+        groups.iter().filter(|it| it.kind != GroupKind::Share && !it.offsets.is_empty()).cloned().collect();
+    let outcomes = concurrently(groups, |group| {
+        let handle = klamm_client::Group::new(cluster, &group.name);
+        async move {
+            let mut present = handle.committed(None, false).await?;
+            let mut equal = BTreeMap::new();
+            for desired in &group.offsets {
+                if let Some((partition, Ok(found))) = present.remove_entry(&desired.topic_partition())
+                    && found.offset == desired.offset
+                {
+                    equal.insert(partition, Committed { is_mirrored, ..found });
+                }
+            }
+            for code in
+                handle.commit(&ConsumerGroupMetadata::default(), &equal, &BTreeMap::new()).await?.values()
+            {
+                BrokerError::check(code.code(), || format!("group {}", group.name), None)?;
+            }
+            Ok::<(), ClientError>(())
+        }
+    });
+    let mut errors = outcomes.await.into_iter().filter_map(Result::err);
+    errors.find(|error| !has_members(error)).map_or(Ok(()), Err)
+}
+
+/// Renews the offsets in `topics` without a source: either those that a mirror has written, or the others.
+pub async fn renew_present(cluster: &Cluster, topics: Selection, is_mirrored: bool) -> Result<(), CopyError> {
+    let mut groups = ClusterSource::new(cluster.clone(), topics).without_access().describe().await?.groups;
+    for group in &mut groups {
+        group.offsets.retain(|offset| offset.is_mirrored == is_mirrored);
+    }
+    Ok(renew(cluster, &groups, is_mirrored).await?)
+}
+
 /// A warning for each group whose offset in the target compares to that in `groups` as `side` says.
 pub async fn differing(cluster: &Cluster, groups: &[Group], side: Ordering) -> Vec<String> {
     let found = concurrently(groups.iter().cloned(), |group| {
@@ -83,17 +122,20 @@ pub async fn differing(cluster: &Cluster, groups: &[Group], side: Ordering) -> V
     found.await.into_iter().flatten().collect()
 }
 
-fn item(group: &Group, error: &ClientError, existing: Existing) -> SkippedItem {
+fn has_members(error: &ClientError) -> bool {
     use ErrorCode::{
         IllegalGeneration, NonEmptyGroup, RebalanceInProgress, StaleMemberEpoch, UnknownMemberId,
     };
-    let kind = SkippedKind::Group;
-    let name = &group.name;
-    let has_members = matches!(
+    matches!(
         error.code(),
         Some(UnknownMemberId | IllegalGeneration | RebalanceInProgress | StaleMemberEpoch | NonEmptyGroup)
-    );
-    match (has_members, existing) {
+    )
+}
+
+fn item(group: &Group, error: &ClientError, existing: Existing) -> SkippedItem {
+    let kind = SkippedKind::Group;
+    let name = &group.name;
+    match (has_members(error), existing) {
         (false, _) => SkippedItem::failure(kind, name, error),
         (true, Existing::Mirror | Existing::Replace) => {
             SkippedItem::warning(kind, name, "it has members in the target")

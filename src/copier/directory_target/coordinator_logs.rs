@@ -37,6 +37,7 @@ const SHARE_SETTINGS: [(&str, &str); 5] = [
 const BATCH_BYTES: usize = 256 << 10;
 /// A log is rewritten once it is larger than this, and than four times its current records.
 const REWRITE_BYTES_MIN: u64 = 256 << 10;
+const RENEWAL_INTERVAL_MS: i64 = 3_600_000;
 
 type Record = (Bytes, Bytes);
 
@@ -74,7 +75,7 @@ impl Store {
                     name == OFFSETS_TOPIC && group_partition(id, topic.partitions) == partition.partition
                 };
                 for (id, group) in groups.0.iter().filter(|(id, _)| is_here(id)) {
-                    records.extend(group_records(id, group, &self.catalog)?);
+                    records.extend(group_records(id, group, &self.catalog, self.now_ms)?);
                 }
                 let slot = self.logs.get_mut(partition)?;
                 let written = self.coordinator_logs.write(slot, &records, self.now_ms);
@@ -183,8 +184,14 @@ fn topic_id(catalog: &Catalog, topic: &str) -> Uuid {
     catalog.topics.get(topic).map(|topic| topic.id).unwrap_or_default()
 }
 
+/// The commit time from which a broker counts an offset's retention. It follows the present in steps, so that most rounds write
+/// nothing for an unchanged offset.
+fn renewed_ms(found_ms: i64, now_ms: i64) -> i64 {
+    now_ms - now_ms.saturating_sub(found_ms) % RENEWAL_INTERVAL_MS
+}
+
 /// The records of a group without members, as an offset reset leaves them.
-fn group_records(id: &str, group: &Group, catalog: &Catalog) -> Result<Vec<Record>, CopyError> {
+fn group_records(id: &str, group: &Group, catalog: &Catalog, now_ms: i64) -> Result<Vec<Record>, CopyError> {
     let mut records = Vec::new();
     if group.is_share {
         let topics = group.offsets.chunk_by(|one, other| one.topic == other.topic).map(|offsets| {
@@ -214,7 +221,7 @@ fn group_records(id: &str, group: &Group, catalog: &Catalog) -> Result<Vec<Recor
                 offset: offset.offset,
                 leader_epoch: offset.leader_epoch,
                 metadata: offset.metadata.as_str().into(),
-                commit_timestamp: offset.found_ms,
+                commit_timestamp: renewed_ms(offset.found_ms, now_ms),
                 topic_id: topic_id(catalog, &offset.topic),
                 ..Default::default()
             };

@@ -122,6 +122,18 @@ impl DirectoryTarget {
         Ok(Self { bucket: Some(bucket), ..target })
     }
 
+    /// Lets the retention of the groups' offsets begin anew in a backup that has not been served.
+    pub fn renew_offsets(
+        disk: &Arc<dyn Disk>,
+        path: &Path,
+        cluster_id: &str,
+        now_ms: i64,
+    ) -> Result<(), CopyError> {
+        let mut store = Store::open(disk, path, Settings::default(), cluster_id, now_ms)?;
+        store.write_groups()?;
+        store.close().map(drop)
+    }
+
     pub fn disk(&self) -> Arc<dyn Disk> {
         Arc::clone(&self.disk)
     }

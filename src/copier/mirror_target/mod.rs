@@ -21,6 +21,9 @@ use crate::{
     ReopenedTransactions, Run, SkippedItem, SkippedKind, Target, Topic,
 };
 
+/// How often unchanged offsets are committed again. The target expires them, because their groups have no members there.
+const RENEWAL_INTERVAL_MS: u64 = 3_600_000;
+
 pub struct MirrorTarget {
     inner: ClusterTarget,
     cluster: Cluster,
@@ -39,6 +42,8 @@ pub struct MirrorTarget {
     left_behind: Option<Vec<SkippedItem>>,
     /// The topics that were promoted as of the last round.
     promoted: Vec<TopicName>,
+    /// When the offsets were last renewed, by the wall clock, which also runs while the machine is suspended.
+    renewed_ms: i64,
     on_notice: Box<dyn Fn(Notice) + Send + Sync>,
 }
 
@@ -82,6 +87,7 @@ impl MirrorTarget {
             copies_nothing: false,
             left_behind: None,
             promoted: Vec::new(),
+            renewed_ms: 0,
             on_notice: Box::new(on_notice),
         })
     }
@@ -354,7 +360,21 @@ impl MirrorTarget {
             checkpoint.description.quotas = None;
             checkpoint.description.groups.retain(|group| !group.offsets.is_empty());
         }
+        self.renew_offsets(&checkpoint).await;
         self.inner.commit(&checkpoint).await
+    }
+
+    async fn renew_offsets(&mut self, checkpoint: &Checkpoint) {
+        let now_ms = self.cluster.clock().now_ms();
+        if !checkpoint.is_last && now_ms.abs_diff(self.renewed_ms) < RENEWAL_INTERVAL_MS {
+            return;
+        }
+        self.renewed_ms = now_ms;
+        // Offsets that have already expired are stored again.
+        self.inner.forget_groups();
+        if let Err(error) = groups::renew(&self.cluster, &checkpoint.description.groups, true).await {
+            (self.on_notice)(Notice::OffsetsNotRenewed(error.to_string()));
+        }
     }
 }
 

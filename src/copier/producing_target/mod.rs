@@ -247,7 +247,10 @@ impl ProducingTarget {
                     writer.run().await.context(|| format!("partition {}", partition.partition))
                 }
             });
-            let totals = totals.await.into_iter().collect::<Result<Vec<Totals>, CopyError>>()?;
+            let totals = tokio::select! {
+                totals = totals => totals.into_iter().collect::<Result<Vec<Totals>, CopyError>>()?,
+                never = resume_group.keep_renewing(&entries) => match never {},
+            };
             Ok(Produced { skipped, settings: last_settings, ..translated(stored, inspection, &totals) })
         })
     }

@@ -2,6 +2,8 @@
 //! The group is deleted when the restore of the topic has finished.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::time::Duration;
 
 use klamm_client::{
     BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata, Group, init_producer_id,
@@ -13,6 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::CopyError;
 use crate::cluster_target::settings::Changes;
+
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// One partition's entry, stored as the metadata of its offset.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,6 +102,17 @@ impl ResumeGroup {
             Ok(codes.values().try_for_each(|code| BrokerError::check(code.code(), about, None))?)
         };
         self.group.cluster().retrying(attempt).await
+    }
+
+    /// Keeps the entries from expiring during a long restore.
+    pub(super) async fn keep_renewing(&self, entries: &BTreeMap<i32, Entry>) -> Infallible {
+        let partitions: Vec<_> =
+            entries.keys().map(|it| TopicPartition::new(self.topic.clone(), *it)).collect();
+        loop {
+            self.group.cluster().clock().wait(RENEWAL_INTERVAL).await;
+            // The next attempt comes long before they expire.
+            let _ = self.group.renew(&ConsumerGroupMetadata::default(), &partitions).await;
+        }
     }
 
     pub(super) async fn delete(&self) -> Result<(), CopyError> {

@@ -475,3 +475,36 @@ fn a_backup_that_follows_excludes_a_second_one_and_resumes_after_a_kill() {
     assert!((10..=11).contains(&lists.count()));
     scene.assert_sound();
 }
+
+#[test]
+fn a_release_renews_the_offsets_of_groups() {
+    let scene = Scene::new("");
+    scene.back_up(&[]).succeeded();
+    let commits = |dir: &Path| on(dir, "count __consumer_offsets").succeeded();
+    let served = Server::on(scene.copy(), &[]);
+    // The backup found the offsets in 1970.
+    let (list, bytes) = files(scene.dir())
+        .into_iter()
+        .find(|(path, _)| path.to_string_lossy().contains("backup-run-"))
+        .unwrap();
+    let mut last_run: Value = serde_json::from_slice(&bytes).unwrap();
+    for offset in last_run["groups"]["g"]["offsets"].as_array_mut().unwrap() {
+        offset["found_ms"] = 1.into();
+    }
+    fs::write(list, last_run.to_string()).unwrap();
+    for dir in [scene.dir(), served.dir()] {
+        assert_eq!(commits(dir), "2\n");
+        run(klamm().args(["backup", "--release"]).arg(dir)).succeeded();
+        assert_eq!(commits(dir), "4\n");
+    }
+    let expiring = Server::at(
+        scene.dir(),
+        &words(
+            "--listen 127.0.0.1:0 --set offsets.retention.minutes=120 --set offsets.retention.check.interval.ms=1",
+        ),
+    );
+    assert_eq!(
+        sorted(&expiring.run(&words("groups export g"))),
+        sorted(&served.run(&words("groups export g")))
+    );
+}

@@ -90,3 +90,20 @@ fn a_group_that_the_source_hides_holds_a_planned_promotion() {
     as_carl("promote --execute").succeeded();
     assert_eq!(committed(&target, "g"), "t-0=2");
 }
+
+#[test]
+fn unchanged_offsets_are_renewed_until_the_promotion() {
+    let source = broker();
+    let target = broker();
+    produce(&source, "t", "a b c");
+    run_line(&source, "groups reset g t --to 1 --execute").succeeded();
+    let commits = || run_line(&target, "count __consumer_offsets").succeeded();
+    for expected in ["1\n", "2\n"] {
+        mirror(&source, &target, "run --once").succeeded();
+        assert_eq!(commits(), expected);
+    }
+    run_line(&target, "mirror promote --force --execute").succeeded();
+    assert_eq!(commits(), "3\n");
+    mirror(&source, &target, "run --once");
+    assert_eq!((commits().as_str(), committed(&target, "g").as_str()), ("3\n", "t-0=1"));
+}
