@@ -5,7 +5,8 @@
 //! | used                                             | free: for records | reserved for the node's own files |
 //! ```
 //! Other programs can fill the disk too. Part of the reserve is therefore preallocated beyond the end of the lock file,
-//! which still reads as empty. A write that finds the disk full takes from it what it needs.
+//! which still reads as empty. A write that finds the disk full takes from it what it needs. The lock holds a reserve of
+//! inodes too.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -116,7 +117,16 @@ impl SpaceBudget {
             preallocation.set(bytes);
         }
         *self.preallocation.lock() = Some(preallocation);
+        lock.reserve_inodes();
         has_space
+    }
+
+    pub(super) fn reserve_inodes(&self) {
+        if let Some(preallocation) = &*self.preallocation.lock()
+            && let Some(lock) = preallocation.lock.upgrade()
+        {
+            lock.reserve_inodes();
+        }
     }
 
     /// Runs `write`. If that is refused for lack of space, releases the preallocation and runs it once more. Records are then
@@ -128,6 +138,12 @@ impl SpaceBudget {
         };
         let Some(preallocation) = &mut *self.preallocation.lock() else { return Err(error) };
         self.left.store(0, Ordering::Relaxed);
+        while preallocation.lock.upgrade().is_some_and(|lock| lock.release_inode()) {
+            match write() {
+                Err(error) if is_out_of_space(&error) => {}
+                outcome => return outcome,
+            }
+        }
         preallocation.is_whole = false;
         preallocation.set(0);
         let outcome = write();
@@ -166,7 +182,7 @@ impl SpaceBudget {
                     target: LOG_TARGET,
                     usable_bytes,
                     "the disk is full: records are rejected until space is freed; delete topics (klamm topics delete), \
-                     trim records (klamm offsets trim), or enlarge the disk"
+                     trim records (klamm offsets trim), or enlarge the disk; 'df -i' shows whether it lacks inodes"
                 );
             } else {
                 tracing::info!(target: LOG_TARGET, usable_bytes, "the disk has free space again: records are accepted");

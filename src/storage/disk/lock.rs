@@ -18,6 +18,7 @@ use rustix::fs::OFlags;
 use thiserror::Error;
 
 use super::failures;
+use super::inodes::ReservedInodes;
 use super::location::{Location, OpenDirectory};
 use super::owner::NewEntry;
 use crate::checkpoint::LOCK_FILE;
@@ -49,6 +50,14 @@ pub trait DiskLock: Send + Sync + fmt::Debug {
     /// Preallocates `bytes` beyond the end of the lock file, without changing its length. 0 releases the space.
     fn reserve_space(&self, _bytes: u64) -> io::Result<()> {
         Ok(())
+    }
+
+    /// Holds some inodes, if the file system may run out of them.
+    fn reserve_inodes(&self) {}
+
+    /// Releases a reserved inode if the file system needs one, and returns whether it has.
+    fn release_inode(&self) -> bool {
+        false
     }
 }
 
@@ -100,7 +109,8 @@ impl Locks {
                     held,
                     on_claim,
                     companion: OnceLock::new(),
-                    _kept: kept,
+                    kept,
+                    inodes: ReservedInodes::default(),
                 }))
             }
             Err(nix::Error::EAGAIN | nix::Error::EACCES) => {
@@ -143,7 +153,8 @@ struct RealLock {
     /// The value that `on_claim` returned.
     companion: OnceLock<Option<Box<dyn Send + Sync>>>,
     /// The holder must write only the directory that it has locked.
-    _kept: Arc<OpenDirectory>,
+    kept: Arc<OpenDirectory>,
+    inodes: ReservedInodes,
 }
 
 impl fmt::Debug for RealLock {
@@ -171,6 +182,14 @@ impl DiskLock for RealLock {
         }
         let len = i64::try_from(bytes).map_err(io::Error::other)?;
         Ok(fallocate(&self.file, FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, len)?)
+    }
+
+    fn reserve_inodes(&self) {
+        self.inodes.refill(&*self.kept);
+    }
+
+    fn release_inode(&self) -> bool {
+        self.inodes.release(&*self.kept)
     }
 }
 

@@ -12,6 +12,7 @@
 
 mod durable;
 mod failures;
+mod inodes;
 mod job_control;
 mod links;
 mod location;
@@ -39,6 +40,7 @@ use std::time::UNIX_EPOCH;
 pub(crate) use durable::rename_into_place;
 pub use durable::{create_dir_durably, read_small, replace_file};
 pub use failures::{FailureWatch, is_failure_list};
+pub use inodes::lacks_inodes;
 pub use job_control::StopRequests;
 use klamm_types::{DescriptorBudget, duration_of_ms};
 use location::Location;
@@ -100,7 +102,7 @@ pub struct Presence {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DiskSpace {
     pub total_bytes: u64,
-    /// The space available to an unprivileged user.
+    /// The space available to an unprivileged user; 0 if there are too few free inodes.
     pub usable_bytes: u64,
 }
 
@@ -427,15 +429,18 @@ impl Disk for RealDisk {
     }
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
-        let found = nix::sys::statvfs::fstatvfs(Location::to_read(dir).open(OFlags::PATH)?)?;
+        let dir = Location::to_read(dir).open(OFlags::PATH)?;
+        let found = nix::sys::statvfs::fstatvfs(&dir)?;
         // ramfs and some FUSE file systems report no size.
         if found.blocks() == 0 {
             return Ok(DiskSpace::UNKNOWN);
         }
         let unit = found.fragment_size() as u64;
+        let usable_blocks =
+            if inodes::are_too_few(&dir, &found) { 0 } else { found.blocks_available() as u64 };
         Ok(DiskSpace {
             total_bytes: unit.saturating_mul(found.blocks() as u64),
-            usable_bytes: unit.saturating_mul(found.blocks_available() as u64),
+            usable_bytes: unit.saturating_mul(usable_blocks),
         })
     }
 

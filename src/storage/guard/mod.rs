@@ -217,7 +217,10 @@ impl Disk for GuardedDisk {
     }
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
-        self.health.read_op("statvfs", dir, || self.inner.space(dir))
+        self.health.read_op("statvfs", dir, || {
+            self.health.budget.reserve_inodes();
+            self.inner.space(dir)
+        })
     }
 
     fn has_space(&self, bytes: u64, now_ms: Option<i64>) -> bool {
