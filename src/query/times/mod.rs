@@ -14,8 +14,10 @@ pub(crate) use written::{Written, WrittenZone};
 pub const YEARS: RangeInclusive<i16> = 2001..=2099;
 /// A time without a year may be this far ahead, for a clock or a zone that is wrong.
 const AHEAD_MS_MAX: i64 = 86_400_000;
-/// Lines can be this late or out of order without the clocks having been put back.
+/// A time this close to the current one counts as current.
 const SKEW_MS_MAX: i64 = 60_000;
+/// Lines can be this far out of order without the clocks having been put back.
+const DISORDER_MS_MAX: i64 = 600_000;
 
 /// Looks up the local zone. It is called only for a time that needs it, because an unknown zone gets a warning.
 pub type LocalZone = fn() -> &'static TimeZone;
@@ -144,7 +146,7 @@ impl TimeParser {
     }
 }
 
-/// In the repeated hour, a time is of the second pass if that is now, or if the line before it is later than its first pass.
+/// In the repeated hour, a time is of the second pass if that is now, or if the line before it is much later than its first pass.
 fn offset_in(zone: &TimeZone, civil: DateTime, context: TimeContext) -> Option<Offset> {
     let (before, after) = match zone.to_ambiguous_timestamp(civil).offset() {
         AmbiguousOffset::Unambiguous { offset } | AmbiguousOffset::Gap { before: offset, .. } => {
@@ -155,9 +157,9 @@ fn offset_in(zone: &TimeZone, civil: DateTime, context: TimeContext) -> Option<O
     let first_ms = before.to_timestamp(civil).ok()?.as_millisecond();
     let second_ms = after.to_timestamp(civil).ok()?.as_millisecond();
     let is_now = (second_ms - SKEW_MS_MAX..second_ms + SKEW_MS_MAX).contains(&context.now_ms);
-    let follows = context
-        .previous_ms
-        .is_some_and(|previous_ms| (first_ms + SKEW_MS_MAX..second_ms + SKEW_MS_MAX).contains(&previous_ms));
+    let follows = context.previous_ms.is_some_and(|previous_ms| {
+        previous_ms > first_ms + DISORDER_MS_MAX && previous_ms <= second_ms + DISORDER_MS_MAX
+    });
     Some(if is_now || follows { after } else { before })
 }
 
@@ -309,9 +311,11 @@ mod tests {
             ("02:10:00", "00:10:00"),
             ("02:09:58", "00:09:58"),
             ("02:50:00", "00:50:00"),
+            ("02:40:00", "00:40:00"),
             ("02:05:00", "01:05:00"),
             ("02:55:00", "01:55:00"),
             ("03:00:00", "02:00:00"),
+            ("02:50:00", "01:50:00"),
         ] {
             let text = format!("Oct 29 {local}");
             let ms = time_ms(&format!("2023-10-29T{utc}Z")).unwrap();
