@@ -1,4 +1,4 @@
-# Three klamm nodes on one machine, with TLS and the super user "admin". docs/containers.md is the guide.
+# Three klamm nodes on one machine, with TLS and the super user "admin". docs/servers/containers.md is the guide.
 #
 # Containers of this project connect to kafka1:9092, kafka2:9092 and kafka3:9092, and programs on this machine to
 # 127.0.0.1:19092, 127.0.0.1:29092 and 127.0.0.1:39092. Their settings are in /etc/kafka/secrets/client.properties on any node.

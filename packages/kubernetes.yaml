@@ -1,5 +1,5 @@
 # Three klamm nodes with TLS and logins, for Kubernetes 1.28 or later. Nothing is reachable from outside the cluster.
-# It needs your image and the Secret klamm-tls: see docs/kubernetes.md.
+# It needs your image and the Secret klamm-tls: see docs/servers/kubernetes.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -38,7 +38,7 @@ pub fn after_damage(dirs: &[impl AsRef<Path>]) -> String {
 pub fn after_lost_majority(dirs: &[impl AsRef<Path>]) -> String {
     format!(
         "If most voters have lost their disks for good, a node that has kept its own can make a new cluster (see \
-         docs/recovery.md); if this is one, run {}",
+         docs/copies/recovery.md); if this is one, run {}",
         restore(dirs).with_flags(["--partial", "--to-log-end"])
     )
 }

@@ -42,7 +42,7 @@ fn message(node: &[&Checked], pass: &Pass) -> String {
     };
     if pass.known(&node[0].target).is_some_and(|known| known.brokers.len() > 1) {
         format!(
-            "this node can fetch its replicas from other brokers again (see docs/repairing.md); otherwise {step}"
+            "this node can fetch its replicas from other brokers again (see docs/copies/repairing.md); otherwise {step}"
         )
     } else {
         format!("unless a backup has the damaged files, {step}")

@@ -34,7 +34,7 @@ pub enum StartError {
     #[error(
         "the directory belongs to node {found}, but node {requested} is configured (--node, node.id); if it has never \
         been used, as after installing a package, empty it; otherwise keep it as node {found}, and give node {requested} \
-        a new directory (see docs/growing.md)"
+        a new directory (see docs/servers/growing.md)"
     )]
     NodeId {
         /// In `meta.properties`.

@@ -208,7 +208,7 @@ class Matrix:
         if word:
             expect("Kafka accepts it", any(by_kafka.values()), word not in REFUSED_BY_KAFKA and not cell.may_exceed_kafka())
             expect("klamm accepts it in every role", all(map(all, by_klamm.values())), False)
-            expect_in("the manual", word.lower(), (ROOT / "docs/certificates.md").read_text().lower())
+            expect_in("the manual", word.lower(), (ROOT / "docs/reference/certificates.md").read_text().lower())
             if not any(word in line and "openssl " in line for line in self.said.splitlines()):
                 raise Mismatch(f"no message has {word!r} and an openssl command: {self.said}")
             return

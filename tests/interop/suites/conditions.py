@@ -1,7 +1,7 @@
 """`--where CONDITION` against jq's `select(CONDITION)`, on generated conditions and records.
 
 klamm must select the records that jq selects, and count those on which jq fails first. The generator leaves out what
-docs/conditions.md lists as different.
+docs/reference/conditions.md lists as different.
 """
 
 import json

@@ -48,7 +48,7 @@ def fill(cluster: Secured) -> None:
     klamm_out("configs", "set", "group:queue", f"{SETTING}=earliest", *at)
     klamm_out("quotas", "set", "user:eve", "consumer_byte_rate=1000000", *at)
     allow(cluster, [["acls", "allow", "eve", "read", "topic:orders"], ["acls", "allow", "reader", "read,describe-configs", "topic:orders"]])
-    allow(cluster, manual_lines("backup.md", "## Permissions") + manual_lines("mirror.md", "In the source:"))
+    allow(cluster, manual_lines("copies/backup.md", "## Permissions") + manual_lines("copies/mirror.md", "In the source:"))
 
 
 def check(target: Secured) -> None:
@@ -74,9 +74,9 @@ def with_few_rights(source: Secured, folder: Path) -> None:
 
 def restore(world: World, kind: str, folder: Path) -> None:
     target = Secured(world, kind, f"restored-{kind}", *AUTHORIZER, users={"restore": USERS["restore"]})
-    allow(target, manual_lines("restore.md", "## Permissions"))
+    allow(target, manual_lines("copies/restore.md", "## Permissions"))
     if kind == "klamm":
-        allow(target, manual_lines("restore.md", "To keep the offsets in klamm"))
+        allow(target, manual_lines("copies/restore.md", "To keep the offsets in klamm"))
     login = ("-b", target.plain, "-F", properties(target, "restore"))
     wait_until("the ACLs apply", lambda: run_klamm("restore", folder, *login)[0] == 0)
     without_warnings("restore", folder, "--execute", *login)
@@ -90,7 +90,7 @@ def restore(world: World, kind: str, folder: Path) -> None:
 
 def mirror(world: World, source: Secured) -> None:
     target = Secured(world, "klamm", "standby", *AUTHORIZER, users={"mirror": USERS["mirror"]})
-    allow(target, manual_lines("mirror.md", "In the target:"))
+    allow(target, manual_lines("copies/mirror.md", "In the target:"))
     both = ("--from", source.plain, "--from-config", properties(source, "mirror"), "-b", target.plain, "-F", properties(target, "mirror"))
     without_warnings("mirror", "run", "--once", *both)
     klamm_out("groups", "delete", "gone", "--execute", "-b", source.open)

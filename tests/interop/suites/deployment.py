@@ -66,7 +66,7 @@ def packages(folder: Path) -> dict[str, Path]:
 
 
 def install(shell: Shell, package: str) -> None:
-    shell.run(f"ln -sf {package} klamm_package.deb\n" + blocks("systemd.md", "Running klamm as a service")[0])
+    shell.run(f"ln -sf {package} klamm_package.deb\n" + blocks("servers/systemd.md", "Running klamm as a service")[0])
 
 
 def shown(shell: Shell, unit: str, name: str) -> str:
@@ -104,7 +104,7 @@ def expect_replicated(shell: Shell, to: str) -> None:
 
 def installs_with_a_shipper_and_a_backup(machine: Machine) -> None:
     install(machine, "old.deb")
-    machine.write("/etc/klamm/ship-nginx.conf", blocks("systemd.md", "Backups and log files")[0])
+    machine.write("/etc/klamm/ship-nginx.conf", blocks("servers/systemd.md", "Backups and log files")[0])
     machine.run("""echo 127.0.0.1 localhost machine kafka1 broker.example.org > /etc/hosts
         mkdir /var/log/nginx; seq 100 > /var/log/nginx/access.log
         systemctl enable --now klamm-ship@nginx klamm-backup.timer""")
@@ -139,7 +139,7 @@ def waits_for_a_late_address(machine: Machine) -> None:
 
 
 def accepts_other_machines(machine: Machine) -> None:
-    machine.write("/etc/default/klamm", blocks("systemd.md", "Running klamm as a service")[1])
+    machine.write("/etc/default/klamm", blocks("servers/systemd.md", "Running klamm as a service")[1])
     try:
         machine.run("systemctl restart klamm")
         expect_numbers(machine, "nginx", "-b 192.0.2.9:9092 -F /var/lib/klamm/client.properties", 200)
@@ -156,7 +156,7 @@ def started_app(machine: Machine, after: str = "none") -> str:
 
 def a_programs_unit_ends_with_either_side(machine: Machine) -> None:
     machine.write("/usr/local/bin/app", APP, 0o755)
-    machine.write("/etc/systemd/system/app.service", blocks("program-log.md", "Run it as a service")[0])
+    machine.write("/etc/systemd/system/app.service", blocks("shell/program-log.md", "Run it as a service")[0])
     machine.run("useradd --system app; systemctl enable --now app")
     app = started_app(machine)
     machine.run("kill -KILL $(pgrep -u app -x klamm)")
@@ -196,7 +196,7 @@ def units_return_after_a_power_cut(machine: Machine) -> None:
 
 
 def the_guide_empties_no_used_directory(machine: Machine) -> None:
-    expect_in("the topics that it lists", "nginx", machine.run(blocks("systemd.md", CLUSTER)[0] + "true"))
+    expect_in("the topics that it lists", "nginx", machine.run(blocks("servers/systemd.md", CLUSTER)[0] + "true"))
     expect_numbers(machine, "power", "-d /var/lib/klamm", 1000)
 
 
@@ -206,7 +206,7 @@ def a_purge_leaves_only_a_mount_point(machine: Machine) -> None:
 
 
 def three_hosts_form_a_cluster(machine: Machine) -> None:
-    empty, configure, start_first, start_others, use = blocks("systemd.md", CLUSTER)
+    empty, configure, start_first, start_others, use = blocks("servers/systemd.md", CLUSTER)
     first, *others = hosts = [Host(machine, number) for number in (1, 2, 3)]
     for host in hosts:
         host.boot()
@@ -226,12 +226,12 @@ def hosts_are_upgraded_under_load(machine: Machine) -> None:
     in_sync = "exec 3<> /dev/tcp/127.0.0.1/9404; printf 'GET /in-sync HTTP/1.0\\r\\n\\r\\n' >&3; head -n 1 <&3"
     with writing(Host(machine, 1), OF_HOSTS):
         for host in (Host(machine, number) for number in (1, 2, 3)):
-            host.run("ln -sf /mnt/new.deb klamm_package.deb\n" + blocks("systemd.md", UPGRADE)[0])
+            host.run("ln -sf /mnt/new.deb klamm_package.deb\n" + blocks("servers/systemd.md", UPGRADE)[0])
             host.until(f"({in_sync}) | grep -w 200")
 
 
 def start_containers(machine: Machine) -> None:
-    expect_in("the guide's record", "hello", machine.run("".join(blocks("containers.md", CLUSTER))))
+    expect_in("the guide's record", "hello", machine.run("".join(blocks("servers/containers.md", CLUSTER))))
     expect_replicated(machine, OF_CONTAINERS)
 
 
@@ -247,7 +247,7 @@ def ports_are_only_on_the_loopback(machine: Machine) -> None:
 
 def containers_are_upgraded_under_load(machine: Machine) -> None:
     with writing(machine, OF_CONTAINERS):
-        machine.run("mv new.tar klamm-image.oci.tar\n" + blocks("containers.md", UPGRADE)[0])
+        machine.run("mv new.tar klamm-image.oci.tar\n" + blocks("servers/containers.md", UPGRADE)[0])
     images = machine.run("docker inspect -f '{{.Image}}' $(docker ps -q)").split()
     expect("the containers' images", images, [machine.run("docker image inspect -f '{{.Id}}' klamm")] * 3)
 
@@ -274,7 +274,7 @@ def containers_return_after_a_power_cut(machine: Machine) -> None:
 
 
 def compose_1_reads_the_file_and_the_image_can_be_tagged(machine: Machine) -> None:
-    machine.run("docker-compose -f compose.yaml config -q\n" + blocks("containers.md", "Testcontainers")[0])
+    machine.run("docker-compose -f compose.yaml config -q\n" + blocks("servers/containers.md", "Testcontainers")[0])
 
 
 GROUPS: dict[str, list[Callable[[Machine], None]]] = {

@@ -133,7 +133,7 @@ def runs_the_examples_of_the_manual(folder: Path) -> None:
     folder.mkdir()
     (folder / "klamm").symlink_to(Path(klamm()).resolve())
     klamm_out("produce", "logs", "-d", folder / "data", given='{"level":"info","ms":12}\n{"level":"error","ms":900}\n')
-    script = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/querying.md").read_text(), re.DOTALL)[0]
+    script = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/shell/querying.md").read_text(), re.DOTALL)[0]
     script += "duckdb -csv -noheader -c \"select count(*) from 'logs.parquet'\""
     env = {**os.environ, "PATH": f"{folder}:{peer('analysis')}:{os.environ['PATH']}"}
     done = subprocess.run(["bash", "-eo", "pipefail", "-c", script], cwd=folder, env=env, stdout=subprocess.PIPE, text=True, check=True)

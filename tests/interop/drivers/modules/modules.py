@@ -10,7 +10,7 @@ with mock.patch("docker.from_env"):
     from testcontainers.community.kafka import KafkaContainer
 
 HOST, HOSTNAME = sys.argv[1:]
-# The name that docs/containers.md recommends.
+# The name that docs/servers/containers.md recommends.
 IMAGE = "confluentinc/cp-kafka:7.99.0"
 
 

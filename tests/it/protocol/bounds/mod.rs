@@ -1,4 +1,4 @@
-//! What clients can grow in a broker, at ten times a usual size and under a memory cap. `docs/limits.md` lists the bounds.
+//! What clients can grow in a broker, at ten times a usual size and under a memory cap. `docs/reference/limits.md` lists the bounds.
 
 mod requests;
 mod sessions;

@@ -60,8 +60,8 @@ fn source_paths_exist() {
 
 #[test]
 fn metrics_in_alerts_exist() {
-    for page in
-        ["docs/monitoring.md", "docs/reference/alerts.md", "docs/reference/metrics.md"].map(Page::read)
+    for page in ["docs/servers/monitoring.md", "docs/reference/alerts.md", "docs/reference/metrics.md"]
+        .map(Page::read)
     {
         let words = page
             .code_spans()
