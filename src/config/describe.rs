@@ -38,18 +38,10 @@ pub struct Synonym {
 /// The key with which a broker advertises its schema registry.
 pub const REGISTRY_URL: &str = "confluent.schema.registry.url";
 
-/// Listed only if set, like internal keys: reassignment throttles, the authorizer's own keys, and keys that Kafka does not
-/// have.
+/// Listed only if set, like internal keys and extensions: reassignment throttles, and the authorizer's own keys.
 const SHOWN_ONLY_IF_SET: &[&str] = &[
     "allow.everyone.if.no.acl.found",
-    "confluent.key.schema.validation",
-    REGISTRY_URL,
-    "confluent.value.schema.validation",
     "follower.replication.throttled.rate",
-    super::DELAY_ENABLE,
-    "klamm.metrics.listener",
-    "klamm.tier.delete.delay.ms",
-    "klamm.tier.url",
     "leader.replication.throttled.rate",
     "replica.alter.log.dirs.io.max.bytes.per.second",
     "super.users",
@@ -196,7 +188,7 @@ pub fn describe_client_metrics(overrides: &BTreeMap<String, String>) -> Vec<Desc
 }
 
 fn is_always_shown(key: &ConfigKey) -> bool {
-    !key.internal && !SHOWN_ONLY_IF_SET.contains(&key.name)
+    !key.internal && !key.is_extension() && !SHOWN_ONLY_IF_SET.contains(&key.name)
 }
 
 fn default_of(key: &'static ConfigKey) -> Vec<Synonym> {

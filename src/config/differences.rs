@@ -4,17 +4,6 @@ use super::key::{Effect, Kind, Scope};
 use super::layers::broker_key;
 use super::table;
 
-/// The keys that Apache Kafka does not have.
-const OWN: &[(Scope, &str)] = &[
-    (Scope::Broker, "confluent.schema.registry.url"),
-    (Scope::Broker, "klamm.metrics.listener"),
-    (Scope::Broker, "klamm.tier.delete.delay.ms"),
-    (Scope::Broker, "klamm.tier.url"),
-    (Scope::Topic, "confluent.key.schema.validation"),
-    (Scope::Topic, "confluent.value.schema.validation"),
-    (Scope::Topic, "klamm.delivery.delay.enable"),
-];
-
 const NO_LIMIT: &str = "9223372036854775807";
 
 /// The keys of Kafka 3 that Kafka 4 has under other names: the key, its default, and its successors. The other removed
@@ -46,8 +35,8 @@ const CLASS_LISTS: &[&str] = &[
 
 /// Whether the setting has an effect that only klamm provides.
 pub fn is_klamm_only(scope: Scope, name: &str, value: &str) -> bool {
-    let is_own = OWN.contains(&(scope, name));
-    is_own && table::find(scope, name).is_some_and(|key| key.parse(value).is_ok() && !key.is_default(value))
+    table::find(scope, name)
+        .is_some_and(|key| key.is_extension() && key.parse(value).is_ok() && !key.is_default(value))
 }
 
 /// The keys that must be set for a setting of Kafka 3 to keep its effect; none if it has no such successors, or if
@@ -80,7 +69,6 @@ mod tests {
 
     #[test]
     fn own_keys_count_only_when_they_are_turned_on() {
-        assert!(OWN.iter().all(|(scope, name)| table::find(*scope, name).is_some()));
         let is_own = |name, value| is_klamm_only(Scope::Topic, name, value);
         assert!(is_own("klamm.delivery.delay.enable", " TRUE"));
         assert!(!is_own("klamm.delivery.delay.enable", "false") && !is_own("preallocate", "true"));

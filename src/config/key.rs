@@ -171,6 +171,11 @@ impl ConfigKey {
             || self.is_of_unused_mechanism()
     }
 
+    /// Whether Apache Kafka lacks the key: it is klamm's own, or one of Confluent's brokers.
+    pub fn is_extension(&self) -> bool {
+        self.name.starts_with("klamm.") || self.name.starts_with("confluent.")
+    }
+
     pub fn is_sensitive(&self) -> bool {
         self.kind == Kind::Password
     }

@@ -10,18 +10,6 @@ use klamm_config::{Effect, Fallback, Importance, Scope, Update};
 /// What Kafka's StandardAuthorizer reads by itself; Kafka's brokers have no such keys.
 const OF_AUTHORIZER: &[&str] = &["allow.everyone.if.no.acl.found", "super.users"];
 
-/// klamm's own, and one of Confluent's brokers.
-const OWN: &[&str] = &[
-    "klamm.metrics.listener",
-    "klamm.tier.delete.delay.ms",
-    "klamm.tier.url",
-    "confluent.schema.registry.url",
-];
-
-/// Two of Confluent's brokers, and klamm's own.
-const OF_TOPICS: &[&str] =
-    &["confluent.key.schema.validation", "confluent.value.schema.validation", "klamm.delivery.delay.enable"];
-
 /// scope, name, type, default, valid values, importance, update mode or synonym, internal.
 fn facts() -> Vec<Vec<String>> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/configs-4.4.tsv");
@@ -81,14 +69,13 @@ fn every_key_of_kafka_has_a_row_with_the_same_type_default_range_and_mode() {
         }
     }
     assert!(findings.is_empty(), "{}", findings.join("\n"));
-    let others = [OF_AUTHORIZER, OWN].concat();
-    assert!(OF_TOPICS.iter().all(|name| find(Scope::Topic, name).is_some()));
+    let of_kafka = KEYS.iter().filter(|key| !key.is_extension()).count();
     assert_eq!(
-        KEYS.len(),
-        facts.len() + others.len() + OF_TOPICS.len(),
-        "a row of the table is no key of Kafka"
+        of_kafka,
+        facts.len() + OF_AUTHORIZER.len(),
+        "a key that Kafka lacks must begin with 'klamm.'"
     );
-    assert!(others.iter().all(|name| find(Scope::Broker, name).is_some()));
+    assert!(OF_AUTHORIZER.iter().all(|name| find(Scope::Broker, name).is_some()));
 }
 
 #[test]
