@@ -247,6 +247,12 @@ impl Group {
         Ok(connection.version_of::<OffsetCommitRequest>(i16::MAX)? > NAMES_UP_TO)
     }
 
+    /// Before Kafka 2.5, OffsetFetch does not reveal a pending transactional commit.
+    pub(super) async fn fetches_stable_offsets(&self) -> Result<bool, ClientError> {
+        let connection = self.connection(Channel::Requests).await?;
+        Ok(connection.version_of::<OffsetFetchRequest>(i16::MAX)? >= FETCH_STABLE_FROM)
+    }
+
     pub(crate) fn about(&self) -> String {
         self.coordinator.about()
     }

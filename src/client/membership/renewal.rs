@@ -76,6 +76,9 @@ impl Group {
         identity: &ConsumerGroupMetadata,
         partitions: &[TopicPartition],
     ) -> Result<(), ClientError> {
+        if !self.fetches_stable_offsets().await? {
+            return Ok(());
+        }
         // The ids are read before the offsets, so that a recreated topic rejects those of its predecessor.
         let topics: BTreeSet<&TopicName> = partitions.iter().map(|it| &it.topic).collect();
         let names: Vec<&str> = topics.iter().map(|it| it.as_str()).collect();
