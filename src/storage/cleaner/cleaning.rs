@@ -166,6 +166,12 @@ impl Cleaning {
         }))
     }
 
+    /// Removes tombstones in this round, for a log that no follower or consumer reads. Segments are replaced oldest first, so
+    /// no crash leaves a value without its tombstone.
+    pub fn drop_tombstones(&mut self) {
+        self.filter.drops_tombstones = true;
+    }
+
     pub fn partition(&self) -> &TopicPartition {
         &self.partition
     }

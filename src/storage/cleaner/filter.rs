@@ -25,6 +25,8 @@ pub(super) struct Filter {
     /// The end offset of the round. The batch just before it is retained, so that the log's offsets show no gap there.
     pub(super) upper: Offset,
     pub(super) last_records: BTreeMap<ProducerId, LastRecord>,
+    /// Whether tombstones are removed without a delete horizon.
+    pub(super) drops_tombstones: bool,
     scratch: Scratch,
     builders: [Option<BatchBuilder>; Codec::ALL.len()],
 }
@@ -57,7 +59,7 @@ impl Filter {
     ) -> Self {
         let scratch = Scratch::new();
         let builders = std::array::from_fn(|_| None);
-        Self { now_ms, delete_retention_ms, upper, last_records, scratch, builders }
+        Self { now_ms, delete_retention_ms, upper, last_records, drops_tombstones: false, scratch, builders }
     }
 
     /// Adds the keys of a dirty batch to the offset map. Returns `false` if the map filled up before the last key.
@@ -137,12 +139,13 @@ impl Filter {
 
     fn count(&mut self, batch: &BatchRef<'_>, map: &OffsetMap) -> Result<Counts, BatchError> {
         let mut counts = Counts::default();
+        let keeps_tombstones = self.keeps_tombstones(&batch.header);
         let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch)?;
         while let Some(record) = records.next() {
             let record = record?;
             counts.read += 1;
             counts.keyless += u64::from(record.key.is_none() && record.offset <= map.latest());
-            if should_retain_record(&batch.header, &record, map, self.now_ms) {
+            if should_retain_record(&batch.header, &record, map, keeps_tombstones) {
                 counts.retained += 1;
                 counts.has_tombstone |= record.value.is_none();
             }
@@ -157,6 +160,7 @@ impl Filter {
         horizon_ms: Option<i64>,
         out: &mut Vec<u8>,
     ) -> Result<(), BatchError> {
+        let keeps_tombstones = self.keeps_tombstones(&batch.header);
         let codec = batch.header.codec()?;
         let fresh = || BatchBuilder::new(Compression::new(codec));
         let builder = self.builders[usize::from(codec.id())].get_or_insert_with(fresh);
@@ -164,7 +168,7 @@ impl Filter {
         let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch)?;
         while let Some(record) = records.next() {
             let record = record?;
-            if should_retain_record(&batch.header, &record, map, self.now_ms) {
+            if should_retain_record(&batch.header, &record, map, keeps_tombstones) {
                 let offset_delta = (record.offset - batch.header.base_offset) as i32;
                 builder.append_at(
                     offset_delta,
@@ -176,6 +180,10 @@ impl Filter {
             }
         }
         builder.build_into(out)
+    }
+
+    fn keeps_tombstones(&self, header: &BatchHeader) -> bool {
+        !self.drops_tombstones && header.delete_horizon_ms().is_none_or(|ms| self.now_ms < ms)
     }
 
     /// Whether recovery needs this batch to rebuild an active producer's state: the batch with its last sequence number
@@ -203,13 +211,18 @@ impl Filter {
 
 /// Retains records beyond the offset map, and the latest record of each key unless it is a tombstone past its delete
 /// horizon. Control records are never in the map and never compared with it (KAFKA-14055).
-fn should_retain_record(header: &BatchHeader, record: &RecordRef<'_>, map: &OffsetMap, now_ms: i64) -> bool {
+fn should_retain_record(
+    header: &BatchHeader,
+    record: &RecordRef<'_>,
+    map: &OffsetMap,
+    keeps_tombstones: bool,
+) -> bool {
     if header.is_control() || record.offset > map.latest() {
         return true;
     }
     let Some(key) = record.key else { return false };
     let is_newest = map.get(key).is_none_or(|newest| record.offset >= newest);
-    is_newest && (record.value.is_some() || header.delete_horizon_ms().is_none_or(|ms| now_ms < ms))
+    is_newest && (record.value.is_some() || keeps_tombstones)
 }
 
 #[cfg(test)]
