@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_protocol::ErrorCode;
-use klamm_types::print_duration;
+use klamm_types::{BrokerId, print_duration};
 
+use super::error_codes::is_being_restored;
 use crate::error::ClientError;
 
 /// A run of consecutive tags.
@@ -85,6 +86,16 @@ pub enum ProducerNotice {
         tags: Tags,
         why: String,
     },
+    /// See [`super::Producer::set_generated_time`].
+    TimestampsRenewed,
+    /// A batch was acknowledged after an attempt with an unknown outcome, and the offsets leave room for a first copy.
+    MaybeDuplicated {
+        tags: Tags,
+        broker: Option<BrokerId>,
+        /// The age of its newest record. Below `producer.id.expiration.ms`, the broker has recognized a duplicate. `None`
+        /// without idempotence.
+        age: Option<Duration>,
+    },
 }
 
 #[derive(Debug, Clone)]
@@ -155,6 +166,11 @@ impl DeliveryError {
             DeliveryCause::DiskFull(_) => Some(ErrorCode::KafkaStorageError),
             _ => None,
         }
+    }
+
+    /// Whether the topic is read-only until a restore or a promotion has finished.
+    pub fn is_being_restored(&self) -> bool {
+        matches!(&self.cause, DeliveryCause::Rejected { code, message: Some(why), .. } if is_being_restored(*code, why))
     }
 
     /// Whether every further batch would fail in the same way.

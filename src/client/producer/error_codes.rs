@@ -1,6 +1,7 @@
 //! Classifies the error codes of Produce responses.
 
 use klamm_protocol::ErrorCode;
+use klamm_protocol::mirror::MirrorState;
 
 use super::queue::Outcome;
 
@@ -32,6 +33,12 @@ pub(super) fn is_disk_full(code: ErrorCode, message: &str) -> bool {
         && [DISK_FULL, "no space left", "quota exceeded"]
             .iter()
             .any(|words| message.to_lowercase().contains(words))
+}
+
+/// A restore ends with a promotion. A mirror has the same error code, but may stay read-only for ever.
+pub(super) fn is_being_restored(code: ErrorCode, message: &str) -> bool {
+    code == ErrorCode::PolicyViolation
+        && [MirrorState::Restore, MirrorState::Stopping].iter().any(|state| message.contains(state.remedy()))
 }
 
 /// Whether the partition's leader must be looked up again.

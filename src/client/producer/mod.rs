@@ -61,6 +61,8 @@ pub struct Producer {
     record_bytes_max: usize,
     /// See [`Producer::set_send_interval`].
     send_interval: Duration,
+    /// See [`Producer::set_generated_time`].
+    generated_ms: Option<i64>,
     transactions: Option<Transactions>,
 }
 
@@ -84,6 +86,7 @@ struct Topic {
 struct OpenBatch {
     builder: Box<BatchBuilder>,
     tags: Tags,
+    generated_ms: Vec<i64>,
     /// When it is to be sent, even if it is not full.
     due_at: Duration,
 }
@@ -164,6 +167,7 @@ impl Producer {
             queues: 0,
             open_bytes: 0,
             send_interval: Duration::ZERO,
+            generated_ms: None,
             records: 0,
         };
         Ok((producer, delivered))
@@ -273,6 +277,18 @@ impl Producer {
         partitions.iter().map(|partition| partition.replicas.len()).max().unwrap_or(0)
     }
 
+    /// Declares that the next records with this timestamp have it from the clock. If the broker rejects it, because the clock was
+    /// set or the records have waited, they get the current time.
+    #[inline]
+    pub fn set_generated_time(&mut self, timestamp_ms: i64) {
+        self.generated_ms = Some(timestamp_ms);
+    }
+
+    /// The current time, as the [generated](Self::set_generated_time) timestamp of the next records.
+    pub fn generate_time(&mut self) -> i64 {
+        *self.generated_ms.insert(self.cluster.clock().now_ms())
+    }
+
     /// Appends a record to its partition's batch. `tag` is returned in the [`Delivery`]. An error affects only this
     /// record.
     #[inline]
@@ -308,11 +324,21 @@ impl Producer {
             let sent_at = if is_sticky { *any_sent_at } else { sent_at[partition] };
             let allowed_at = sent_at.map_or(Duration::ZERO, |at| at.saturating_add(self.send_interval));
             let due_at = self.cluster.clock().elapsed().saturating_add(self.options.linger.unwrap_or(LINGER));
-            OpenBatch { builder: self.pool.builder(), tags: Tags::default(), due_at: due_at.max(allowed_at) }
+            OpenBatch {
+                builder: self.pool.builder(),
+                tags: Tags::default(),
+                generated_ms: Vec::new(),
+                due_at: due_at.max(allowed_at),
+            }
         });
         let before = open.builder.size_estimate();
         open.builder.append(record.timestamp_ms, record.key, record.value, headers.iter().copied());
         open.tags.push(tag);
+        if self.generated_ms == Some(record.timestamp_ms)
+            && open.generated_ms.last() != Some(&record.timestamp_ms)
+        {
+            open.generated_ms.push(record.timestamp_ms);
+        }
         self.open_bytes += open.builder.size_estimate() - before;
         Ok(())
     }
@@ -420,6 +446,7 @@ impl Producer {
             disconnects: 0,
             last_failure: None,
             rejected_ms: None,
+            generated_ms: open.generated_ms,
         };
         self.send_event(Event::Sealed { queue, batch });
     }

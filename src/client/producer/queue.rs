@@ -67,8 +67,10 @@ pub(super) struct Batch {
     /// How many attempts ended with a closed connection.
     pub(super) disconnects: u32,
     pub(super) last_failure: Option<String>,
-    /// The wall-clock time of its first rejection.
+    /// The wall-clock time of its first recent rejection.
     pub(super) rejected_ms: Option<i64>,
+    /// Those of its timestamps that come from the clock, and not from the input.
+    pub(super) generated_ms: Vec<i64>,
 }
 
 #[derive(Debug)]
@@ -494,6 +496,7 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
         disconnects: batch.disconnects,
         last_failure: None,
         rejected_ms: batch.rejected_ms,
+        generated_ms: batch.generated_ms.clone(),
     };
     let second_sequence = batch.sequence.map(|sequence| advance_sequence(sequence, first_count));
     let first_weight = batch.weight / 2;

@@ -2,7 +2,7 @@
 //!
 //! The broker has the last word: a producer need not be authorized to read a topic's limits, and their clocks can differ.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use klamm_record::{BatchBuilder, BatchRef, Compression, RecordRef};
@@ -16,6 +16,7 @@ const BEYOND_REJECTED: &str = "its timestamp is out of range";
 /// What becomes of a record that the broker rejects, by the reason. By default, its whole batch fails.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct InvalidRecords {
+    /// Does not apply to [generated](super::Producer::set_generated_time) timestamps.
     pub timestamp: InvalidTimestamp,
     /// Whether a record that lacks the key for a compacted topic fails by itself.
     pub skips_keyless: bool,
@@ -42,6 +43,8 @@ pub(super) struct Revision {
     pub(super) skipped: Vec<(Tags, String)>,
     /// The records that have got another timestamp, and the reason for the first.
     pub(super) retimed: Option<(Tags, String)>,
+    /// Whether generated timestamps have been replaced by the current time.
+    pub(super) is_renewed: bool,
 }
 
 /// What the broker's errors say about all records of the batch. It may name only the first hundred.
@@ -109,13 +112,20 @@ pub fn is_about_timestamp(why: &str) -> bool {
         || why.contains(" is out of range. The timestamp should be within ")
 }
 
+/// The broker's reason, if its errors show that it rejects `now_ms` too. No record is to blame for that.
+pub(super) fn clock_skew<'a>(batch: &Batch, errors: &'a [(usize, String)], now_ms: i64) -> Option<&'a str> {
+    let faults = Faults::of(&BatchRef::first(&batch.bytes()).ok()?, errors)?;
+    faults.of_timestamp(now_ms)?;
+    faults.timestamps.into_values().next()
+}
+
 impl Revision {
     /// Leaves out all records.
     pub(super) fn empty(batch: &Batch, why: String) -> Self {
         Self { skipped: vec![(batch.tags.clone(), why)], ..Self::default() }
     }
 
-    /// `None` if the batch fails as a whole. That includes a broker that rejects `now_ms` too, for which no record is to blame.
+    /// `None` if the batch fails as a whole.
     pub(super) fn of(
         batch: &Batch,
         errors: &[(usize, String)],
@@ -126,21 +136,22 @@ impl Revision {
         let bytes = batch.bytes();
         let whole = BatchRef::first(&bytes).ok()?;
         let faults = Faults::of(&whole, errors)?;
-        if errors.is_empty()
-            || (faults.keyless.is_some() && !policy.skips_keyless)
-            || (!faults.timestamps.is_empty() && policy.timestamp == InvalidTimestamp::FailBatch)
-            || faults.of_timestamp(now_ms).is_some()
-        {
+        if errors.is_empty() || (faults.keyless.is_some() && !policy.skips_keyless) {
             return None;
         }
         let mut revision = Self::default();
         let mut builder = BatchBuilder::new(compression).by(producer_of(&whole.header));
         let mut tags = batch.tags.iter();
         let mut time_ms = now_ms;
+        let generated_ms: BTreeSet<i64> = batch.generated_ms.iter().copied().collect();
         let read = for_each_record(&whole, |record| {
             let Some(tag) = tags.next() else { return };
             match (record.key, faults.keyless, faults.of_timestamp(record.timestamp_ms)) {
                 (None, Some(why), _) => return revision.skip(tag, why),
+                (.., Some(_)) if generated_ms.contains(&record.timestamp_ms) => {
+                    time_ms = now_ms;
+                    revision.is_renewed = true;
+                }
                 (.., Some(why)) if policy.timestamp == InvalidTimestamp::Skip => {
                     return revision.skip(tag, why);
                 }
@@ -153,6 +164,9 @@ impl Revision {
             revision.tags.push(tag);
         });
         read.ok()?;
+        if revision.retimed.is_some() && policy.timestamp == InvalidTimestamp::FailBatch {
+            return None;
+        }
         if !builder.is_empty() {
             revision.bytes = builder.build().ok()?;
         }

@@ -12,7 +12,7 @@ use klamm_cli_base::format::output::write_decimal;
 use klamm_cli_base::output::{Output, message_time};
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{
-    ClientOptions, Delivery, DeliveryCause, DeliveryError, is_about_missing_key, is_about_timestamp,
+    ClientOptions, Delivery, DeliveryCause, DeliveryError, Tags, is_about_missing_key, is_about_timestamp,
 };
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchRef, DecompressionLimits, Scratch};
@@ -430,6 +430,10 @@ impl Reporter {
         self.inputs.name(tag)
     }
 
+    pub(super) fn name_of_all(&self, tags: &Tags) -> String {
+        self.inputs.records(&tags.iter().collect::<Vec<_>>())
+    }
+
     /// `a.gz`, `a.gz, after line 7` or `a.gz:8`, in the current input.
     pub(super) fn name(&self, place: Place) -> String {
         let Some(InputName { name, before, skipped }) = self.inputs.inputs.last() else {
@@ -491,7 +495,7 @@ impl Reporter {
                 if code == Some(ErrorCode::MessageTooLarge) {
                     self.note_oversize(topic, delivery.batch.len());
                 }
-                let which = self.inputs.records(&delivery.tags.iter().collect::<Vec<_>>());
+                let which = self.name_of_all(&delivery.tags);
                 self.report_error(&format!("{which} to {topic}-{}: {error}", delivery.partition), output);
             }
         }

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_client::{Delivery, Producer, ProducerNotice, WaitCause, WaitPolicy};
-use klamm_types::print_duration;
+use klamm_cli_base::output::message_time;
+use klamm_client::{Delivery, Producer, ProducerNotice, Tags, WaitCause, WaitPolicy};
+use klamm_types::{BrokerId, MessageLimit, print_duration};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Sender;
+use super::rules::{PRODUCER_EXPIRATION, producer_expiration};
 use crate::produce::error::SendError;
 use crate::produce::interrupt::SILENT_WAIT;
 use crate::produce::session::Session;
@@ -29,6 +31,9 @@ pub(super) struct Waiting {
     is_input_open: bool,
     has_seen_signal: bool,
     pub(super) is_in_outage: bool,
+    clock_warnings: MessageLimit,
+    /// `producer.id.expiration.ms`, once it has been needed.
+    producer_expiration: Option<Duration>,
 }
 
 impl Waiting {
@@ -88,6 +93,14 @@ impl Sender<'_> {
                 self.waiting.is_in_outage = false;
                 self.reporter.report_resumed(after, self.output);
             }
+            Event::Notice(ProducerNotice::MaybeDuplicated { tags, broker, age }) => {
+                self.report_duplicate(&tags, broker, age)
+            }
+            Event::Notice(ProducerNotice::TimestampsRenewed) => {
+                if self.waiting.clock_warnings.admit(message_time()) {
+                    self.output.warn("the topic no longer accepts the clock's time at which some records were read, so they get the current time");
+                }
+            }
             Event::Notice(ProducerNotice::TimestampsReplaced { tags, why }) => {
                 self.lines.add_rejected_times(tags.len() as u64, &why);
                 if let Some((warning, tag)) = self.lines.take_warning().zip(tags.iter().next()) {
@@ -96,6 +109,27 @@ impl Sender<'_> {
             }
         }
         Ok(())
+    }
+
+    fn report_duplicate(&mut self, tags: &Tags, broker: Option<BrokerId>, age: Option<Duration>) {
+        let Session { runtime, cluster, .. } = self.session;
+        let request = || runtime.block_on(producer_expiration(cluster, broker));
+        let why = if let Some(age) = age {
+            let expiration = *self.waiting.producer_expiration.get_or_insert_with(request);
+            if age < expiration {
+                return;
+            }
+            let expiration = print_duration(expiration);
+            format!(
+                "the broker may not detect duplicates of records older than {expiration} ({PRODUCER_EXPIRATION})"
+            )
+        } else {
+            "the broker detects no duplicates without idempotence".to_owned()
+        };
+        let which = self.reporter.name_of_all(tags);
+        self.output.warn(format_args!(
+            "{which} may be stored twice: a request was repeated after an outage, and {why}"
+        ));
     }
 
     fn report_wait(&mut self, cause: WaitCause) {

@@ -155,7 +155,7 @@ impl<'a> PositionsTopic<'a> {
             serde_json::to_vec(&value)
         });
         let value = value.transpose()?;
-        let timestamp_ms = self.cluster.clock().now_ms();
+        let timestamp_ms = producer.generate_time();
         let record = NewRecord { partition: Some(0), timestamp_ms, key: Some(&key), value: value.as_deref() };
         let topic = producer.open_topic(POSITIONS_TOPIC).await?;
         producer.append(topic, record, &[], UNTAGGED).context("cannot store a position")

@@ -165,6 +165,8 @@ struct Route {
     disk_full: Option<String>,
     /// When the queue last got a batch while it was empty, or had one acknowledged.
     progress_at: Duration,
+    /// The lowest offset that any attempt of the first unacknowledged batch can have got.
+    next_offset_min: i64,
     queue: Queue,
 }
 
@@ -329,6 +331,7 @@ impl Sender {
                 leaderless: None,
                 disk_full: None,
                 progress_at: Duration::ZERO,
+                next_offset_min: 0,
                 queue: Queue::new(),
             });
         }

@@ -2,7 +2,11 @@
 
 use std::time::Duration;
 
+use klamm_record::BatchHeader;
+use klamm_types::duration_of_ms;
+
 use super::super::delivery::{DeliveryCause, ProducerNotice, WaitCause};
+use super::super::queue::Batch;
 use super::Sender;
 use crate::error::ClientError;
 
@@ -20,9 +24,9 @@ pub enum WaitPolicy {
     Broker,
     /// Also for disk space, as long as `buffer.memory` has room.
     SpaceWhileBuffered,
-    /// For both, until the delivery timeout.
+    /// For both, and also for the end of a restore and for the correction of a clock, until the delivery timeout.
     BrokerAndSpace,
-    /// For both, without a limit.
+    /// The same without a limit.
     Unlimited,
 }
 
@@ -54,6 +58,33 @@ impl Sender {
             WaitPolicy::SpaceWhileBuffered => self.budget.has_capacity(0),
             WaitPolicy::BrokerAndSpace | WaitPolicy::Unlimited => true,
         }
+    }
+
+    /// Whether a batch is sent again after a rejection that a restore or a wrong clock has caused.
+    pub(super) fn outlasts_rejections(&self) -> bool {
+        matches!(self.outage.policy, WaitPolicy::BrokerAndSpace | WaitPolicy::Unlimited)
+    }
+
+    /// Reports an acknowledged batch that may be in the log twice. A broker forgets a producer by the timestamps of its records,
+    /// unless it has an open transaction.
+    pub(super) fn check_duplicate(&mut self, queue: usize, batch: &Batch, base_offset: i64) {
+        let route = &mut self.routes[queue];
+        let records = i64::from(batch.records);
+        let is_repeated = batch.maybe_written || batch.disconnects > 0;
+        if !is_repeated
+            || self.rules.is_transactional
+            || base_offset < route.next_offset_min.saturating_add(records)
+        {
+            route.next_offset_min = base_offset.saturating_add(records);
+            return;
+        }
+        // The first copies of the next batches would follow the first copy of this one.
+        route.next_offset_min = route.next_offset_min.saturating_add(records);
+        let broker = route.leader;
+        let newest_ms = BatchHeader::parse(&batch.bytes()).map_or(0, |header| header.max_timestamp_ms);
+        let age = duration_of_ms(self.cluster.clock().now_ms().saturating_sub(newest_ms));
+        let age = self.rules.is_idempotent.then_some(age);
+        self.notify(ProducerNotice::MaybeDuplicated { tags: batch.tags.clone(), broker, age });
     }
 
     /// Fails the batches whose delivery timeout has passed.

@@ -10,7 +10,7 @@ use klamm_protocol::messages::produce_response::{PartitionProduceResponse, Produ
 use klamm_types::{BrokerId, duration_of_ms};
 
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
-use super::super::error_codes::{DISK_FULL, classify, is_disk_full, is_stale_metadata};
+use super::super::error_codes::{DISK_FULL, classify, is_being_restored, is_disk_full, is_stale_metadata};
 use super::super::queue::{Batch, Outcome, Verdict};
 use super::halt::Halt;
 use super::{Sender, Topic};
@@ -122,6 +122,13 @@ impl Sender {
             && self.on_storage_error(queue, id, message.as_deref())
         {
             return;
+        }
+        // A transaction would time out, so its owner has to wait.
+        if self.outlasts_rejections()
+            && !self.rules.is_transactional
+            && let Some(why) = message.clone().filter(|why| is_being_restored(code, why))
+        {
+            return self.retry(queue, id, Outcome::Retry { maybe_written: false, why });
         }
         if is_stale_metadata(code) {
             self.routes[queue].leader = None;
@@ -244,6 +251,9 @@ impl Sender {
         if let Err(error) = &outcome {
             self.transaction_failed(error);
             self.halt_if_fatal(error);
+        }
+        if let Ok(Delivered { base_offset: Some(base_offset), .. }) = outcome {
+            self.check_duplicate(queue, &batch, base_offset);
         }
         self.budget.note_delivery(batch.weight, after);
         self.budget.release(batch.weight);
