@@ -194,7 +194,7 @@ pub struct Args {
 
     /// Take the timestamp from this field. It is ISO 8601, the time of a common server's log, or a number since 1970,
     /// in UTC unless it or --time-zone names a zone. With --parse, --resume or --follow, a line without a usable time gets that of
-    /// the line before. Otherwise it is an error, unless it has a timestamp of its own or --timestamp is given
+    /// the line before, plus the wait for it. Otherwise it is an error, unless it has a timestamp of its own or --timestamp is given
     #[arg(long, value_name = "FIELD", help_heading = RECORDS)]
     pub(super) timestamp_field: Option<String>,
 
@@ -268,7 +268,7 @@ pub struct Args {
     #[arg(long, value_name = "RATE", help_heading = DELIVERY)]
     pub(super) rate: Option<Rate>,
 
-    /// Wait without limit for a broker or disk space. No line is dropped then, but the program that writes into the pipe is
+    /// Wait without limit for a broker, disk space or a restore. No line is dropped then, but the program that writes into the pipe is
     /// blocked while the buffer is full. After a signal, the delivery timeout applies again
     #[arg(long, help_heading = DELIVERY)]
     pub(super) wait: bool,

@@ -12,6 +12,7 @@ use klamm_types::{ByteSize, plural};
 
 use super::encoding::{HEAD_BYTES, not_lines, reject_utf16};
 use super::inputs::CheckedInput;
+use super::line_time::{Moment, Waited};
 use super::parser::{Parser, Place, Receiver as _, Survey, Syntax, is_array};
 use super::sender::{INPUT_BYTES_MAX, SendOptions, Sender};
 use super::session::Session;
@@ -423,6 +424,8 @@ impl<'a> Feed<'a> {
         }
         self.sender.output().flush_all()?;
         let mut idle_at = self.syntax.splitter.joins_lines().then(|| clock.elapsed() + RECORD_IDLE);
+        // A record of several lines that is ended meanwhile has arrived before this wait.
+        let mut waited = Waited::default();
         while !self.sender.is_over() {
             self.check_reader(&input.source)?;
             self.sender.note_idle(input.source.is_terminal);
@@ -432,8 +435,11 @@ impl<'a> Feed<'a> {
                     .into_iter()
                     .flatten()
                     .min();
-            match input.source.wait(waker, next_timeout)? {
-                Wake::Input => return Ok(()),
+            let began = Moment::now(&**clock);
+            let wake = input.source.wait(waker, next_timeout)?;
+            waited += Moment::now(&**clock).since(began);
+            match wake {
+                Wake::Input => break,
                 Wake::Waker => {
                     self.sender.report_deliveries()?;
                     self.sender.output().flush_all()?;
@@ -448,6 +454,10 @@ impl<'a> Feed<'a> {
                     self.sender.output().flush_all()?;
                 }
             }
+        }
+        // A file keeps the reader waiting only for its decompression.
+        if input.source.is_pipe || !input.source.is_decompressed {
+            self.sender.line_time().waited += waited;
         }
         Ok(())
     }

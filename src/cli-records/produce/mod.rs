@@ -13,6 +13,7 @@ mod error;
 mod feed;
 mod inputs;
 mod interrupt;
+mod line_time;
 mod parser;
 mod sender;
 mod session;

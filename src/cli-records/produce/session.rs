@@ -14,7 +14,7 @@ use klamm_cli_base::runtime::Runtime;
 use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
-use klamm_storage::disk::{Disk as _, DiskSpace, RealDisk};
+use klamm_storage::disk::{Disk as _, DiskSpace, RealDisk, lacks_inodes};
 use klamm_types::{Clock, SystemClock, print_duration};
 
 use super::interrupt::Interrupt;
@@ -93,7 +93,8 @@ pub(super) fn report_continuing(waited: Duration) {
     Output::new().info(format_args!("continuing after {}", print_duration(waited)));
 }
 
-/// Connects for `--wait`. A start on a full disk uses up the directory's reserve, so it is tried only once.
+/// Connects for `--wait`. A start on a full disk uses up the directory's reserve, so it is tried only once. No inodes are
+/// reserved between runs.
 pub(super) async fn connect_patiently(
     connection: &Connection,
     options: &ClientOptions,
@@ -103,7 +104,7 @@ pub(super) async fn connect_patiently(
     };
     let mut connection = connection.clone();
     connection.timeout.is_given = false;
-    let mut has_reserve = dir.join(META_PROPERTIES_FILE).exists();
+    let mut has_reserve = dir.join(META_PROPERTIES_FILE).exists() && !lacks_inodes(&dir);
     outlast_outage(async || {
         if !std::mem::take(&mut has_reserve) {
             check_space(&dir)?;

@@ -7,16 +7,18 @@ use klamm_cli_base::output::{message_time, warn_directly};
 use klamm_cli_base::zones;
 use klamm_query::times::TimeContext;
 use klamm_query::{LineFormat, Query, QueryError};
-use klamm_types::{MessageLimit, plural};
+use klamm_types::{MessageLimit, duration_of_ms, plural, print_duration};
 
 use super::record::Fixed;
 use crate::produce::args::Args;
+use crate::produce::line_time::LineTime;
 use crate::read::flags::compile_query;
 
 /// The longest part of a field that an error quotes.
 const QUOTED_CHARS_MAX: usize = 60;
 const YEAR_MS: i64 = 365 * 86_400_000;
-const PREVIOUS_TIME: &str = "with the time of the line before";
+/// After this long without a time, a warning says for how long.
+const LONG_WAIT_MS: i64 = 60_000;
 const PARSE_REMEDY: &str = "'--parse json' sends such lines anyway";
 const ZONE_REMEDY: &str = "'--time-zone' names the zone of a log";
 
@@ -36,7 +38,8 @@ pub(in crate::produce) struct Fields {
 /// What the fields of earlier lines leave for later ones.
 #[derive(Default)]
 pub(in crate::produce) struct Lines {
-    pub(in crate::produce) previous_ms: Option<i64>,
+    pub(in crate::produce) time: LineTime,
+    long_wait_warned_ms: i64,
     misfits: u64,
     /// The lines that fit, and those of them that have given a key.
     fitting: u64,
@@ -57,10 +60,24 @@ impl Lines {
         }
     }
 
+    fn add_missing_time(&mut self, why: &str, now_ms: i64) {
+        let (effect, waited_ms) = (self.time.describe(), self.time.waited.ms());
+        self.add_misfit(why, effect);
+        // The wall clock also runs while the machine is suspended.
+        if waited_ms >= LONG_WAIT_MS && (now_ms - self.long_wait_warned_ms).abs() >= LONG_WAIT_MS {
+            self.long_wait_warned_ms = now_ms;
+            let waited = print_duration(duration_of_ms(waited_ms));
+            self.warning = Some(format!(
+                "{why}; no line has had a time for {waited}; such lines are sent anyway, {effect}"
+            ));
+        }
+    }
+
     pub(super) fn add_rejected_times(&mut self, count: u64, why: &str) {
         self.misfits += count;
         if self.time_warnings.admit(message_time()) {
-            self.warning = Some(format!("{why}; such lines are sent anyway, {PREVIOUS_TIME}; {ZONE_REMEDY}"));
+            self.warning =
+                Some(format!("{why}; such lines are sent anyway, {}; {ZONE_REMEDY}", self.time.describe()));
         }
     }
 
@@ -178,26 +195,42 @@ impl Fields {
         lines: &mut Lines,
         mut check_time: impl FnMut(i64) -> Result<(), String>,
     ) -> Result<(), FieldError> {
-        let context = TimeContext { now_ms, previous_ms: lines.previous_ms };
+        let context = TimeContext { now_ms, previous_ms: lines.time.last_ms };
         let own_ms = record.timestamp_ms;
         let no_key = self.tolerate(self.fill_key(record, fixed, context))?;
         let no_time = self.tolerate(self.fill_time(record, fixed, context))?;
         let rejection =
             record.timestamp_ms.and_then(|time_ms| self.replaces_times.then(|| check_time(time_ms))?.err());
         if no_time.is_some() || rejection.is_some() {
-            let mut candidates = own_ms.into_iter().chain(lines.previous_ms);
-            record.timestamp_ms = candidates.find(|time_ms| check_time(*time_ms).is_ok());
+            record.timestamp_ms = own_ms.filter(|time_ms| check_time(*time_ms).is_ok());
+        }
+        if let Some(time_ms) = record.timestamp_ms {
+            lines.time = LineTime::at(time_ms);
+        } else if no_time.is_some() || rejection.is_some() {
+            record.timestamp_ms =
+                lines.time.estimate_ms(now_ms).filter(|time_ms| check_time(*time_ms).is_ok());
         }
         match (rejection, no_time, no_key) {
             (Some(why), ..) => lines.add_rejected_times(1, &why),
             (None, None, None) => lines.fitting += 1,
             _ if !self.has_format && is_blank(record) => {}
-            (_, Some(why), _) => lines.add_misfit(&why, PREVIOUS_TIME),
+            (_, Some(why), _) => lines.add_missing_time(&why, now_ms),
             (.., Some(why)) => lines.add_misfit(&why, "without a key of their own, if the topic allows that"),
         }
         lines.keyed += u64::from(record.key.is_some());
-        lines.previous_ms = record.timestamp_ms.or(lines.previous_ms);
         Ok(())
+    }
+
+    /// Whether the record has a time of its own, or in its field.
+    pub(in crate::produce) fn has_time(
+        &self,
+        record: &mut InputRecord<'_>,
+        fixed: &Fixed,
+        now_ms: i64,
+    ) -> bool {
+        // `Self::fill` reports the error.
+        let _ = self.fill_time(record, fixed, now_ms.into());
+        record.timestamp_ms.is_some()
     }
 
     /// Turns the error of a line that is kept into the reason for a warning.

@@ -50,6 +50,7 @@ pub(super) use transaction::{CommitInterval, TransactionOptions, is_disk_full};
 use waiting::{Event, Waiting};
 
 use super::error::{SendError, is_transient};
+use super::line_time::LineTime;
 use super::parser::{Place, Receiver};
 use super::session::Session;
 use crate::audit_tally::Tally;
@@ -228,8 +229,8 @@ impl<'a> Sender<'a> {
     }
 
     /// The time for lines that have none, until one has. A shipper stores it with its position.
-    pub(super) fn line_time_ms(&mut self) -> &mut Option<i64> {
-        &mut self.lines.previous_ms
+    pub(super) fn line_time(&mut self) -> &mut LineTime {
+        &mut self.lines.time
     }
 
     /// Says why the current input does not seem to be lines of text.
@@ -240,7 +241,7 @@ impl<'a> Sender<'a> {
 
     /// Call it before each block of input.
     pub(super) fn note_time(&mut self) {
-        self.now_ms = self.session.clock.now_ms();
+        self.now_ms = self.producer.generate_time();
     }
 
     pub(super) fn name(&self, place: Place) -> String {
@@ -308,7 +309,7 @@ impl<'a> Sender<'a> {
         }
         if self.transaction.as_ref().is_some_and(Transaction::is_repeatable) {
             match &delivery.outcome {
-                Err(error) if is_transient(error) => {
+                Err(error) if is_transient(error) || (self.options.waits && error.is_being_restored()) => {
                     self.failure.get_or_insert_with(|| SendError::Spoiled(error.to_string()));
                     self.reporter.add_repeated(delivery);
                     return Ok(());
@@ -488,6 +489,8 @@ impl<'a> Sender<'a> {
                 return Err(anyhow!("{}: {why}", self.name(Place::NextLine)).into());
             }
         }
+        let estimate_ms = record.timestamp_ms.filter(|time_ms| Some(*time_ms) != self.lines.time.last_ms);
+        self.producer.set_generated_time(estimate_ms.unwrap_or(now_ms));
         let is_due = !self.warnings.has_told_of_seconds;
         let of_time =
             record.timestamp_ms.filter(|_| is_due).and_then(|time_ms| options.fields.time_warning(time_ms));

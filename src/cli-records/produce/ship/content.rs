@@ -221,6 +221,8 @@ impl Found {
             is_only_header: false,
             csv: None,
             line_time_ms: None,
+            waited_ms: None,
+            is_appended: false,
             evidence: Evidence::default(),
         })
     }
@@ -254,6 +256,7 @@ impl Found {
         let has_grown = adopted.known_bytes > position.known_bytes || self.stamp.size > position.stamp.size;
         adopted.is_live |= is_in_place && has_grown && (length.is_none() || !adopted.was_current);
         adopted.is_read &= self.stamp == position.stamp && !has_grown;
+        adopted.is_appended |= position.is_read && !adopted.is_read;
         adopted.is_only_header &= !has_grown;
         Ok(adopted)
     }

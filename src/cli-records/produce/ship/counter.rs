@@ -9,6 +9,7 @@ use klamm_record::{BatchBuilder, Compression, HeaderRef};
 
 use super::position::Position;
 use crate::produce::error::SendError;
+use crate::produce::line_time::LineTime;
 use crate::produce::parser::{Place, Receiver};
 use crate::produce::sender::{FieldError, Lines, SendOptions, SizeLimit, TopicRules};
 
@@ -59,12 +60,12 @@ impl<'a> Counter<'a> {
     }
 
     pub(super) fn begin_log(&mut self) {
-        self.lines.previous_ms = None;
+        self.lines.time = LineTime::default();
     }
 
     pub(super) fn begin_file(&mut self, name: String, position: &Position) {
         self.file = FileCounts { name, line: position.sent_lines, ..FileCounts::default() };
-        self.lines.previous_ms = position.line_time_ms.or(self.lines.previous_ms);
+        self.lines.time = position.line_time().unwrap_or(self.lines.time);
     }
 
     pub(super) fn print_summary(&self) {

@@ -10,6 +10,7 @@ mod counter;
 mod dry_run;
 mod ending;
 mod held;
+mod line_times;
 mod listing;
 mod look;
 mod matching;

@@ -11,6 +11,7 @@ use klamm_types::random;
 use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_64;
 
+use crate::produce::line_time::{LineTime, Waited};
 use crate::produce::parser::Layout;
 
 /// How much of a file's start, and of what precedes its position, identifies it.
@@ -117,9 +118,15 @@ pub(super) struct Position {
     pub(super) is_only_header: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) csv: Option<Layout>,
-    /// With `--parse`, the time of the last line, for a next one that has none.
+    /// The last time that a line had, for a next one that has none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) line_time_ms: Option<i64>,
+    /// The wait for input between that line and the last one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) waited_ms: Option<i64>,
+    /// Whether its unsent lines were all added after it had been read to its end.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) is_appended: bool,
     /// It is stored beside the position, where a restore finds it.
     #[serde(skip)]
     pub(super) evidence: Evidence,
@@ -152,6 +159,19 @@ impl Position {
             waiting_since_ms: None,
             ..self.clone()
         }
+    }
+
+    pub(super) fn line_time(&self) -> Option<LineTime> {
+        Some(LineTime {
+            waited: Waited::of_ms(self.waited_ms.unwrap_or(0)),
+            ..LineTime::at(self.line_time_ms?)
+        })
+    }
+
+    /// Until a line has been sent, the time of the file before it applies.
+    pub(super) fn set_line_time(&mut self, time: LineTime) {
+        self.line_time_ms = time.last_ms.filter(|_| self.sent_bytes > 0);
+        self.waited_ms = Some(time.waited.ms()).filter(|ms| *ms > 0 && self.line_time_ms.is_some());
     }
 
     pub(super) fn is_beside_copy(&self) -> bool {

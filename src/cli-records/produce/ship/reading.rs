@@ -164,6 +164,7 @@ impl<'a> Reading<'a> {
         };
         position.sent_lines += lines;
         position.waiting_since_ms.take_if(|_| position.sent_bytes < self.content.tail.end);
+        position.is_appended &= position.sent_bytes == self.content.tail.end && length > position.sent_bytes;
         position.sent_bytes = self.content.tail.end;
         position.known_bytes = position.known_bytes.max(length);
         position.fingerprint = Fingerprint::of(head, &self.content.tail.window);

@@ -6,19 +6,23 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
-use anyhow::anyhow;
+use anyhow::{anyhow, ensure};
+use klamm_cli_base::embedded::Unavailable;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{WhenClosed, warn_directly};
 use klamm_client::denial::is_denial;
+use klamm_client::mirror::Mirrors;
 use klamm_client::shipping::{Evidence, History};
 use klamm_client::{ConsumerOptions, IsolationLevel, Mark};
+use klamm_protocol::mirror::MirrorState;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Order as _, TopicName, TopicPartition, print_duration, random};
 
 use super::agreement::Destination;
-use super::content::FileError;
+use super::content::{FileError, Found};
 use super::ending::Ending;
 use super::held::HeldFiles;
+use super::line_times::{Waits, lacks_times};
 use super::look::{self, FamilyLook};
 use super::notice::{Notice, Notices};
 use super::position::Position;
@@ -27,9 +31,10 @@ use super::store::Stored;
 use super::topic::PositionsTopic;
 use super::{LOOKS_MAX, Shipping};
 use crate::produce::error::SendError;
+use crate::produce::line_time::{LineTime, Moment};
 use crate::produce::parser::Syntax;
 use crate::produce::sender::{SendOptions, Sender, is_disk_full};
-use crate::produce::session::{Session, report_continuing};
+use crate::produce::session::{REPORT_AFTER, Session, outlast_outage, report_continuing};
 use crate::read::cursor_file::id_text;
 use crate::read::source::Source;
 
@@ -54,6 +59,9 @@ struct Shipper<'a> {
     sender: Sender<'a>,
     notices: Notices,
     held: HeldFiles,
+    waits: Waits,
+    /// Whether it has sent what the files had at its start.
+    has_caught_up: bool,
     commits: u64,
     /// By `--linger`, a follower that has caught up commits no lines before this time.
     lingers_until: Duration,
@@ -90,6 +98,8 @@ pub(in crate::produce) fn run<'a>(
         sender,
         notices: Notices::default(),
         held: HeldFiles::default(),
+        waits: Waits::new(Moment::now(&*session.clock)),
+        has_caught_up: false,
         commits: 0,
         lingers_until: Duration::ZERO,
     };
@@ -115,6 +125,8 @@ impl<'a> Shipper<'a> {
             let Err(error) = self.attempt() else { return Ok(()) };
             let exceeded = self.sender.exceeded_timeout().filter(|_| error.may_pass(false));
             self.sender.roll_back();
+            self.waits.roll_back();
+            self.has_caught_up &= self.commits > 0;
             attempts = if self.commits > commits { 1 } else { attempts + 1 };
             let is_repeated = error.may_pass(waits) && (waits || attempts < ATTEMPTS_MAX);
             let error = match (error, exceeded.map(print_duration)) {
@@ -163,8 +175,35 @@ impl<'a> Shipper<'a> {
         Ok(true)
     }
 
+    /// A restore also brings the positions, so they are loaded after it. If the broker does not tell, it rejects the lines.
+    fn wait_for_restore(&self) -> Result<(), SendError> {
+        let Session { runtime, cluster, interrupt, .. } = self.session;
+        let (mirrors, name) = (Mirrors::new(cluster.clone()), self.shipping.topic.as_str());
+        let check = async || {
+            let names = [name];
+            let topics = tokio::select! {
+                topics = mirrors.describe(Some(&names)) => topics.unwrap_or_default(),
+                () = cluster.clock().wait(REPORT_AFTER) => Vec::new(),
+            };
+            for topic in topics {
+                let is_restoring = matches!(topic.state, MirrorState::Restore | MirrorState::Stopping);
+                ensure!(!is_restoring, Unavailable(format!("topic {name} {}", topic.state.remedy())));
+            }
+            Ok(())
+        };
+        runtime.block_on(async {
+            tokio::select! {
+                restored = outlast_outage(check) => Ok(restored?),
+                () = interrupt.ended() => Err(SendError::Interrupted),
+            }
+        })
+    }
+
     fn attempt(&mut self) -> Result<(), SendError> {
         let follows = self.shipping.follows;
+        if self.options.waits {
+            self.wait_for_restore()?;
+        }
         let positions = &mut self.load()?;
         let mut unsettled = 0;
         loop {
@@ -175,6 +214,8 @@ impl<'a> Shipper<'a> {
             if !follows || self.commit_in().is_none_or(|it| it.is_zero()) {
                 self.commit(positions)?;
             }
+            self.has_caught_up |= look_time.is_some();
+            self.waits.paused_at.get_or_insert(Moment::now(&*self.session.clock));
             unsettled = if look_time.is_some() { 0 } else { unsettled + 1 };
             if unsettled > LOOKS_MAX && !follows {
                 return Err(SendError::Permanent(anyhow!("not all lines were sent: {}", FileError::Changed)));
@@ -346,6 +387,7 @@ impl<'a> Shipper<'a> {
         self.report(look.notices);
         if self.shipping.follows {
             self.hold(&look.families, now_ms);
+            self.waits.add_look(&look.families, Moment::now(&**clock));
         }
         look.families.iter_mut().for_each(|family| family.store_in(&mut positions.stored));
         let is_first_run =
@@ -398,17 +440,25 @@ impl<'a> Shipper<'a> {
     /// Returns false if a file has changed its name or was truncated meanwhile.
     fn send_family(&mut self, family: &FamilyLook, positions: &mut Positions<'_>) -> Result<bool, SendError> {
         let root = &family.root;
-        // A line without a time gets that of the line before it, also across a rotation, but never another log's.
-        *self.sender.line_time_ms() = None;
+        // The last time carries over a rotation, but never to another log.
+        *self.sender.line_time() = LineTime::default();
+        let mut continues_earlier_run = false;
         for (index, entry) in family.entries.iter().enumerate() {
             let Some(position) = positions.stored.position(root, entry.id).filter(|_| !self.sender.is_over())
             else {
                 break;
             };
             let ending = Ending::of(family, index, position, self.shipping, self.session.clock.now_ms());
-            *self.sender.line_time_ms() = position.line_time_ms.or(*self.sender.line_time_ms());
-            let was_unsent = position.sent_bytes == 0;
+            if let Some(mut time) = position.line_time() {
+                time.waited += self.waits.pending(entry.id);
+                *self.sender.line_time() = time;
+            }
+            let sent_bytes = position.sent_bytes;
+            let was_unsent = sent_bytes == 0;
             if ending.has_work(position, self.format.syntax.splitter.joins_lines()) {
+                if !self.has_caught_up && (position.is_appended || (was_unsent && continues_earlier_run)) {
+                    self.use_file_time(&entry.file, position, ending);
+                }
                 match self.send_file(family, index, ending, positions) {
                     Ok(()) => {}
                     Err(ReadError::Send(error)) => return Err(error),
@@ -423,6 +473,10 @@ impl<'a> Shipper<'a> {
                 }
             }
             let Some(position) = positions.stored.position(root, entry.id) else { break };
+            if position.has_sent() {
+                continues_earlier_run =
+                    position.sent_bytes == sent_bytes || self.sender.line_time().is_of_file;
+            }
             self.report(ending.waiting(&entry.file.path, position));
             if was_unsent
                 && position.csv.is_some()
@@ -432,6 +486,21 @@ impl<'a> Shipper<'a> {
             }
         }
         Ok(true)
+    }
+
+    /// Gives the lines that were added while no shipper ran the time of their file, if none of them has a time.
+    fn use_file_time(&mut self, file: &Found, position: &Position, ending: Ending) {
+        let now_ms = self.session.clock.now_ms();
+        let has_default =
+            self.options.fixed.timestamp_ms.is_some() && self.sender.line_time().last_ms.is_none();
+        if self.options.fields.replaces_times()
+            && !has_default
+            && let Ok(reading) = Reading::open(file, position, ending, self.format)
+            && lacks_times(reading, position.clone(), self.options, now_ms)
+        {
+            let modified_ms = (file.stamp.modified_ns / 1_000_000).clamp(0, now_ms);
+            *self.sender.line_time() = LineTime { is_of_file: true, ..LineTime::at(modified_ms) };
+        }
     }
 
     fn send_file(
@@ -452,12 +521,13 @@ impl<'a> Shipper<'a> {
         if let Some(warning) = reading.content_warning.take() {
             self.sender.warn_of_content(warning);
         }
+        self.waits.take(entry.id);
         let mut synced_bytes = position.sent_bytes;
         loop {
             self.sender.note_time();
             let step = |position: &mut Position| {
                 let has_more = reading.step(position, &mut self.sender);
-                position.line_time_ms = self.sender.line_time_ms().filter(|_| position.sent_bytes > 0);
+                position.set_line_time(*self.sender.line_time());
                 (has_more, position.sent_bytes)
             };
             let Some((has_more, sent_bytes)) = positions.stored.change(root, entry.id, step) else {
@@ -509,6 +579,7 @@ impl<'a> Shipper<'a> {
         runtime.block_on(self.session.reporting(POSITIONS_TOPIC, topic.check_uncontested(&changes)))?;
         self.sender.commit()?;
         self.commits += 1;
+        self.waits.commit();
         self.sender.begin()
     }
 

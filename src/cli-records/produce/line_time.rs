@@ -1,0 +1,114 @@
+//! The time for a line that has none: the last time that a line had, plus the wait for input since then. A stack trace thus stays
+//! with its message, and a panic after a quiet night is found in the morning.
+
+use std::ops::AddAssign;
+use std::time::Duration;
+
+use klamm_types::Clock;
+
+/// A shorter wait lies between the writes of one message.
+const WAITED_MS_MIN: i64 = 2_000;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct LineTime {
+    pub(super) last_ms: Option<i64>,
+    pub(super) waited: Waited,
+    /// Whether `last_ms` is the modification time of the file.
+    pub(super) is_of_file: bool,
+}
+
+impl LineTime {
+    pub(super) fn at(time_ms: i64) -> Self {
+        Self { last_ms: Some(time_ms), ..Self::default() }
+    }
+
+    pub(super) fn estimate_ms(self, now_ms: i64) -> Option<i64> {
+        let last_ms = self.last_ms?;
+        if self.waited.ms() < WAITED_MS_MIN || last_ms > now_ms {
+            return Some(last_ms);
+        }
+        Some(last_ms.saturating_add(self.waited.ms()).min(now_ms))
+    }
+
+    /// Completes "such lines are sent anyway".
+    pub(super) fn describe(self) -> &'static str {
+        if self.is_of_file {
+            "with the modification time of their file"
+        } else if self.last_ms.is_some() && self.waited.ms() >= WAITED_MS_MIN {
+            "with the time of the line before, plus the wait for them"
+        } else {
+            "with the time of the line before"
+        }
+    }
+}
+
+/// A length of time by both clocks: the monotonic one stands still while the machine is suspended, and the other can be set back.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Waited {
+    wall_ms: i64,
+    monotonic: Duration,
+}
+
+impl Waited {
+    pub(super) fn of_ms(ms: i64) -> Self {
+        Self { wall_ms: ms.max(0), monotonic: klamm_types::duration_of_ms(ms) }
+    }
+
+    pub(super) fn ms(self) -> i64 {
+        self.wall_ms.max(self.monotonic.as_millis().try_into().unwrap_or(i64::MAX))
+    }
+}
+
+impl AddAssign for Waited {
+    fn add_assign(&mut self, other: Self) {
+        self.wall_ms = self.wall_ms.saturating_add(other.wall_ms);
+        self.monotonic = self.monotonic.saturating_add(other.monotonic);
+    }
+}
+
+/// A reading of both clocks.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Moment {
+    pub(super) wall_ms: i64,
+    monotonic: Duration,
+}
+
+impl Moment {
+    pub(super) fn now(clock: &dyn Clock) -> Self {
+        Self { wall_ms: clock.now_ms(), monotonic: clock.elapsed() }
+    }
+
+    pub(super) fn since(self, earlier: Self) -> Waited {
+        Waited {
+            wall_ms: self.wall_ms - earlier.wall_ms,
+            monotonic: self.monotonic.saturating_sub(earlier.monotonic),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_types::ManualClock;
+
+    use super::*;
+
+    #[test]
+    fn waits_add_up_by_either_clock_and_end_at_the_present() {
+        let clock = ManualClock::new(100_000);
+        let mut time = LineTime::at(50_000);
+        for (running_ms, step_ms, expected_ms) in [
+            (1_999, 0, 50_000),
+            (1, 0, 52_000),
+            (0, 900_000, 952_000),
+            (1_000, -910_000, 53_000),
+            (0, -42_000, 51_000),
+            (0, -10_000, 50_000),
+        ] {
+            let began = Moment::now(&*clock);
+            clock.advance(Duration::from_millis(running_ms));
+            clock.set_now_ms(clock.now_ms() + step_ms);
+            time.waited += Moment::now(&*clock).since(began);
+            assert_eq!(time.estimate_ms(clock.now_ms()), Some(expected_ms));
+        }
+    }
+}
