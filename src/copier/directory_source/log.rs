@@ -104,10 +104,7 @@ impl StoredLog {
             let outcomes = reader.transaction_outcomes()?;
             known.get_or_init(|| outcomes.interrupted().to_vec());
         }
-        let is_open = |it: &&InterruptedTransaction| {
-            it.offsets.end <= lost.start && it.next_batch.is_none_or(|next| next >= lost.end)
-        };
-        let open: Vec<_> = known.get().into_iter().flatten().filter(is_open).collect();
+        let open: Vec<_> = known.get().into_iter().flatten().filter(|it| it.is_open_at(&lost)).collect();
         let marker = |it: &&InterruptedTransaction| {
             new_marker(it.producer_id, it.epoch, it.outcome == TransactionOutcome::Committed)
         };

@@ -274,8 +274,6 @@ impl SourceLog {
         if self.interrupted.is_none() {
             self.interrupted = Some(self.reader.transaction_outcomes()?.interrupted().to_vec());
         }
-        let mut interrupted = self.interrupted.iter().flatten();
-        Ok(interrupted
-            .any(|it| it.offsets.end <= lost.start && it.next_batch.is_none_or(|next| next >= lost.end)))
+        Ok(self.interrupted.iter().flatten().any(|it| it.is_open_at(lost)))
     }
 }

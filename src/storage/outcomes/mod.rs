@@ -52,6 +52,11 @@ pub struct InterruptedTransaction {
 }
 
 impl InterruptedTransaction {
+    /// Whether the `lost` offsets lie between its last intact batch and its producer's next one, and so may have its marker.
+    pub fn is_open_at(&self, lost: &Range<Offset>) -> bool {
+        self.offsets.end <= lost.start && self.next_batch.is_none_or(|next| next >= lost.end)
+    }
+
     /// Names the records of a transaction whose outcome is unknown.
     pub fn describe_unknown(&self) -> String {
         let first = self.offsets.start;
