@@ -22,8 +22,8 @@ use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::contents::{self, Choice};
 use klamm_directory::paths::split;
 use klamm_directory::{CopyOptions, Directory, require_log_directory};
-use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties};
-use klamm_storage::rescue;
+use klamm_log_reader::DirectoryReader;
+use klamm_storage::{RealDisk, rescue};
 use klamm_types::{Clock as _, SystemClock, TopicName};
 use plan::Plan;
 
@@ -197,7 +197,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 
 /// Takes the arguments after DIR for further directories, as `verify` does, if they are of the same node.
 fn with_all_directories(mut args: Args) -> Args {
-    let meta = |dir: &Path| MetaProperties::parse(&std::fs::read(dir.join(META_PROPERTIES_FILE)).ok()?).ok();
+    let meta = |dir: &Path| DirectoryReader::open(RealDisk::new(), dir).ok()?.meta_properties().ok()?;
     let node = |dir: &Path| meta(dir).map(|it| (it.cluster_id, it.node_id));
     let first = node(&args.directory);
     let is_further = |name: &mut String| {
