@@ -80,7 +80,8 @@ impl fmt::Display for Damage {
             _ if self.is_of_metadata_log() => {
                 write!(
                     f,
-                    ". Restore the files from a backup; otherwise {}",
+                    ". Restore the files from a backup; otherwise {}. If the node has several log directories, give \
+                     all of them, separated by commas",
                     rescue::after_damage(&[&self.directory])
                 )
             }
@@ -121,5 +122,13 @@ mod tests {
             "d/t-0/0.log: position 70: bad bytes; offsets 5 to 8 are unreadable. Restore the file from a backup, or \
             run 'klamm verify --repair d', which keeps every intact batch"
         );
+    }
+
+    #[test]
+    fn remedy_for_the_metadata_log_asks_for_all_log_directories() {
+        let dir = Path::new("d/__cluster_metadata-0");
+        let message = Damage::new(DamageKind::Corrupt, dir, Offset(5)..Offset(9), "bad bytes").to_string();
+        assert!(message.contains("klamm restore d -d d-restored"), "{message}");
+        assert!(message.ends_with("give all of them, separated by commas"), "{message}");
     }
 }
