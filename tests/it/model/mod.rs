@@ -33,7 +33,8 @@ use proptest::test_runner::{Config, RngSeed, TestRunner};
 use proptest_state_machine::ReferenceStateMachine;
 
 use check::Violation;
-use steps::{Plan, Step};
+use state::Settings;
+use steps::{Plan, Route, Step};
 use world::World;
 
 use crate::support::random::{Random, sampled};
@@ -184,6 +185,20 @@ fn no_record_is_lost_or_hidden_in_a_sample_of_histories() {
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn no_record_is_lost_or_hidden_in_a_long_run() {
     run_long::<Plan>(run);
+}
+
+#[test]
+fn model_and_broker_agree_on_a_cleanup_policy_that_a_restart_omits() {
+    let serve = |settings| Step::Serve { settings, has_file: false, is_durable: false };
+    let steps = [
+        serve(Settings::from([("cleanup.policy", "compact")])),
+        Step::StopServing { signal: "TERM" },
+        serve(Settings::new()),
+        Step::CreateTopic { topic: "a", partitions: 1, settings: Settings::new(), route: Route::Broker },
+        // The broker would refuse this, so the model must skip it.
+        Step::Trim { topic: "a", partition: 0, record: None, route: Route::Broker },
+    ];
+    assert_eq!(run(&steps, Some("")).map(|failure| failure.title), None);
 }
 
 #[test]

@@ -12,7 +12,7 @@ const BUILT_IN_RETENTION: &str = "7d";
 #[derive(Clone, Debug, Default)]
 pub struct Model {
     pub topics: BTreeMap<&'static str, Topic>,
-    /// From the `server.properties` of the latest `serve`.
+    /// From the `server.properties` of the latest `serve`, with those that it has kept from earlier ones.
     pub file_defaults: Settings,
     /// From `configs set broker`.
     pub dynamic_defaults: Settings,
@@ -214,6 +214,19 @@ impl Model {
 
     pub fn partitions(&mut self) -> impl Iterator<Item = &mut Partition> {
         self.topics.values_mut().flat_map(|topic| &mut topic.partitions)
+    }
+
+    /// `serve` starts with these defaults. An omitted one still applies if it keeps more records than Kafka's default does.
+    pub fn replace_file_defaults(&mut self, settings: &Settings) {
+        self.file_defaults.retain(|key, value| match *key {
+            "cleanup.policy" => *value == "compact",
+            "retention.ms" => {
+                self.is_created_by_serve && (*value == "-1" || days(value) > days(BUILT_IN_RETENTION))
+            }
+            "min.compaction.lag.ms" => *value != "0",
+            _ => false,
+        });
+        self.file_defaults.extend(settings);
     }
 
     /// The value that the user chose, if any.

@@ -309,7 +309,7 @@ impl World {
         }
 
         self.model.is_created_by_serve |= !self.has_directory();
-        self.model.file_defaults = settings.clone();
+        self.model.replace_file_defaults(settings);
         self.model.is_served = true;
         self.shell.start_broker("broker", &self.directory.clone(), &flags)
     }
