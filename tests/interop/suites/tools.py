@@ -5,7 +5,7 @@ import re
 
 from command_clients import run
 
-from harness import CODECS, KAFKA, expect, expect_in, klamm_out, wait_until
+from harness import CODECS, HERE, KAFKA, ROOT, expect, expect_in, klamm_out, wait_until
 from suites.transactions import UNVERIFIED, ended, give, leave_hanging, read, running
 
 RECORDS = 200
@@ -206,6 +206,19 @@ def transactions(world, tools):
     expect("none is left", hanging("lost"), [])
 
 
+def golden_vectors(folder):
+    """Kafka decodes and encodes each committed vector, and generates those of one version again."""
+    committed = (ROOT / "testdata/golden/messages.tsv").read_bytes().splitlines(keepends=True)
+    kept = [line for line in committed if not line.startswith(b"ApiVersionsResponseData\t18\t5\t")]
+    expect("vectors to generate", len(committed) - len(kept), 4)
+    copy = folder / "messages.tsv"
+    copy.write_bytes(b"".join(kept))
+    run([KAFKA, "java", HERE / "drivers/Golden.java", copy], seconds=120)
+    written = copy.read_bytes().splitlines(keepends=True)
+    expect("lines in only one of the files", set(written) ^ set(committed), set())
+    expect("the lines in order", written, committed)
+
+
 def cases(world, book):
     broker = world.shared()
     to = ("--bootstrap-server", broker.bootstrap)
@@ -225,5 +238,6 @@ def cases(world, book):
         book.case(f"kafka-producer-perf-test {codec}", perf, tools, to, codec)
     book.case("kafka-verifiable-producer", verifiable, to)
     book.case("kafka-transactions describe-producers", producers, tools, to)
+    book.case("Golden.java reproduces the golden vectors", golden_vectors, world.folder)
     if world.has("klamm"):
         book.case("kafka-transactions lists, describes and ends", transactions, world, tools)

@@ -28,11 +28,7 @@ fn vector(line: &str) -> Vector {
     let entry =
         ALL.iter().find(|entry| entry.schema.name == name).unwrap_or_else(|| panic!("no table has {name}"));
     assert_eq!(entry.schema.type_key, type_key.parse::<i16>().unwrap(), "the key of {name}");
-    let mut json: Value = serde_json::from_str(json).unwrap();
-    // Kafka holds a uint32 as a long and prints all of it, but writes its lower half.
-    if let Some(crc) = json.get_mut("crc").filter(|_| name == "ProducerSnapshot") {
-        *crc = (crc.as_i64().unwrap() & 0xffff_ffff).into();
-    }
+    let json = serde_json::from_str(json).unwrap();
     Vector { entry, version: version.parse().unwrap(), body: unhex(body), json }
 }
 
