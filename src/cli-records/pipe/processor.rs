@@ -207,7 +207,7 @@ impl Processor<'_> {
         };
         let is_done = offsets::has_reached(&self.group, &ends, isolation).await?;
         state.others_end = Some(ends);
-        Ok(is_done)
+        Ok(is_done && !self.membership.expects_partitions().await)
     }
 
     async fn next(&mut self, wake_at: Option<Duration>) -> Next {

@@ -26,6 +26,7 @@ use std::time::Duration;
 
 pub use group::{Committed, CommittedOffsets, Group};
 use klamm_protocol::Str;
+use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
 use klamm_types::{TopicPartition, task};
 use parking_lot::Mutex;
 use regex::Regex;
@@ -106,6 +107,7 @@ pub struct Membership {
     /// When processing began, in milliseconds of the clock plus one; 0 while the application is waiting.
     busy_since: Arc<AtomicU64>,
     group: Group,
+    protocol: GroupProtocol,
     task: JoinHandle<()>,
 }
 
@@ -127,6 +129,7 @@ impl Membership {
         let backoff = group.cluster().options().backoff;
         let id = group.id();
         let renewal = renewal::Renewal::new(group.clone(), options.commits);
+        let group_protocol = options.protocol;
         let options = options.clone();
         let poll_interval_max = options.poll_interval_max;
         let protocol: Box<dyn protocol::Protocol> = match options.protocol {
@@ -153,7 +156,7 @@ impl Membership {
             renewal,
         );
         let task = task::spawn(driver.run(sender, given));
-        Self { events, commands, identity, busy_since, group: group.clone(), task }
+        Self { events, commands, identity, busy_since, group: group.clone(), protocol: group_protocol, task }
     }
 
     pub async fn next(&mut self) -> MembershipEvent {
@@ -191,6 +194,25 @@ impl Membership {
     /// The current member id and generation, for committing offsets.
     pub fn identity(&self) -> ConsumerGroupMetadata {
         self.identity.lock().clone()
+    }
+
+    /// Whether a member without partitions may be about to get some. With the consumer protocol, its assignment is also empty
+    /// until the coordinator has computed one, and the previous owners have released its partitions.
+    pub async fn expects_partitions(&self) -> bool {
+        if self.protocol == GroupProtocol::Classic {
+            return false;
+        }
+        let request = |_| ConsumerGroupDescribeRequest {
+            group_ids: vec![self.group.id().into()],
+            ..Default::default()
+        };
+        let described =
+            self.group.call(request, i16::MAX, |it| it.groups.first().map_or(0, |it| it.error_code)).await;
+        let Some(group) = described.ok().and_then(|mut it| it.groups.pop()) else { return false };
+        let member_id = self.identity().member_id;
+        let own = group.members.iter().find(|member| member.member_id == member_id);
+        group.assignment_epoch < group.group_epoch
+            || own.is_some_and(|own| !own.target_assignment.topic_partitions.is_empty())
     }
 
     /// Leaves the group, so that its partitions are reassigned immediately. A static member keeps them until its

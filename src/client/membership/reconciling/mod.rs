@@ -29,6 +29,9 @@ const LEAVING: i32 = -1;
 const LEAVING_STATIC: i32 = -2;
 /// The delay before looking up unresolved topic ids again.
 const NAME_LOOKUP_BACKOFF: Duration = Duration::from_millis(500);
+/// A coordinator computes at most one assignment a second by default, so a new member without partitions asks again early.
+const EARLY_INTERVAL: Duration = Duration::from_millis(500);
+const EARLY_PERIOD: Duration = Duration::from_secs(2);
 
 type TopicIdPartition = (Uuid, i32);
 
@@ -42,6 +45,7 @@ pub(super) struct Reconciling {
     topics: BTreeSet<Arc<str>>,
     member_id: Str,
     epoch: i32,
+    joined_at: Duration,
     names: BTreeMap<Uuid, Arc<str>>,
     lookup_names_at: Duration,
     /// The partitions that the application may read.
@@ -80,6 +84,7 @@ impl Reconciling {
             topics: BTreeSet::new(),
             member_id: member_id.into(),
             epoch: JOINING,
+            joined_at: Duration::ZERO,
             names: BTreeMap::new(),
             lookup_names_at: Duration::ZERO,
             owned: BTreeSet::new(),
@@ -144,12 +149,18 @@ impl Reconciling {
         if let Some(member_id) = response.member_id {
             self.member_id = member_id;
         }
+        if self.epoch == JOINING {
+            self.joined_at = now;
+        }
         self.epoch = response.member_epoch;
         let interval = u64::try_from(response.heartbeat_interval_ms).unwrap_or(0);
         if interval > 0 {
             self.heartbeat_interval = Duration::from_millis(interval);
         }
         self.next_heartbeat = now + self.heartbeat_interval;
+        if self.owned.is_empty() && now < self.joined_at + EARLY_PERIOD {
+            self.next_heartbeat = self.next_heartbeat.min(now + EARLY_INTERVAL);
+        }
         if let Some(assignment) = response.assignment {
             self.target = Some(parts_of(&assignment));
         }
@@ -163,6 +174,8 @@ impl Reconciling {
         let error: ClientError = BrokerError { code, about: format!("group {}", self.group), message }.into();
         match code {
             ErrorCode::FencedMemberEpoch | ErrorCode::UnknownMemberId => self.lose(now),
+            // The group has expired, or was deleted, while this member was away.
+            ErrorCode::GroupIdNotFound if self.epoch != JOINING => self.lose(now),
             // A missing topic ACL may still be granted, so that error is retried too.
             code if code.is_retriable() || code == ErrorCode::TopicAuthorizationFailed => {
                 self.failed(now, error);

@@ -110,7 +110,7 @@ fn revocations_precede_assignments_and_are_reported_at_once() {
 
 #[test]
 fn a_member_that_is_fenced_has_lost_everything_and_starts_again() {
-    for code in [ErrorCode::FencedMemberEpoch, ErrorCode::UnknownMemberId] {
+    for code in [ErrorCode::FencedMemberEpoch, ErrorCode::UnknownMemberId, ErrorCode::GroupIdNotFound] {
         let mut member = settled(&[0]);
         heartbeat(&mut member, at(5));
         let on_error = ConsumerGroupHeartbeatResponse { error_code: code.code(), ..Default::default() };
