@@ -1,5 +1,6 @@
 //! What the input thread of `produce` waits on: the runtime, the cluster, and signals.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
@@ -11,6 +12,7 @@ use klamm_cli_base::embedded::{Embedded, Unavailable};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
+use klamm_client::admin::LogDir;
 use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
 use klamm_protocol::ErrorCode;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
@@ -42,6 +44,40 @@ impl<'a> Session<'a> {
     pub(super) fn lack_of_space(&self) -> Option<std::io::Error> {
         let Bootstrap::Dial(dial) = self.cluster.bootstrap() else { return None };
         dial.check_room().err()
+    }
+
+    pub(super) fn is_disk_full(&self) -> bool {
+        match self.cluster.bootstrap() {
+            Bootstrap::Dial(_) => self.lack_of_space().is_some(),
+            Bootstrap::Addresses(_) => self.runtime.block_on(is_broker_full(&self.cluster)),
+        }
+    }
+
+    /// Resolves once the disk of a log directory is full. A coordinator that cannot write only returns NOT_COORDINATOR, which
+    /// would be retried for a minute.
+    pub(super) async fn full_directory(&self) -> std::io::Error {
+        loop {
+            self.clock.wait(RETRY_PAUSE).await;
+            if let Some(why) = self.lack_of_space() {
+                return why;
+            }
+        }
+    }
+
+    /// Reports a full disk, and waits until it has space, `limit` has passed or the command `is_over`.
+    pub(super) fn wait_for_space(&self, why: &str, limit: Option<Duration>, is_over: impl Fn() -> bool) {
+        let began = self.clock.elapsed();
+        let length = limit.map_or_else(
+            || "without a limit".to_owned(),
+            |limit| format!("for up to {}", print_duration(limit)),
+        );
+        warn_directly(format_args!("{why}; waiting for space {length}"));
+        while limit.is_none_or(|limit| self.clock.elapsed() < began + limit) && !is_over() {
+            self.runtime.block_on(self.clock.wait(RETRY_PAUSE));
+            if !self.is_disk_full() {
+                return report_continuing(self.clock.elapsed() - began);
+            }
+        }
     }
 
     /// Awaits a request to `what`, and says so if that takes long.
@@ -89,7 +125,7 @@ pub(super) async fn outlast_outage<T>(
     }
 }
 
-pub(super) fn report_continuing(waited: Duration) {
+fn report_continuing(waited: Duration) {
     Output::new().info(format_args!("continuing after {}", print_duration(waited)));
 }
 
@@ -112,6 +148,19 @@ pub(super) async fn connect_patiently(
         connection.connect(options.clone()).await.or_else(|error| check_space(&dir).and(Err(error)))
     })
     .await
+}
+
+/// Whether the first broker says that it has no space.
+async fn is_broker_full(cluster: &Cluster) -> bool {
+    let is_full = |dir: &LogDir| match (dir.total_bytes, dir.usable_bytes) {
+        (Some(total), Some(usable)) => {
+            DiskSpace { total_bytes: total.unsigned_abs(), usable_bytes: usable.unsigned_abs() }.is_full()
+        }
+        _ => false,
+    };
+    let Some(broker) = cluster.latest().brokers.keys().next().copied() else { return false };
+    let dirs = cluster.log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
+    !dirs.is_empty() && dirs.iter().all(is_full)
 }
 
 /// `dir` need not exist yet.

@@ -46,7 +46,7 @@ use rules::KnownRules;
 pub(super) use rules::TopicRules;
 pub(super) use topics::check_partition;
 use transaction::Transaction;
-pub(super) use transaction::{CommitInterval, TransactionOptions, is_disk_full};
+pub(super) use transaction::{CommitInterval, TransactionOptions};
 use waiting::{Event, Waiting};
 
 use super::error::{SendError, is_transient};

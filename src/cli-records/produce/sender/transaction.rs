@@ -1,33 +1,23 @@
 //! The open transaction of `produce`: how it begins and ends, and when it is due to be committed.
 
-use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::anyhow;
 use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
 use klamm_cli_base::durations::parse_duration;
-use klamm_cli_base::output::warn_directly;
-use klamm_client::admin::LogDir;
-use klamm_client::{Bootstrap, Cluster, Producer, TransactionError};
+use klamm_client::{Bootstrap, Producer, TransactionError};
 use klamm_protocol::ErrorCode;
-use klamm_storage::disk::DiskSpace;
 use klamm_types::{print_duration, suggest};
 
 use crate::produce::error::SendError;
 use crate::produce::interrupt::CommittingSignals;
-use crate::produce::session::{REPORT_AFTER, Session, report_continuing};
+use crate::produce::session::{REPORT_AFTER, Session};
 
 /// How long to wait for an abort after a fatal error, which probably affects the coordinator too.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const COORDINATOR: &str = "the transaction coordinator";
-
-/// How often free disk space is checked while waiting for a transaction to begin.
-const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(250);
-
-const DISK_FULL: &str =
-    "the disk is full: cannot begin a transaction until space is freed; delete topics or trim records";
 
 /// The value of `--commit-every`: `1000` records, or `10s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -132,7 +122,7 @@ impl<'a> Transaction<'a> {
             tokio::select! {
                 biased;
                 begun = self.session.reporting(COORDINATOR, producer.begin()) => Ok(begun),
-                () = full_disk(cluster), if is_directory => Err(SendError::Permanent(anyhow!(DISK_FULL))),
+                why = self.session.full_directory() => Err(SendError::Permanent(why.into())),
                 () = interrupt.reached(1), if !self.has_committed && !self.is_repeatable() => Err(SendError::Interrupted),
                 () = interrupt.ended(), if self.is_repeatable() => Err(SendError::Interrupted),
                 () = clock.wait(timeout), if limit.is_some() => Err(SendError::Permanent(anyhow!(
@@ -187,18 +177,11 @@ impl<'a> Transaction<'a> {
 
     /// In a log directory, a request to the coordinator fails at once on a full disk.
     fn wait_for_space(&self) {
-        let Session { runtime, clock, interrupt, .. } = self.session;
+        let interrupt = &self.session.interrupt;
         let Some(why) = self.waits_for_space.then(|| self.session.lack_of_space()).flatten() else { return };
-        let (began, limit) = (clock.elapsed(), self.options.delivery_timeout);
-        warn_directly(format_args!("{why}; waiting for space for up to {}", print_duration(limit)));
         interrupt.set_blocked(true);
-        while clock.elapsed() < began + limit && !interrupt.is_set() {
-            runtime.block_on(clock.wait(DISK_CHECK_INTERVAL));
-            if self.session.lack_of_space().is_none() {
-                report_continuing(clock.elapsed() - began);
-                break;
-            }
-        }
+        self.session
+            .wait_for_space(&why.to_string(), Some(self.options.delivery_timeout), || interrupt.is_set());
         interrupt.set_blocked(false);
     }
 
@@ -305,30 +288,6 @@ impl<'a> Transaction<'a> {
             error => SendError::Transaction(error),
         }
     }
-}
-
-/// Resolves once the disk of the embedded broker is full. A coordinator that cannot write only returns NOT_COORDINATOR,
-/// which would be retried for a minute.
-async fn full_disk(cluster: &Cluster) {
-    loop {
-        cluster.clock().wait(DISK_CHECK_INTERVAL).await;
-        if is_disk_full(cluster).await {
-            return;
-        }
-    }
-}
-
-/// Whether the first broker, which for a log directory is the only one, says that it has no space.
-pub(in crate::produce) async fn is_disk_full(cluster: &Cluster) -> bool {
-    let is_full = |dir: &LogDir| match (dir.total_bytes, dir.usable_bytes) {
-        (Some(total), Some(usable)) => {
-            DiskSpace { total_bytes: total.unsigned_abs(), usable_bytes: usable.unsigned_abs() }.is_full()
-        }
-        _ => false,
-    };
-    let Some(broker) = cluster.latest().brokers.keys().next().copied() else { return false };
-    let dirs = cluster.log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
-    !dirs.is_empty() && dirs.iter().all(is_full)
 }
 
 fn timed_out(timeout: Duration) -> SendError {

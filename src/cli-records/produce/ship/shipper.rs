@@ -33,8 +33,8 @@ use super::{LOOKS_MAX, Shipping};
 use crate::produce::error::SendError;
 use crate::produce::line_time::{LineTime, Moment};
 use crate::produce::parser::Syntax;
-use crate::produce::sender::{SendOptions, Sender, is_disk_full};
-use crate::produce::session::{REPORT_AFTER, Session, outlast_outage, report_continuing};
+use crate::produce::sender::{SendOptions, Sender};
+use crate::produce::session::{REPORT_AFTER, Session, outlast_outage};
 use crate::read::cursor_file::id_text;
 use crate::read::source::Source;
 
@@ -136,7 +136,9 @@ impl<'a> Shipper<'a> {
                 }
                 (error, None) => anyhow::Error::from(error),
             };
-            if self.options.waits && self.wait_for_space()? {
+            // A coordinator cannot say that its disk is full, and fails the transaction with another error.
+            if self.options.waits && !self.sender.is_over() && self.session.is_disk_full() {
+                self.session.wait_for_space("the disk is full", None, || self.sender.is_over());
                 if self.sender.is_over() {
                     return Ok(());
                 }
@@ -154,25 +156,6 @@ impl<'a> Shipper<'a> {
                 return Ok(());
             }
         }
-    }
-
-    /// Returns whether the disk was full. A coordinator cannot say so, and fails the transaction with another error.
-    fn wait_for_space(&mut self) -> Result<bool, SendError> {
-        let Session { runtime, cluster, clock, .. } = self.session;
-        let is_full = || runtime.block_on(is_disk_full(cluster));
-        if self.sender.is_over() || !is_full() {
-            return Ok(false);
-        }
-        let began = clock.elapsed();
-        self.sender.output().warn("the disk is full; waiting for space without a limit");
-        while !self.sender.is_over() {
-            if !is_full() {
-                report_continuing(clock.elapsed() - began);
-                break;
-            }
-            self.pause(POLL_INTERVAL)?;
-        }
-        Ok(true)
     }
 
     /// A restore also brings the positions, so they are loaded after it. If the broker does not tell, it rejects the lines.
