@@ -32,7 +32,7 @@ pub(in crate::produce) struct TopicRules {
     after_max_ms: Option<i64>,
     before_max_ms: Option<i64>,
     pub(in crate::produce) requires_key: bool,
-    pub(in crate::produce) batch_bytes_max: Option<usize>,
+    batch_bytes_max: Option<usize>,
 }
 
 impl TopicRules {
@@ -66,6 +66,17 @@ impl TopicRules {
             () = cluster.clock().wait(REQUEST_TIMEOUT) => return None,
         };
         Some(Self::of(|key| settings.value(key)))
+    }
+
+    pub(in crate::produce) fn validation(&self, now_ms: i64) -> ValidationRules {
+        ValidationRules {
+            now_ms,
+            timestamp_before_max_ms: self.before_max_ms.unwrap_or(i64::MAX),
+            timestamp_after_max_ms: self.after_max_ms.unwrap_or(i64::MAX),
+            key_required: self.requires_key,
+            batch_bytes_max: self.batch_bytes_max.unwrap_or(usize::MAX),
+            ..ValidationRules::default()
+        }
     }
 
     #[inline]

@@ -5,7 +5,7 @@ use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
 use klamm_cli_base::output::warn_directly;
 use klamm_client::{NewRecord, ProducerOptions};
-use klamm_record::{BatchBuilder, Compression, HeaderRef};
+use klamm_record::{BatchBuilder, Compression, HeaderRef, Scratch, validate};
 
 use super::position::Position;
 use crate::produce::error::SendError;
@@ -75,19 +75,14 @@ impl<'a> Counter<'a> {
     /// Fails with the reason for which the producer or the broker would reject the record.
     fn check(&self, record: NewRecord<'_>, headers: &[HeaderRef<'_>]) -> Result<(), String> {
         record.size_within(headers, self.limit.appended_bytes_max()).map_err(|error| error.to_string())?;
-        if let Some(max) = self.rules.batch_bytes_max
-            && record.size_within(headers, max).is_err()
-        {
-            let mut batch = BatchBuilder::new(self.compression);
-            batch.append(record.timestamp_ms, record.key, record.value, headers.iter().copied());
-            if batch.build().is_ok_and(|bytes| bytes.len() > max) {
-                return Err(format!("the record is too large: the limit is {max} bytes (max.message.bytes)"));
-            }
-        }
-        if self.rules.requires_key && record.key.is_none() {
-            return Err("a compacted topic cannot accept a record without a key".to_owned());
-        }
-        self.rules.check_time(record.timestamp_ms, self.now_ms)
+        let rules = self.rules.validation(self.now_ms);
+        // Compression is slow, and matters only for a record that is too large without it.
+        let is_small = record.size_within(headers, rules.batch_bytes_max).is_ok();
+        let mut batch = BatchBuilder::new(if is_small { Compression::NONE } else { self.compression });
+        batch.append(record.timestamp_ms, record.key, record.value, headers.iter().copied());
+        let bytes = batch.build().map_err(|error| error.to_string())?;
+        let Err(mut error) = validate(&bytes, &rules, &mut Scratch::new()) else { return Ok(()) };
+        Err(error.record_errors.pop().map_or(error.message, |record| record.message))
     }
 }
 
