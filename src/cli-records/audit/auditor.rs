@@ -164,7 +164,7 @@ impl Writer {
 
     fn write(&mut self, counted: Option<Counted>, closed: bool) -> anyhow::Result<()> {
         let Reporter { side, name, session, since } = &self.identity;
-        let at = self.client.clock.now_ms();
+        let at = self.producer.generate_time();
         // A later count for the same bucket has the same key, so compaction keeps only the latest.
         let key = match &counted {
             Some(counted) => format!("{session}/{}/{}", counted.topic, counted.bucket),

@@ -502,7 +502,7 @@ impl Processor<'_> {
             }
         }
         let count = i32::try_from(self.producer.partition_count(self.destination)).unwrap_or(i32::MAX);
-        let now_ms = self.clock.now_ms();
+        let now_ms = self.producer.generate_time();
         let mut at = 0;
         while at < pending.held.len() {
             let (taken, record) = match self.plan.splitter.take(&pending.held[at..], is_last) {
