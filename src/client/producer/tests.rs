@@ -92,6 +92,8 @@ struct Model {
     largest_request: usize,
     throttle_time_ms: i32,
     acks: Vec<i16>,
+    /// Loses the next response, and if it is true, also the state of the producers.
+    outage: Option<bool>,
 }
 
 impl Model {
@@ -107,6 +109,7 @@ impl Model {
             largest_request: 1 << 20,
             throttle_time_ms: 0,
             acks: Vec::new(),
+            outage: None,
         }))
     }
 
@@ -186,6 +189,12 @@ impl Model {
                     ..Default::default()
                 });
             }
+        }
+        if let Some(forgets) = self.outage.take() {
+            if forgets {
+                self.logs.values_mut().for_each(|log| log.producers.clear());
+            }
+            return MockResponse::Close;
         }
         if fault == 5 || request.acks == 0 {
             return if fault == 5 { MockResponse::Close } else { MockResponse::Nothing };
@@ -501,4 +510,26 @@ async fn partitions_that_are_added_while_it_runs_are_written_to() {
     }
     let logs = &model.lock().logs;
     assert_eq!(logs.values().map(|log| log.tags.len()).filter(|&count| count > 0).count(), 4);
+}
+
+#[tokio::test]
+async fn a_repeated_batch_is_reported_if_the_offsets_leave_room_for_a_duplicate() {
+    let model = Model::new(5, 0, 1);
+    let (mut producer, _deliveries) = Producer::start(connect(&model).await, options()).unwrap();
+    let mut notices = producer.notices();
+    let topic = producer.open_topic("t").await.unwrap();
+    for (tag, outage) in (0_u64..).zip([None, Some(false), Some(true), None, Some(false)]) {
+        model.lock().outage = outage;
+        let value = tag.to_le_bytes();
+        producer.append(topic, NewRecord { value: Some(&value), ..Default::default() }, &[], tag).unwrap();
+        producer.flush().await;
+    }
+    let mut reported = Vec::new();
+    while let Ok(notice) = notices.try_recv() {
+        if let ProducerNotice::MaybeDuplicated { tags, .. } = notice {
+            reported.extend(tags.iter());
+        }
+    }
+    assert_eq!(model.lock().logs[&0].tags, [0, 1, 2, 2, 3, 4]);
+    assert_eq!(reported, [2]);
 }

@@ -2,7 +2,9 @@
 //! `model::programs` has the disk that gets space again.
 
 use std::collections::BTreeSet;
+use std::io::Write as _;
 use std::ops::RangeInclusive;
+use std::process::Command;
 use std::sync::Arc;
 
 use klamm_storage::Disk;
@@ -11,7 +13,7 @@ use klamm_test_support::faulty_disk::FaultyDisk;
 
 use crate::support::in_process::TestBroker;
 use crate::support::nodes::Nodes;
-use crate::support::{Process, klamm, run};
+use crate::support::{Process, eventually_blocking, klamm, run};
 
 fn keyed_lines(numbers: RangeInclusive<u64>) -> Vec<u8> {
     numbers.flat_map(|number| format!("{number}:{:100}\n", "").into_bytes()).collect()
@@ -82,4 +84,40 @@ async fn a_write_that_fails_on_the_leader_is_repeated_on_the_next_one() {
     nodes.output_of(&["produce", "t"], "next\n");
     assert!(nodes.log(0).contains("No space left"), "{}", nodes.log(0));
     assert_eq!(nodes.output_of(&["consume", "t", "-e"], ""), "{\"ts\":1}\nnext\n");
+}
+
+#[test]
+fn wait_outlasts_a_lack_of_inodes_and_ends_cleanly_without_any() {
+    let home = tempfile::tempdir().unwrap();
+    let on_small_disk = |script: &str| {
+        let mut command = Command::new("unshare");
+        let script = format!("mount -t tmpfs -o size=32m,nr_inodes=300 disk $1; cd $1; {script}");
+        command.args(["-rm", "bash", "-ec", &script]).arg(klamm().get_program()).arg(home.path());
+        command
+    };
+    if !on_small_disk("").output().is_ok_and(|it| it.status.success()) {
+        let test = std::thread::current();
+        let notice = format!("SKIPPED  {}: 'unshare -rm' cannot mount a disk\n", test.name().unwrap());
+        return std::io::stderr().write_all(notice.as_bytes()).unwrap();
+    }
+    let script = "exec $0 produce t --wait --report --timestamp-field . -d d";
+    let mut producer = Process::with_input(&mut on_small_disk(script), "1600000000\n");
+    let filler = format!("/proc/{}/cwd/filler", producer.pid());
+    let fill = || {
+        std::fs::create_dir(&filler).unwrap();
+        assert!((0..300).any(|number| std::fs::write(format!("{filler}/{number}"), "").is_err()));
+    };
+    producer.line();
+    fill();
+    // Each of these times begins a segment. The first may still be written with the reserve.
+    let mut seconds: usize = 1_600_000_000;
+    eventually_blocking("the wait", || {
+        seconds += 700_000;
+        assert!(producer.write(&format!("{}\n", seconds.min(1_605_000_000))), "{}", producer.log());
+        producer.log().contains("waiting for space")
+    });
+    std::fs::remove_dir_all(&filler).unwrap();
+    producer.lines((seconds - 1_600_000_000) / 700_000);
+    fill();
+    producer.finish().succeeded();
 }

@@ -118,3 +118,46 @@ fn errors_that_were_held_back_are_counted_and_later_ones_are_named() {
     producer.write("no key\n");
     producer.wait_for_log("stdin:26");
 }
+
+#[test]
+fn wait_outlasts_a_restore_and_a_shipper_continues_from_the_restored_position() {
+    let (source, backup, target) = (LogDir::new(), LogDir::new(), LogDir::new());
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all("line\n".repeat(20_000).as_bytes()).unwrap();
+    let ship = format!("produce t --wait -X batch.size=2000 --resume {}", file.path().display());
+    source.klamm(&words(&ship), b"").succeeded();
+    let backup = backup.0.path().to_str().unwrap();
+    source.klamm(&["backup", backup], b"").succeeded();
+    let slow = Process::start(&mut target.command(&["restore", backup, "--execute", "--throttle", "1KiB"]));
+    eventually_blocking("the topic", || target.0.path().join("t-0").exists());
+    file.write_all(b"shipped\n").unwrap();
+    let mut writers = [ship.as_str(), "produce t --wait"]
+        .map(|line| Process::with_input(&mut target.command(&words(line)), "piped\n"));
+    for writer in &writers {
+        writer.wait_for_log("is being restored");
+    }
+    drop(slow);
+    target.klamm(&["restore", backup, "--execute"], b"").succeeded();
+    for writer in &mut writers {
+        writer.finish().succeeded();
+    }
+    assert_eq!(target.klamm(&["count", "t"], b"").succeeded(), "20002\n");
+}
+
+#[test]
+fn a_generated_time_that_the_topic_no_longer_accepts_is_renewed() {
+    let dir = LogDir::new();
+    dir.klamm(&words("topics create t --config message.timestamp.before.max.ms=1000"), b"").succeeded();
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(b"line\n").unwrap();
+    let follow = format!("--commit-every 1100ms --follow {}", file.path().display());
+    let writers = ["", "-z zstd -H a=b", &follow].map(|flags| {
+        let line = format!("produce t --wait --report -X linger.ms=1100 {flags}");
+        Process::with_input(&mut dir.command(&words(&line)), "line\n")
+    });
+    for writer in &writers {
+        writer.line();
+        writer.wait_for_log("get the current time");
+    }
+    assert_eq!(dir.consume("t", "%v|"), "line|line|line|");
+}

@@ -76,13 +76,16 @@ fn the_killed_directory_of_the_sixth_release_opens_whole_and_its_shipper_continu
     sample.assert_has_files("data");
     move_positions(&sample.base.join("data"), &sample.base);
     let file = sample.base.join("logs/mail.log");
-    fs::write(&file, fs::read_to_string(&file).unwrap() + "no time\n").unwrap();
+    fs::write(&file, fs::read_to_string(&file).unwrap() + "no time\n{\"t\":1714575721}\n").unwrap();
     let flags =
         "--shipper front --file-header file -z zstd --parse json --timestamp-field .t --time-zone Asia/Tokyo";
     sample.run(&format!("produce services --resume logs/*.log {flags} -d data")).succeeded();
     sample.assert_has_files("data");
     // The position has the time of the line before.
-    assert_eq!(sample.run("tail services -n 1 -e -f %T -d data").succeeded(), "1714575720000");
+    assert_eq!(
+        sample.run("tail services -n 2 -e -f %T, -d data").succeeded(),
+        "1714575720000,1714575721000,"
+    );
     sample.assert_has_days("data", &DAYS);
 }
 

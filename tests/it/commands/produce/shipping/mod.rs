@@ -3,6 +3,7 @@
 mod contents;
 mod files;
 mod runs;
+mod times;
 
 use std::fs::File;
 use std::io::Write as _;
