@@ -143,6 +143,10 @@ impl SegmentSource for PartitionFiles {
             match self.disk.open(&path, Access::Read) {
                 Ok(file) => return Ok(Some(file)),
                 Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                // These indexes only shorten a scan.
+                Err(error)
+                    if error.kind() == io::ErrorKind::PermissionDenied
+                        && matches!(suffix, Suffix::OffsetIndex | Suffix::TimeIndex) => {}
                 Err(error) => return Err(StorageError::io("open", &path)(error)),
             }
         }

@@ -135,6 +135,15 @@ impl GuardedDisk {
     pub fn health(&self) -> &Arc<DirectoryHealth> {
         &self.health
     }
+
+    /// Removes an index that another user has left unreadable, so that it is rebuilt from its log. Returns whether it did.
+    fn remove_unreadable_index(&self, path: &Path) -> bool {
+        let is_readable = |path: &Path| self.inner.open(path, Access::Read).is_ok();
+        path.extension().is_some_and(|it| it == "index" || it == "timeindex")
+            && !is_readable(path)
+            && is_readable(&path.with_extension("log"))
+            && self.inner.remove_file(path).is_ok()
+    }
 }
 
 #[derive(Debug)]
@@ -158,7 +167,14 @@ impl GuardedFile {
 
 impl Disk for GuardedDisk {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>> {
-        let open = || self.inner.open(path, access);
+        let open = || match self.inner.open(path, access) {
+            Err(error)
+                if error.kind() == io::ErrorKind::PermissionDenied && self.remove_unreadable_index(path) =>
+            {
+                self.inner.open(path, access)
+            }
+            opened => opened,
+        };
         let segments = &self.health.segments;
         if access == Access::Replace {
             segments.forget(path);
