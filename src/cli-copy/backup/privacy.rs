@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use klamm_storage::RealDisk;
 use klamm_storage::backup::MARKER_FILE;
-use klamm_storage::disk::descriptor_budget;
+use klamm_storage::disk::{descriptor_budget, make_dir_private};
 
 const GROUP: u32 = 0o070;
 const OTHERS: u32 = 0o007;
@@ -27,6 +27,6 @@ pub(crate) fn disk_for(dir: &Path) -> Arc<RealDisk> {
 pub(crate) fn protect(dir: &Path) {
     if !dir.join(MARKER_FILE).exists() {
         // It may be another user's mount point. Its files are private in any case.
-        let _ = fs::set_permissions(dir, fs::Permissions::from_mode(0o700));
+        let _ = make_dir_private(dir);
     }
 }

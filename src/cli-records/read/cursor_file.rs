@@ -17,9 +17,9 @@ use klamm_cli_base::exit::bad_file;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::{Assignment, Fetched, Mark};
-use klamm_storage::disk::copy_permissions;
+use klamm_storage::disk::{Disk as _, RealDisk, copy_permissions, create_private_file, open_or_create};
 use klamm_types::{TopicPartition, Uuid, plural};
-use rustix::fs::{FlockOperation, flock};
+use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use serde::{Deserialize, Serialize};
 
 use super::held::{PartitionId, id_of};
@@ -71,7 +71,7 @@ impl CursorFile {
     /// Creates the file if it is missing. An empty file has no positions.
     pub(crate) fn open(path: &Path) -> anyhow::Result<Self> {
         let name = path.display();
-        let mut file = open_locked(path).with_context(|| format!("cannot use the cursor {name}"))?;
+        let (mut file, path) = open_locked(path).with_context(|| format!("cannot use the cursor {name}"))?;
         let mut bytes = Vec::new();
         file.read_to_end(&mut bytes).with_context(|| name.to_string())?;
         let remedy = "name a new file, or one that 'klamm consume --cursor' has written";
@@ -83,8 +83,6 @@ impl CursorFile {
                 entry.ok_or_else(|| bad_file(format!("{name}:{number} is not a position; {remedy}")))?;
             entries.insert((entry.topic.as_str().into(), entry.partition), entry);
         }
-        // A link stays a link.
-        let path = path.canonicalize().with_context(|| name.to_string())?;
         let has_run = !bytes.is_empty();
         let mut cursor = Self {
             path,
@@ -332,17 +330,18 @@ impl CursorFile {
             text.push(b'\n');
         }
         let temporary = temporary_of(&self.path);
+        let disk = RealDisk::new();
         // Only a killed command leaves one.
-        let _ = fs::remove_file(&temporary);
-        let mut file = File::create_new(&temporary)?;
+        let _ = disk.remove_file(&temporary);
+        let mut file = create_private_file(&temporary)?;
         lock(&file)?;
         copy_permissions(&self.file.metadata()?, &file)?;
         file.write_all(&text)?;
         file.sync_data()?;
-        let renamed = fs::rename(&temporary, &self.path);
+        let renamed = disk.rename(&temporary, &self.path);
         self.file = file;
         // SMB replaces only a closed file. Meanwhile, the lock on the new one keeps other commands away.
-        renamed.or_else(|_| fs::rename(&temporary, &self.path))
+        renamed.or_else(|_| disk.rename(&temporary, &self.path))
     }
 }
 
@@ -357,20 +356,23 @@ fn lock(file: &File) -> io::Result<()> {
     }
 }
 
-fn open_locked(path: &Path) -> anyhow::Result<File> {
+/// Also returns the path without links, so that a link stays a link when the file is replaced.
+fn open_locked(path: &Path) -> anyhow::Result<(File, PathBuf)> {
     loop {
-        let file = File::options().read(true).append(true).create(true).open(path)?;
+        let file = open_or_create(path)?;
         let opened = file.metadata()?;
         anyhow::ensure!(opened.is_file(), "it is not a regular file");
         let is_opened = |other: fs::Metadata| (other.dev(), other.ino()) == (opened.dev(), opened.ino());
         anyhow::ensure!(!fs::metadata("/dev/stdout").is_ok_and(is_opened), "it is the standard output too");
         lock(&file)?;
-        if let Ok(replacement) = File::options().write(true).open(temporary_of(&path.canonicalize()?)) {
-            lock(&replacement)?;
+        let target = path.canonicalize()?;
+        let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+        if let Ok(replacement) = rustix::fs::open(temporary_of(&target), flags, Mode::empty()) {
+            lock(&replacement.into())?;
         }
         // Another command may have replaced it meanwhile.
-        if fs::metadata(path)?.ino() == opened.ino() {
-            return Ok(file);
+        if is_opened(fs::symlink_metadata(&target)?) {
+            return Ok((file, target));
         }
     }
 }

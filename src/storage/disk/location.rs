@@ -8,18 +8,24 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
-use parking_lot::RwLock;
+use klamm_types::{Clock as _, SystemClock};
+use parking_lot::{Mutex, RwLock};
 use rustix::fs::{
-    AtFlags, CWD, FileType, Mode, OFlags, RawDir, Stat, fstat, linkat, mkdirat, renameat, statat, unlinkat,
+    AtFlags, CWD, FileType, Mode, OFlags, RawDir, Stat, fchmod, fstat, linkat, mkdirat, renameat, statat,
+    unlinkat,
 };
 use rustix::io::Errno;
 
 use super::links::{self, Entry, LastLink, Link, User};
-use super::owner::NewEntry;
+use super::owner::{NewEntry, Ownership, has_other_writers, is_shared_mode};
+use super::templates::{TemplateNames, Templates, has_extension, identifying_file, is_file};
 
 /// The buffer for one read of a directory.
 const LISTING_BYTES: usize = 64 << 10;
+/// How long root may take to give a new file its owner and mode.
+const CREATION_MS_MAX: u64 = 250;
 
 /// By the path that each was opened with. Like the working directory, they apply to the whole process.
 static KEPT: RwLock<Vec<(PathBuf, Weak<OpenDirectory>)>> = RwLock::new(Vec::new());
@@ -32,6 +38,7 @@ pub struct OpenDirectory {
     owner: Option<User>,
     /// The link by which a user has led root to a directory of somebody else.
     foreign_link: Option<Link>,
+    pub(super) template_names: Mutex<TemplateNames>,
 }
 
 impl OpenDirectory {
@@ -44,7 +51,7 @@ impl OpenDirectory {
         if let Some(directory) = find(&KEPT.read()) {
             return Ok(directory);
         }
-        let opened = Arc::new(Self::open(path)?);
+        let opened = Arc::new(Self::open(path)?.with_user_of_sticky_directory()?);
         let mut kept = KEPT.write();
         kept.retain(|(_, directory)| directory.strong_count() > 0);
         Ok(find(&kept).unwrap_or_else(|| {
@@ -61,8 +68,21 @@ impl OpenDirectory {
                 descriptor,
                 owner: User::owning(&found).filter(|_| links::is_root()),
                 foreign_link: entry.link.filter(|link| link.user.uid != found.st_uid).cloned(),
+                template_names: Mutex::default(),
             })
         })
+    }
+
+    /// In a sticky directory of root, the user who gets the new files is distrusted like an owner.
+    fn with_user_of_sticky_directory(mut self) -> io::Result<Self> {
+        if links::is_root() && self.owner.is_none() {
+            let mode = fstat(&self)?.st_mode;
+            if has_other_writers(mode) && !is_shared_mode(mode) {
+                let file = identifying_file(|name| statat(&self, name, AtFlags::SYMLINK_NOFOLLOW).ok());
+                self.owner = file.as_ref().and_then(User::owning);
+            }
+        }
+        Ok(self)
     }
 
     /// The metadata of an entry, or of the directory itself for `.`. Follows links.
@@ -118,6 +138,35 @@ impl<'a> Location<'a> {
         Self { checks_links: true, ..Self::to_read(path) }
     }
 
+    pub(super) fn path(&self) -> &Path {
+        self.path
+    }
+
+    /// Another path that is relative to the same directory.
+    pub(super) fn with_path<'b>(&self, path: &'b Path) -> Location<'b> {
+        Location { directory: self.directory.clone(), path: or_dot(path), checks_links: self.checks_links }
+    }
+
+    pub(super) fn templates(&self) -> Option<Templates<'_>> {
+        Templates::new(self, self.directory.as_deref()?).ok()
+    }
+
+    /// Repeats an operation that was denied between root's creation of a file or folder and the change of its owner.
+    fn after_creation<T>(&self, operation: impl Fn() -> io::Result<T>) -> io::Result<T> {
+        for _ in 0..CREATION_MS_MAX {
+            match operation() {
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied && !links::is_root() => {}
+                outcome => return outcome,
+            }
+            let nearest = self.path.ancestors().find_map(|path| self.with_path(path).stat_itself());
+            if !nearest.is_some_and(|found| is_new_of_root(&found)) {
+                break;
+            }
+            std::thread::park_timeout(Duration::from_millis(1));
+        }
+        operation()
+    }
+
     fn resolve<T>(
         &self,
         last_link: LastLink,
@@ -148,7 +197,7 @@ impl<'a> Location<'a> {
         {
             return Ok(opened?.into());
         }
-        self.resolve(LastLink::Target, |entry| self.open_existing(entry, flags))
+        self.after_creation(|| self.resolve(LastLink::Target, |entry| self.open_existing(entry, flags)))
     }
 
     /// Where `fs.protected_hardlinks` is off, the directory's owner can give any file a second name there.
@@ -173,11 +222,18 @@ impl<'a> Location<'a> {
     }
 
     pub(super) fn create_with_mode(&self, flags: OFlags, entry: NewEntry, mode: u32) -> io::Result<fs::File> {
+        let is_new_draft = flags.contains(OFlags::TRUNC) && has_extension(self.path, &["tmp"]);
+        if is_new_draft && self.stat_itself().is_some_and(|found| is_file(&found)) {
+            // The draft of a killed process may have another owner and mode. If it stays, it is truncated.
+            let _ = self.remove_file();
+        }
+        let template = self.templates().and_then(|templates| templates.for_new(entry, mode));
+        let mode = template.map_or(mode, Ownership::creation_mode);
         self.resolve(LastLink::Target, |resolved| {
             match resolved.open(flags | OFlags::CREATE | OFlags::EXCL, mode) {
                 Ok(created) => {
                     let file = fs::File::from(created);
-                    self.inherit(&file, entry)?;
+                    self.inherit(&file, entry, template)?;
                     Ok(file)
                 }
                 Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
@@ -189,11 +245,19 @@ impl<'a> Location<'a> {
         })
     }
 
-    fn inherit(&self, file: &fs::File, entry: NewEntry) -> io::Result<()> {
-        if let Some(directory) = &self.directory {
+    fn inherit(&self, file: &fs::File, entry: NewEntry, template: Option<Ownership>) -> io::Result<()> {
+        if let Some(template) = template {
+            template.give_to(file);
+        } else if let Some(directory) = &self.directory {
             entry.inherit(file, &fstat(directory)?);
         }
         Ok(())
+    }
+
+    /// Does not follow a link at the end of the path. `None` after any error.
+    pub(super) fn stat_itself(&self) -> Option<Stat> {
+        let stat = |entry: Entry<'_>| Ok(statat(entry.parent, entry.name, AtFlags::SYMLINK_NOFOLLOW)?);
+        self.resolve(LastLink::Itself, stat).ok()
     }
 
     /// `None` if the file does not exist. Follows links.
@@ -202,7 +266,7 @@ impl<'a> Location<'a> {
         let found = match self.own_directory_of_root() {
             // A size and a time give a user nothing. Links are checked when the file is opened.
             Some(start) => stat(Entry::unchecked(start, self.path)),
-            None => self.resolve(LastLink::Target, stat),
+            None => self.after_creation(|| self.resolve(LastLink::Target, stat)),
         };
         match found {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -212,6 +276,8 @@ impl<'a> Location<'a> {
 
     /// Creates a directory with `mode`, and its parents with the usual one. Succeeds if it exists.
     pub(super) fn create_dir(&self, mode: u32) -> io::Result<()> {
+        let template = self.templates().and_then(|templates| templates.for_new(NewEntry::Directory, mode));
+        let mode = template.map_or(mode, Ownership::creation_mode);
         let create = || {
             self.resolve(LastLink::Itself, |entry| {
                 mkdirat(entry.parent, entry.name, Mode::from_raw_mode(mode))?;
@@ -219,7 +285,7 @@ impl<'a> Location<'a> {
                     return Ok(());
                 }
                 let created = entry.open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?;
-                self.inherit(&created.into(), NewEntry::Directory)
+                self.inherit(&created.into(), NewEntry::Directory, template)
             })
         };
         let mut outcome = create();
@@ -233,6 +299,12 @@ impl<'a> Location<'a> {
             Err(_) if self.stat()?.is_some_and(|found| is_directory(&found)) => Ok(()),
             outcome => outcome,
         }
+    }
+
+    pub(super) fn set_dir_mode(&self, mode: u32) -> io::Result<()> {
+        self.resolve(LastLink::Target, |entry| {
+            Ok(fchmod(entry.open(OFlags::DIRECTORY, 0)?, Mode::from_raw_mode(mode))?)
+        })
     }
 
     pub(super) fn rename(&self, to: &Self) -> io::Result<()> {
@@ -280,7 +352,13 @@ fn or_dot(path: &Path) -> &Path {
     if path.as_os_str().is_empty() { Path::new(".") } else { path }
 }
 
-fn is_directory(file: &Stat) -> bool {
+fn is_new_of_root(file: &Stat) -> bool {
+    let changed_ms =
+        file.st_ctime.saturating_mul(1_000).saturating_add((file.st_ctime_nsec / 1_000_000) as i64);
+    file.st_uid == 0 && SystemClock::new().now_ms().abs_diff(changed_ms) < CREATION_MS_MAX
+}
+
+pub(super) fn is_directory(file: &Stat) -> bool {
     FileType::from_raw_mode(file.st_mode) == FileType::Directory
 }
 

@@ -21,6 +21,7 @@ use super::failures;
 use super::inodes::ReservedInodes;
 use super::location::{Location, OpenDirectory};
 use super::owner::NewEntry;
+use super::templates::TemplateNames;
 use crate::checkpoint::LOCK_FILE;
 
 #[derive(Debug, Error)]
@@ -98,6 +99,8 @@ impl Locks {
                 Err(LockError::Held { path: path.to_owned(), holder: None })
             }
             Ok(_) => {
+                // The previous holder may have created newer files.
+                *kept.template_names.lock() = TemplateNames::default();
                 let mark = Mark::set(directory, Mark::HELD);
                 self.held.lock().push((path.to_owned(), Arc::clone(&file)));
                 let held = Arc::clone(&self.held);

@@ -21,6 +21,7 @@ mod open_files;
 mod owner;
 mod region;
 mod stats;
+mod templates;
 mod whole_file;
 
 use std::fmt;
@@ -60,7 +61,10 @@ pub use region::Region;
 use rustix::fs::{AtFlags, FileType, OFlags, StatxFlags, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 pub use stats::{DiskStats, FileKind, KindStats};
-pub use whole_file::{create_dir_with_mode, create_secret_file, open_private_log, replace_with_mode};
+pub use whole_file::{
+    create_dir_with_mode, create_private_file, create_secret_file, make_dir_private, open_or_create,
+    open_private_log, replace_with_mode,
+};
 
 /// How a file is opened. Every mode allows reading.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

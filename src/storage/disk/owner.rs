@@ -1,4 +1,4 @@
-//! Gives a new file the owner, group and mode that keep its directory usable by everyone who could write it.
+//! Gives a new file the owner, group and mode that keep its directory usable by everyone who could use it.
 //!
 //! Only a newly created file is changed, and through its descriptor: its name may lead elsewhere by now.
 
@@ -11,12 +11,50 @@ use rustix::fs::Stat;
 use super::links::is_root;
 
 const GROUP_WRITE: u32 = 0o020;
-const OTHERS_WRITE: u32 = 0o002;
+pub(super) const OTHERS_WRITE: u32 = 0o002;
+const GROUP: u32 = 0o070;
 const STICKY: u32 = 0o1000;
 
 /// Whether a directory of this mode lets users other than its owner replace its files.
 pub fn is_shared_mode(mode: u32) -> bool {
-    mode & (GROUP_WRITE | OTHERS_WRITE) != 0 && mode & STICKY == 0
+    has_other_writers(mode) && mode & STICKY == 0
+}
+
+/// Whether a directory of this mode lets users other than its owner create files.
+pub(super) fn has_other_writers(mode: u32) -> bool {
+    mode & (GROUP_WRITE | OTHERS_WRITE) != 0
+}
+
+/// The owner, group and mode for a new file or folder.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Ownership {
+    pub(super) uid: u32,
+    pub(super) gid: u32,
+    pub(super) mode: u32,
+}
+
+impl Ownership {
+    pub(super) fn of(file: &Stat) -> Self {
+        Self { uid: file.st_uid, gid: file.st_gid, mode: file.st_mode & 0o777 }
+    }
+
+    /// The mode while the file has another group, whose members must get no more than all users.
+    pub(super) fn creation_mode(self) -> u32 {
+        self.mode & (!GROUP | (self.mode << 3))
+    }
+
+    /// Errors are ignored, as in [`NewEntry::inherit`]. The owner comes last, which tells readers that the mode is final.
+    pub(super) fn give_to(self, file: &fs::File) {
+        let Ok(created) = file.metadata() else { return };
+        let has_group = created.gid() == self.gid || fchown(file, None, Some(self.gid)).is_ok();
+        let mode = if has_group { self.mode } else { self.creation_mode() };
+        if created.mode() & 0o7777 != mode {
+            let _ = file.set_permissions(fs::Permissions::from_mode(mode));
+        }
+        if created.uid() != self.uid {
+            let _ = fchown(file, Some(self.uid), None);
+        }
+    }
 }
 
 /// Gives a new file the owner, group and mode of the one that it replaces, as far as the system permits. Fails if more users could
@@ -39,11 +77,13 @@ pub fn copy_permissions(original: &fs::Metadata, file: &fs::File) -> io::Result<
     Ok(())
 }
 
-/// What a new entry takes from its directory.
+/// What a new entry takes from its directory, if it has no [template](super::templates).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum NewEntry {
     File,
     Directory,
+    /// A file outside the logs, which does not take the mode of a shared directory.
+    Unshared,
     /// Takes the owner, but keeps the mode that it was created with.
     Private,
     /// Stays this process's own.
@@ -53,7 +93,7 @@ pub(super) enum NewEntry {
 impl NewEntry {
     pub(super) fn creation_mode(self) -> u32 {
         match self {
-            Self::File => 0o666,
+            Self::File | Self::Unshared => 0o666,
             Self::Directory => 0o777,
             Self::Private | Self::Own => 0o600,
         }
@@ -64,7 +104,7 @@ impl NewEntry {
         let inherited_bits = match self {
             Self::File => Some(0o666),
             Self::Directory => Some(0o2777),
-            Self::Private => None,
+            Self::Unshared | Self::Private => None,
             Self::Own => return,
         };
         let shared_bits = inherited_bits.filter(|_| is_shared_mode(directory.st_mode));

@@ -5,12 +5,13 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use klamm_types::random;
 use rustix::fs::OFlags;
 use rustix::io::Errno;
 
 use super::links::is_root;
 use super::location::Location;
-use super::owner::NewEntry;
+use super::owner::{NewEntry, Ownership};
 use super::{absent_is_fine, ignoring};
 
 /// The answers of a file system that has no modes, or no hard links.
@@ -18,12 +19,23 @@ const UNSUPPORTED: [Errno; 4] = [Errno::PERM, Errno::ACCESS, Errno::NOTSUP, Errn
 const READ_BY_OTHERS: u32 = 0o044;
 
 /// Writes a new file beside `path`, which only its owner can open before it has `mode`.
-fn write_draft(path: &Path, text: &str, mode: u32) -> io::Result<PathBuf> {
-    let draft = path.with_extension(format!("{}.new", std::process::id()));
+fn write_draft(path: &Path, text: &str, mode: u32, original: Option<Ownership>) -> io::Result<PathBuf> {
+    // Containers that share a volume may have the same process ID.
+    let draft = path.with_extension(format!("{:016x}.new", u64::from_be_bytes(random::bytes())));
     let location = Location::to_write(&draft)?;
-    // Another user may have put a file there, and kept it open.
-    absent_is_fine(location.remove_file())?;
-    let mut file = location.create(OFlags::WRONLY | OFlags::EXCL, NewEntry::Private)?;
+    let entry = if original.is_some() { NewEntry::Own } else { NewEntry::Private };
+    let file = location.create(OFlags::WRONLY | OFlags::EXCL, entry)?;
+    if let Some(original) = original {
+        Ownership { mode, ..original }.give_to(&file);
+    }
+    fill_draft(file, path, text, mode).inspect_err(|_| {
+        // No later attempt uses this name.
+        let _ = location.remove_file();
+    })?;
+    Ok(draft)
+}
+
+fn fill_draft(mut file: fs::File, path: &Path, text: &str, mode: u32) -> io::Result<()> {
     // Some mounts give all files one mode, and either refuse or ignore a change.
     ignoring(&UNSUPPORTED, file.set_permissions(fs::Permissions::from_mode(mode)))?;
     if file.metadata()?.permissions().mode() & !mode & READ_BY_OTHERS != 0 {
@@ -33,24 +45,33 @@ fn write_draft(path: &Path, text: &str, mode: u32) -> io::Result<PathBuf> {
         );
     }
     file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    Ok(draft)
+    file.sync_all()
 }
 
-/// Replaces a file atomically.
+/// Replaces a file atomically. It keeps its owner, and also its mode unless `mode` is that of a secret.
 pub fn replace_with_mode(path: &Path, text: &str, mode: u32) -> io::Result<()> {
     let location = Location::to_write(path)?;
     if is_root() {
         // `text` may have lines of the old file. If that is a user's link, it must be one that the user can read.
         absent_is_fine(location.open(OFlags::RDONLY | OFlags::NONBLOCK).map(drop))?;
     }
-    Location::to_write(&write_draft(path, text, mode)?)?.rename(&location)
+    let original = location.templates().and_then(|templates| templates.for_replaced_secret());
+    let mode = match original {
+        Some(original) if mode & READ_BY_OTHERS != 0 => original.mode,
+        _ => mode,
+    };
+    let draft = write_draft(path, text, mode, original)?;
+    let draft = Location::to_write(&draft)?;
+    draft.rename(&location).inspect_err(|_| {
+        // No later attempt uses this name.
+        let _ = draft.remove_file();
+    })
 }
 
 /// Creates a secret file atomically, unless it exists. If several processes race, the first one wins, provided that
 /// the file system has hard links.
 pub fn create_secret_file(path: &Path, text: &str) -> io::Result<()> {
-    let draft = write_draft(path, text, 0o600)?;
+    let draft = write_draft(path, text, 0o600, None)?;
     let draft = Location::to_write(&draft)?;
     let secret = Location::to_write(path)?;
     let linked = ignoring(&UNSUPPORTED, ignoring(&[Errno::EXIST], draft.link(&secret)));
@@ -68,4 +89,19 @@ pub fn open_private_log(path: &Path) -> io::Result<fs::File> {
 /// Creates a directory with `mode`, less the umask, and its missing parents. Succeeds if it exists.
 pub fn create_dir_with_mode(path: &Path, mode: u32) -> io::Result<()> {
     Location::to_create(path).create_dir(mode)
+}
+
+/// Opens a file for reading and appending. One that root creates in another user's directory becomes that user's.
+pub fn open_or_create(path: &Path) -> io::Result<fs::File> {
+    Location::to_write(path)?.create(OFlags::RDWR | OFlags::APPEND, NewEntry::Unshared)
+}
+
+/// Creates a file that only this process's user can open. Fails if it exists.
+pub fn create_private_file(path: &Path) -> io::Result<fs::File> {
+    Location::to_write(path)?.create(OFlags::RDWR | OFlags::EXCL, NewEntry::Own)
+}
+
+/// Lets only its owner use an existing directory.
+pub fn make_dir_private(path: &Path) -> io::Result<()> {
+    Location::to_create(path).set_dir_mode(0o700)
 }

@@ -107,6 +107,24 @@ fn serve_writes_neither_its_audit_log_nor_client_files_through_a_link() {
 }
 
 #[test]
+fn root_writes_neither_a_cursor_nor_a_backup_through_a_link() {
+    let Some((dir, _)) = of_service() else { return };
+    dir.output_of("produce a", "x\n");
+    let (directory, secret) = of_root(&dir);
+    fs::remove_file(&secret).unwrap();
+    let link = dir.above.path().join("link");
+    for (target, line) in [(&secret, "consume a -e --cursor"), (&directory, "backup")] {
+        link_as_owner(target, &link);
+        dir.run(&format!("{line} {}", link.display()), "").failed(1);
+        assert_eq!(
+            (entries(&directory).len(), directory.metadata().unwrap().mode() & 0o777),
+            (0, 0o775),
+            "{line}"
+        );
+    }
+}
+
+#[test]
 fn root_passes_no_file_of_its_own_to_the_owners_socket() {
     let Some((dir, as_user)) = of_service() else { return };
     let mut holder = Process::start(&mut as_user(&dir, SERVICE, "produce a --report"));

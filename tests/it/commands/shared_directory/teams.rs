@@ -7,17 +7,17 @@ use super::access::{SERVICE, STRANGER, of_service};
 use super::*;
 use crate::support::{KLAMM, Process, run, run_with_input};
 
-const TEAM: u32 = 4_010;
+pub(super) const TEAM: u32 = 4_010;
 
 /// A command with the umask `mask`. `program` is the path of klamm.
-fn with_umask(program: &Path, dir: &Dir, mask: &str, line: &str) -> Command {
+pub(super) fn with_umask(program: &Path, dir: &Dir, mask: &str, line: &str) -> Command {
     let mut command = Command::new("sh");
     command.args(["-c", &format!("umask {mask} && exec \"$0\" {line} -d \"$1\"")]).args([program, &dir.path]);
     command.current_dir("/").stdin(Stdio::piped());
     command
 }
 
-fn of_member(dir: &Dir, uid: u32, mask: &str, line: &str) -> Command {
+pub(super) fn of_member(dir: &Dir, uid: u32, mask: &str, line: &str) -> Command {
     let mut command = with_umask(&dir.above.path().join("klamm"), dir, mask, line);
     command.uid(uid).gid(TEAM);
     command
