@@ -64,6 +64,8 @@ pub struct ReachedBroker {
 #[derive(Clone)]
 pub struct ConnectionCheck {
     pub passed: Vec<PassedStep>,
+    /// A certificate of the broker's chain expires soon.
+    pub warning: Option<String>,
     pub end: Result<ReachedBroker, FailedStep>,
 }
 
@@ -84,9 +86,9 @@ impl fmt::Display for Step {
 impl ConnectionCheck {
     /// Connects to `address` with these options. Each step is limited to [`ClientOptions::bootstrap_timeout`].
     pub async fn run(address: &Address, options: &ClientOptions) -> Self {
-        let mut checker = Checker { address, options, passed: Vec::new() };
+        let mut checker = Checker { address, options, passed: Vec::new(), warning: None };
         let end = checker.run_steps().await;
-        Self { passed: checker.passed, end }
+        Self { passed: checker.passed, warning: checker.warning, end }
     }
 }
 
@@ -94,6 +96,7 @@ struct Checker<'a> {
     address: &'a Address,
     options: &'a ClientOptions,
     passed: Vec<PassedStep>,
+    warning: Option<String>,
 }
 
 impl Checker<'_> {
@@ -202,7 +205,13 @@ impl Checker<'_> {
 
     async fn encrypt(&mut self, tls: &TlsClient, host: &str, tcp: TcpStream) -> Result<(), FailedStep> {
         match self.with_timeout(tls.connect(host, tcp)).await {
-            Ok(_) => {
+            Ok(stream) => {
+                if let Some(problem) = tls.validity_problem(&stream, self.options.clock.now_ms()) {
+                    if problem.is_invalid {
+                        return Err(failed_step(Step::Tls, problem.message));
+                    }
+                    self.warning = Some(problem.message);
+                }
                 self.pass(Step::Tls, "the connection is encrypted".to_owned());
                 Ok(())
             }

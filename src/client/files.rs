@@ -4,8 +4,8 @@
 //! client.properties       for Java, Kafka's tools and klamm
 //! librdkafka.properties   for librdkafka and what is built on it
 //! ```
-//! In an existing file only the addresses, the protocol and the credentials change. The files are readable only by
-//! their owner.
+//! In an existing file only the addresses, the protocol, the credentials and renewed certificates change. The files are
+//! readable only by their owner.
 
 use std::fs;
 use std::io;
@@ -138,13 +138,11 @@ impl ClientFiles {
             head += "\n# On another machine, copy the files that the ssl. lines name too, and write there where they are";
             if let ClientCertificate::Own(path) = certificate {
                 let text = fs::read_to_string(path).map_err(at(path))?;
-                let (key, chain) =
-                    text.split_at(text.find("-----BEGIN CERTIFICATE-----").unwrap_or(text.len()));
+                let [key, certificate] = inlined(&text);
                 of_java.key = vec![
                     ("ssl.keystore.type", "PEM".to_owned()),
-                    ("ssl.keystore.key", continued(key)),
-                    // Its issuer is trusted anyway.
-                    ("ssl.keystore.certificate.chain", continued(first_of(chain))),
+                    ("ssl.keystore.key", key),
+                    ("ssl.keystore.certificate.chain", certificate),
                 ];
                 let location = location(path).map_err(at(path))?;
                 of_librdkafka.key =
@@ -161,7 +159,7 @@ impl ClientFiles {
 /// The prefix of the Java keys for a client certificate.
 const KEY_STORE: &str = "ssl.keystore.";
 
-/// The TLS lines. Existing ones are never replaced.
+/// The TLS lines. Existing ones are replaced only by [`with_renewed_pem`].
 #[derive(Default)]
 struct Tls {
     /// Added if the file has no TLS settings.
@@ -175,6 +173,21 @@ fn location(file: &Path) -> io::Result<String> {
     let file = std::path::absolute(file)?;
     let dir = fs::canonicalize(file.parent().unwrap_or(&file))?;
     Ok(dir.join(file.file_name().unwrap_or_default()).display().to_string())
+}
+
+/// The key, which may be empty, and the first certificate of a PEM file, as property values. The issuer is trusted anyway.
+fn inlined(pem: &str) -> [String; 2] {
+    let (key, chain) = pem.split_at(pem.find("-----BEGIN CERTIFICATE-----").unwrap_or(pem.len()));
+    [continued(key), continued(first_of(chain))]
+}
+
+/// The text of a Java file with `new_pem` in place of its copy of `old_pem`; `None` if it has no such copy.
+pub fn with_renewed_pem(text: &str, old_pem: &str, new_pem: &str) -> Option<String> {
+    let ([old_key, old_certificate], [key, certificate]) = (inlined(old_pem), inlined(new_pem));
+    let is_complete =
+        old_certificate.ends_with("-----END CERTIFICATE-----") && old_key.is_empty() == key.is_empty();
+    let has_copy = is_complete && text.contains(&old_key) && text.contains(&old_certificate);
+    has_copy.then(|| text.replacen(&old_key, &key, 1).replacen(&old_certificate, &certificate, 1))
 }
 
 fn first_of(chain: &str) -> &str {

@@ -25,6 +25,9 @@ pub(super) async fn check_bootstrap(
     for passed in &approach.passed {
         report.add(&Finding::ok(passed.step.to_string(), &passed.found))?;
     }
+    if let Some(warning) = &approach.warning {
+        report.warn_once(&address.to_string(), warning);
+    }
     match approach.end {
         Ok(arrival) => Ok(Some(arrival)),
         Err(FailedStep { step, why }) => {
@@ -66,7 +69,11 @@ pub(super) async fn check_brokers(
         approaches.join_all().await.into_iter().collect();
     let mut reached = ReachableBrokers::new();
     for (id, broker) in &cluster.brokers {
-        let end = ends.remove(id).flatten().map(|approach| approach.end);
+        let approach = ends.remove(id).flatten();
+        if let Some(warning) = approach.as_ref().and_then(|approach| approach.warning.as_ref()) {
+            report.warn_once(&format!("{}:{}", broker.host, broker.port), warning);
+        }
+        let end = approach.map(|approach| approach.end);
         let other =
             end.as_ref().map(|end| end.as_ref().map(|arrival| arrival.metadata.cluster_id.as_deref()));
         let mut finding = evaluate(*id, broker, other, cluster.cluster_id.as_deref());

@@ -49,11 +49,13 @@ pub(super) struct Report<'o> {
     output: &'o mut Output,
     is_json: bool,
     has_failed: bool,
+    /// The addresses that have had a warning.
+    warned: Vec<String>,
 }
 
 impl<'o> Report<'o> {
     pub(super) fn new(output: &'o mut Output, is_json: bool) -> Self {
-        Self { output, is_json, has_failed: false }
+        Self { output, is_json, has_failed: false, warned: Vec::new() }
     }
 
     /// Flushes immediately, because the next step may be slow.
@@ -83,6 +85,14 @@ impl<'o> Report<'o> {
     /// For what is no step, and so goes to stderr.
     pub(super) fn warn(&mut self, message: &str) {
         self.output.warn(message);
+    }
+
+    /// An address may be checked twice: as a bootstrap server and as a broker.
+    pub(super) fn warn_once(&mut self, address: &str, message: &str) {
+        if !self.warned.iter().any(|known| known == address) {
+            self.warned.push(address.to_owned());
+            self.warn(&format!("{address}: {message}"));
+        }
     }
 
     pub(super) fn exit(&self) -> Exit {

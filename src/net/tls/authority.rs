@@ -9,10 +9,11 @@ use rcgen::{
 };
 
 use super::TlsError;
-use super::pem;
+use super::{leaf, pem};
 
 /// A broker signs once per connection. That takes a millisecond with P-384, and a fortieth of that with P-256.
 static KEYS: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
+pub(super) const AUTHORITY_NAME: &str = "klamm authority";
 /// The validity of certificates.
 const YEARS: i32 = 10;
 /// A certificate that expires sooner is reissued.
@@ -28,7 +29,7 @@ impl Authority {
     /// A new authority, and its PEM including the key.
     pub fn generate(now_ms: i64) -> Result<(Self, String), TlsError> {
         let key = KeyPair::generate_for(KEYS)?;
-        let mut params = params("klamm authority", &[], now_ms)?;
+        let mut params = params(AUTHORITY_NAME, &[], now_ms)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key)?.pem();
@@ -66,6 +67,14 @@ impl Authority {
         uses: Vec<ExtendedKeyUsagePurpose>,
     ) -> Result<String, TlsError> {
         let key = KeyPair::generate_for(KEYS)?;
+        // The clock may be wrong, so the certificate is also valid whenever its authority is.
+        let own = certificates(&self.certificate);
+        if let Some(Ok(own)) = own.first().map(|der| leaf::parse(der)) {
+            params.not_before = params.not_before.min(own.validity().not_before.to_datetime());
+            params.not_after = params.not_after.max(own.validity().not_after.to_datetime());
+        }
+        // webpki rejects earlier dates.
+        params.not_before = params.not_before.max(date_time_ymd(1970, 1, 1));
         params.use_authority_key_identifier_extension = true;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = uses;
@@ -73,12 +82,8 @@ impl Authority {
         Ok(format!("{}{certificate}{}", key.serialize_pem(), self.certificate))
     }
 
-    /// Whether `issued` is signed by this authority, covers all `hosts`, and does not expire soon.
+    /// Whether `issued` is signed by this authority, covers all `hosts`, is valid already, and does not expire soon.
     pub fn still_holds(&self, issued: &str, hosts: &[String], now_ms: i64) -> bool {
-        let certificates = |text: &str| -> Vec<Vec<u8>> {
-            let sections = pem::sections(text).into_iter().filter(|section| section.label == "CERTIFICATE");
-            sections.filter_map(|section| section.der).collect()
-        };
         let chain = certificates(issued);
         let own = certificates(&self.certificate);
         let Some(Ok(holder)) = chain.first().map(|certificate| CertificateInfo::of(certificate)) else {
@@ -90,8 +95,14 @@ impl Authority {
         };
         chain.get(1) == own.first()
             && hosts.iter().all(named)
+            && holder.valid.0 <= now_ms / 1000
             && holder.valid.1 > now_ms / 1000 + SECONDS_LEFT_MIN
     }
+}
+
+fn certificates(text: &str) -> Vec<Vec<u8>> {
+    let sections = pem::sections(text).into_iter().filter(|section| section.label == "CERTIFICATE");
+    sections.filter_map(|section| section.der).collect()
 }
 
 fn params(name: &str, hosts: &[String], now_ms: i64) -> Result<CertificateParams, TlsError> {

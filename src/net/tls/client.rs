@@ -12,12 +12,19 @@ use tokio::net::TcpStream;
 use super::handshake_error::ConnectError;
 use super::stream::{Failure, TlsStream};
 use super::trust::{ServerTrust, Trust};
+use super::validity::{ChainValidity, ValidityProblem};
 use super::{CLIENT_GROUPS, ReadFile, TlsError, provider, signing, stores, versions};
 
 /// Verifies the server, and presents a client certificate if it has one and the server requests it.
 #[derive(Debug)]
 pub struct TlsClient {
-    current: ArcSwap<ClientConfig>,
+    current: ArcSwap<Current>,
+}
+
+#[derive(Debug)]
+struct Current {
+    config: Arc<ClientConfig>,
+    verifier: Arc<ServerTrust>,
 }
 
 impl TlsClient {
@@ -34,7 +41,7 @@ impl TlsClient {
     pub(super) fn session(&self, host: &str) -> io::Result<ClientConnection> {
         let name = ServerName::try_from(host.to_owned())
             .map_err(|_| rejected(format!("{host:?} is not a valid host name for a certificate")))?;
-        ClientConnection::new(self.current.load_full(), name)
+        ClientConnection::new(Arc::clone(&self.current.load().config), name)
             .map_err(|error| rejected(ConnectError::Tls(error)))
     }
 
@@ -56,6 +63,17 @@ impl TlsClient {
             Failure::Tls(error) => rejected(ConnectError::Tls(error)),
         })?;
         Ok(stream)
+    }
+
+    /// Checks the dates of the server's chain, unless verification is off. The handshake ignores those of a trusted
+    /// authority, as Java does, but OpenSSL does not.
+    pub fn validity_problem(&self, stream: &TlsStream, now_ms: i64) -> Option<ValidityProblem> {
+        let current = self.current.load();
+        if current.verifier.check == ServerVerification::Nothing {
+            return None;
+        }
+        let trusted = current.verifier.trust.certificates();
+        ChainValidity::of(stream.session().peer_certificates()?, &trusted).problem(now_ms)
     }
 }
 
@@ -99,7 +117,7 @@ impl<S: Read + Write> Write for BlockingTlsStream<S> {
     }
 }
 
-fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientConfig>, TlsError> {
+fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<Current>, TlsError> {
     let provider = provider(settings, CLIENT_GROUPS)?;
     let authorities = match &settings.trust_store {
         Some(store) => stores::authorities(store, read)?,
@@ -107,14 +125,18 @@ fn configure(settings: &TlsSettings, read: &ReadFile<'_>) -> Result<Arc<ClientCo
         None => system_authorities()?,
     };
     let trust = Trust::new(authorities, &provider);
-    let verifier = ServerTrust { trust, check: settings.server_check };
+    let verifier = Arc::new(ServerTrust { trust, check: settings.server_check });
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_protocol_versions(&versions(settings))?
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(verifier));
-    let Some(store) = &settings.key_store else { return Ok(Arc::new(builder.with_no_client_auth())) };
-    let certified = signing::certified(stores::identity(store, read)?, &provider)?;
-    Ok(Arc::new(builder.with_client_cert_resolver(certified)))
+        .with_custom_certificate_verifier(Arc::<ServerTrust>::clone(&verifier));
+    let config = match &settings.key_store {
+        Some(store) => {
+            builder.with_client_cert_resolver(signing::certified(stores::identity(store, read)?, &provider)?)
+        }
+        None => builder.with_no_client_auth(),
+    };
+    Ok(Arc::new(Current { config: Arc::new(config), verifier }))
 }
 
 /// The authorities in the system's truststore.

@@ -18,6 +18,7 @@ mod signing;
 mod stores;
 mod stream;
 mod trust;
+mod validity;
 
 use std::io;
 use std::path::Path;
@@ -38,6 +39,7 @@ pub use stores::trusted_as_pem;
 pub use stream::TlsStream;
 use thiserror::Error;
 use tracing::warn;
+pub use validity::{ChainValidity, ValidityProblem};
 
 pub type ReadFile<'a> = dyn Fn(&Path) -> io::Result<Vec<u8>> + 'a;
 

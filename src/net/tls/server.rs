@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use super::handshake_error::HandshakeError;
 use super::stream::{Failure, TlsStream};
 use super::trust::{ClientTrust, Trust};
+use super::validity::ChainValidity;
 use super::{ReadFile, SERVER_GROUPS, TlsError, provider, signing, stores, versions};
 
 /// Performs the server side of handshakes, and requests client certificates if the listener is configured to.
@@ -29,6 +30,7 @@ pub struct TlsServer {
 struct Current {
     config: Arc<ServerConfig>,
     holder: CertificateInfo,
+    validity: ChainValidity,
     inlined: ListenerTls,
 }
 
@@ -60,9 +62,8 @@ impl TlsServer {
         self.successor(tls, read).map(drop)
     }
 
-    /// When the certificate expires, in seconds since 1970.
-    pub fn valid_until(&self) -> i64 {
-        self.current.load().holder.valid.1
+    pub fn validity(&self) -> ChainValidity {
+        self.current.load().validity.clone()
     }
 
     fn successor(&self, tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError> {
@@ -139,6 +140,7 @@ fn configure(tls: &ListenerTls, read: &ReadFile<'_>) -> Result<Current, TlsError
         }
     };
     let holder = identity.holder()?;
+    let validity = ChainValidity::of(&identity.certificates, &[]);
     let config = builder.with_cert_resolver(signing::certified(identity, &provider)?);
-    Ok(Current { config: Arc::new(config), holder, inlined })
+    Ok(Current { config: Arc::new(config), holder, validity, inlined })
 }

@@ -44,6 +44,10 @@ impl Trust {
         Self { authorities, peers, known: certificates.into_iter().collect(), algorithms }
     }
 
+    pub(super) fn certificates(&self) -> Vec<CertificateDer<'static>> {
+        self.known.iter().cloned().collect()
+    }
+
     fn verify(
         &self,
         leaf: &Leaf<'_>,

@@ -1,5 +1,5 @@
 //! Bootstrap certificates (`klamm serve --tls`): a certificate authority, created once, signs this node's certificate.
-//! Existing files are kept while they are valid.
+//! Existing files are kept while they are valid. The authority is always kept: clients trust it, and the clock may be wrong.
 //!
 //! ```text
 //! DIR/                      that of --tls=DIR, else the first log directory
@@ -17,7 +17,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::{Path, PathBuf};
 
-use klamm_client::files::{ClientCertificate, ClientTls};
+use klamm_client::files::{ClientCertificate, ClientTls, with_renewed_pem};
 use klamm_config::{
     BrokerConfig, CertificateFiles, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
 };
@@ -132,7 +132,7 @@ impl BootstrapCertificates {
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
         let public = &self.certificates.authority;
         if fs::read_to_string(public).ok().as_deref() != Some(authority.certificate()) {
-            replace_with_mode(public, authority.certificate(), 0o644).map_err(at(public))?;
+            self.replace_for_clients(public, authority.certificate(), 0o644)?;
         }
         let node = &self.certificates.node;
         let hosts = hosts(config, addresses_of_machine);
@@ -170,10 +170,31 @@ impl BootstrapCertificates {
         let authority = Authority::read(&self.authority_text(now_ms)?)?;
         let path = self.clients_dir.join("client.pem");
         if !authority.still_holds(&fs::read_to_string(&path).unwrap_or_default(), &[], now_ms) {
-            replace_with_mode(&path, &authority.issue_to_client(CLIENTS, now_ms)?, 0o600)
-                .map_err(at(&path))?;
+            self.replace_for_clients(&path, &authority.issue_to_client(CLIENTS, now_ms)?, 0o600)?;
         }
         Ok(path)
+    }
+
+    /// Replaces a PEM file, and before that its copies in the client files, which only its old text identifies.
+    fn replace_for_clients(
+        &self,
+        path: &Path,
+        pem: &str,
+        mode: u32,
+    ) -> Result<(), BootstrapCertificatesError> {
+        let old = fs::read_to_string(path).unwrap_or_default();
+        for entry in fs::read_dir(&self.clients_dir).into_iter().flatten().flatten() {
+            let file = entry.path();
+            if entry.file_name().to_string_lossy().starts_with("client")
+                && file.extension().is_some_and(|it| it == "properties")
+                && let Ok(text) = fs::read_to_string(&file)
+                && let Some(renewed) = with_renewed_pem(&text, &old, pem)
+                && let Err(error) = replace_with_mode(&file, &renewed, 0o600)
+            {
+                warn!("{} keeps the old contents of {}: {error}", file.display(), path.display());
+            }
+        }
+        replace_with_mode(path, pem, mode).map_err(at(path))
     }
 
     /// What the generated passwords of a node with `config` are derived from.

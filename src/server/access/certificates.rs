@@ -31,8 +31,8 @@ use tracing::{info, warn};
 use crate::access::authentication::{SaslConfigError, login_to};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(3);
-/// Warn if a certificate expires within this many days.
-const DAYS_LEFT_MIN: i64 = 30;
+/// A warning about a certificate's dates is repeated this often.
+const WARNING_INTERVAL_MS: i64 = 86_400_000;
 const FROM_OTHERS: &str = "other nodes could not connect to this one";
 const TO_OTHERS: &str = "this node could not connect to the others";
 
@@ -103,7 +103,7 @@ impl Certificates {
             let files = stamps(tls);
             if config.listeners.iter().any(|listener| listener.name == *name) {
                 let server = TlsServer::new(tls, &read).map_err(|error| wrong(name, error))?;
-                warn_if_expiring(name, &server);
+                warn_of_dates(name, &server);
                 servers.insert(name.clone(), Arc::new(server));
             }
             if is_called(config, name) {
@@ -159,17 +159,38 @@ impl Certificates {
         self.servers.is_empty() && self.clients.is_empty()
     }
 
-    /// When each listener's certificate expires, in seconds since the Unix epoch.
+    /// The earliest expiry in each listener's certificate chain, in seconds since the Unix epoch.
     pub fn valid_until(&self) -> Vec<(String, i64)> {
-        self.servers.iter().map(|(name, server)| (name.clone(), server.valid_until())).collect()
+        self.servers.iter().map(|(name, server)| (name.clone(), server.validity().until())).collect()
     }
 
-    /// Reloads changed files for as long as it is polled.
+    /// Reloads changed files and warns of an expiry, for as long as it is polled.
     pub async fn watch(self: Arc<Self>, clock: Arc<dyn Clock>) {
+        let mut checked_ms = clock.now_ms();
         while !self.is_empty() {
             clock.wait(CHECK_INTERVAL).await;
             self.reload_changed(false);
+            let now_ms = clock.now_ms();
+            for (listener, message) in self.warnings_due(checked_ms, now_ms) {
+                warn!(listener, "{message}");
+            }
+            checked_ms = now_ms;
         }
+    }
+
+    /// The warnings about dates since the check at `checked_ms`, by listener: one a day, and one at the expiry.
+    pub fn warnings_due(&self, checked_ms: i64, now_ms: i64) -> Vec<(&str, String)> {
+        let mut warnings = Vec::new();
+        for (name, server) in &self.servers {
+            let validity = server.validity();
+            let state_at = |time_ms: i64| (time_ms / WARNING_INTERVAL_MS, time_ms / 1_000 > validity.until());
+            if state_at(now_ms) != state_at(checked_ms)
+                && let Some(problem) = validity.problem(now_ms)
+            {
+                warnings.push((name.as_str(), problem.message));
+            }
+        }
+        warnings
     }
 
     /// Reloads files that have changed. Unless `immediately`, they must also be unchanged since the previous check.
@@ -288,7 +309,7 @@ impl Certificates {
         let Err(error) = self.apply(name, made, &wanted) else {
             info!(listener = name, "reloaded the TLS certificates; open connections keep the old ones");
             if let Some(server) = self.servers.get(name) {
-                warn_if_expiring(name, server);
+                warn_of_dates(name, server);
             }
             return;
         };
@@ -346,12 +367,9 @@ fn advertised_host(config: &BrokerConfig, name: &str) -> Option<String> {
     }
 }
 
-fn warn_if_expiring(listener: &str, server: &TlsServer) {
-    let seconds = server.valid_until() - SystemClock::new().now_ms() / 1000;
-    match seconds.div_euclid(86_400) {
-        ..0 => warn!(listener, "the listener's certificate has expired: clients will not accept it"),
-        days @ 0..DAYS_LEFT_MIN => warn!(listener, "the listener's certificate expires in {days} days"),
-        _ => {}
+fn warn_of_dates(listener: &str, server: &TlsServer) {
+    if let Some(problem) = server.validity().problem(SystemClock::new().now_ms()) {
+        warn!(listener, "{}", problem.message);
     }
 }
 

@@ -401,7 +401,7 @@ static ROWS: &[Row] = &[
         it.directories.iter().for_each(|(dir, room)| out.add([dir], room.usable_bytes));
     }),
     node(metric("klamm_certificate_expiry_seconds", Kind::Gauge, &["listener"],
-        "When the listener's certificate expires, in seconds since 1970."), |it, out| {
+        "The earliest expiry in the listener's certificate chain, in seconds since 1970."), |it, out| {
         it.certificates.iter().for_each(|(listener, until)| out.add([listener], until));
     }),
     node(metric("klamm_node_info", Kind::Gauge, &["kafka_cluster_id", "kafka_node_id"], "1, with the IDs of the cluster and of the node."),

@@ -1,5 +1,7 @@
 //! A certificate authority of a test's own.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use klamm_config::{BrokerConfig, Layers};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair, date_time_ymd};
 
@@ -16,6 +18,14 @@ impl Authority {
     pub fn new(name: &str) -> Self {
         let mut params = params(name, &[]);
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
+    }
+
+    /// One that expires after this time, long before its certificates do.
+    pub fn expiring_in(left: Duration) -> Self {
+        let mut params = params("short-lived", &[]);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.not_after = date_time_ymd(1970, 1, 1) + UNIX_EPOCH.elapsed().unwrap() + left;
         Self(CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap())
     }
 

@@ -3,6 +3,7 @@
 mod authority;
 mod chains;
 mod commands;
+mod dates;
 mod listeners;
 pub mod own;
 mod renewed;
