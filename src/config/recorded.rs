@@ -111,11 +111,13 @@ impl RecordedDefaults {
     }
 }
 
-/// The broker keys that supply topic defaults, expire committed offsets, or turn compaction off.
+/// The broker keys that supply topic defaults, expire committed offsets or transactional ids, or turn compaction off.
 fn recorded_keys() -> BTreeSet<&'static str> {
     let of_topics = table::keys(Scope::Topic).filter(|key| !OF_REPLICATION.contains(&key.name));
     let synonyms = of_topics.flat_map(|key| broker_keys(key.name)).map(|(name, _)| name);
-    synonyms.chain([OFFSETS_RETENTION, "log.cleaner.enable", CLEANER_THREADS]).collect()
+    synonyms
+        .chain([OFFSETS_RETENTION, "transactional.id.expiration.ms", "log.cleaner.enable", CLEANER_THREADS])
+        .collect()
 }
 
 impl BrokerConfig {
@@ -134,6 +136,37 @@ impl BrokerConfig {
         let mut layers = BrokerLayers { is_command: true, ..self.layers().clone() };
         layers.fixed.insert(OFFSETS_RETENTION.to_owned(), OFFSETS_KEPT.to_owned());
         self.rebuilt(layers).unwrap_or(self)
+    }
+
+    pub fn expires_offsets(&self) -> bool {
+        self.layers().fixed.get(OFFSETS_RETENTION).is_none_or(|minutes| minutes != OFFSETS_KEPT)
+    }
+
+    /// The defaults by which this configuration deletes what `before` keeps. Each is a pair of `key=value`: the setting in
+    /// effect in `before`, and the one here.
+    pub fn lowered_from(&self, before: &Self) -> Vec<(String, String)> {
+        let (old, new) = (&before.topic_defaults, &self.topic_defaults);
+        let deletes = new.cleanup_policy.delete;
+        let compacts_more = new.cleanup_policy.compact && !old.cleanup_policy.compact;
+        let topic_keys = [
+            ("retention.ms", new.retention_ms.unwrap_or(i64::MAX) < old.retention_ms.unwrap_or(i64::MAX)),
+            (
+                "retention.bytes",
+                new.retention_bytes.unwrap_or(u64::MAX) < old.retention_bytes.unwrap_or(u64::MAX),
+            ),
+            ("cleanup.policy", (deletes && !old.cleanup_policy.delete) || compacts_more),
+            ("delete.retention.ms", new.delete_retention_ms < old.delete_retention_ms),
+            ("min.compaction.lag.ms", new.min_compaction_lag_ms < old.min_compaction_lag_ms),
+        ];
+        let lowered = topic_keys.into_iter().filter(|(_, is_lowered)| *is_lowered);
+        let mut synonyms: Vec<_> = lowered.map(|(name, _)| broker_keys(name)).collect();
+        if self.groups.offsets_retention_ms < before.groups.offsets_retention_ms {
+            synonyms.push(vec![(OFFSETS_RETENTION, 1)]);
+        }
+        let in_effect = |config: &Self, keys: &[(&'static str, i64)]| {
+            keys.iter().find_map(|(key, _)| Some(format!("{key}={}", config.layers().text(key).ok()??)))
+        };
+        synonyms.iter().filter_map(|keys| in_effect(before, keys).zip(in_effect(self, keys))).collect()
     }
 
     /// This configuration for a command that only reads.

@@ -64,6 +64,7 @@ pub(super) fn apply(
         let (config, is_retention_kept) = defaults.with_omitted_retention(config, &known);
         // The nodes that join do not have that retention.
         let keeps = if is_retention_kept && !validated.is_alone { Some(true) } else { keeps };
+        defaults.warn_of_lowered(&config, &known);
         let recorded = defaults.of_serve(&config, &known);
         defaults.store(&recorded, stored.as_deref())?;
         return Ok((defaults.configure_serve(config, &known), keeps));
@@ -143,6 +144,34 @@ impl Defaults<'_> {
             );
         }
         (config.with_static(omitted), true)
+    }
+
+    /// Compares the values in effect, because another synonym or source may take the place of a recorded setting.
+    fn warn_of_lowered(&self, config: &BrokerConfig, known: &RecordedDefaults) {
+        if self.validated.found.end_offset().0 == 0 {
+            return;
+        }
+        let in_effect = |config: BrokerConfig, has_builtin_retention: bool| {
+            let applies = has_builtin_retention && self.image().promises().keeper().is_none();
+            self.effective(&if applies { config } else { config.without_builtin_retention().0 })
+        };
+        let before = in_effect(
+            BrokerConfig::default().with_static(known.settings.clone()),
+            known.has_builtin_retention,
+        );
+        let now = in_effect(config.clone(), self.has_builtin_retention(config, known));
+        // These get the warning of `configure_serve`.
+        let missing = known.missing_from(&self.effective(config));
+        for (old, new) in now.lowered_from(&before) {
+            let is_recorded = old.split_once('=').is_some_and(|(key, _)| known.settings.contains_key(key));
+            if (is_recorded || (known.is_complete && !self.is_backup)) && !missing.contains(&old) {
+                warn!(
+                    "{} was last used with {old}, but this start has {new}, which may delete what was kept so far. To \
+                     keep it, stop the broker now, and start it with the earlier setting",
+                    self.dir.display()
+                );
+            }
+        }
     }
 
     /// What `serve` records.

@@ -281,3 +281,21 @@ fn commands_do_not_apply_the_defaults_of_a_start_that_lacked_its_settings() {
     assert!(write_elsewhere(&dir).contains("commands apply no retention or compaction to state"));
     assert_eq!(versions(&dir), 1);
 }
+
+#[test]
+fn a_start_warns_of_each_retention_that_falls_whichever_key_sets_it() {
+    let dir = Dir::new();
+    let starts = [
+        ("hours=168 ms=-1", None),
+        ("hours=168", Some("log.retention.ms=-1, but this start has log.retention.hours=168")),
+        ("minutes=10080", None),
+        ("minutes=60", Some("log.retention.minutes=10080, but this start has log.retention.minutes=60")),
+        ("hours=2 bytes=9", Some("log.retention.bytes=-1, but this start has log.retention.bytes=9")),
+    ];
+    for (settings, warning) in starts {
+        let flags: String = settings.split(' ').map(|it| format!("--set log.retention.{it} ")).collect();
+        let log = dir.serve(&flags).stop_with(Signal::SIGTERM).err;
+        assert_eq!(log.matches("was last ").count(), usize::from(warning.is_some()), "{log}");
+        assert!(log.contains(warning.unwrap_or_default()), "{log}");
+    }
+}
