@@ -130,6 +130,19 @@ pub(super) fn first_with_lost_aborts(
     Ok(None)
 }
 
+/// Rebuilds the missing indexes of sealed segments, so that [`first_with_lost_aborts`] does not read those at every start. Their
+/// transaction indexes must be complete. A segment that cannot be indexed now is indexed when it is read.
+pub(super) fn rebuild_missing_indexes(location: &LogLocation, files: &Files, segments: &[Segment]) {
+    let Some((_, sealed)) = segments.split_last() else { return };
+    for segment in sealed.iter().filter(|it| it.size > 0 && !files.offset_indexes.contains(&it.base)) {
+        if location.disk.has_space(location.segment_index_bytes, None)
+            && let Err(error) = segment.peek(|it| it.offset_index(location).map(drop))
+        {
+            tracing::debug!(%error, "cannot rebuild an index");
+        }
+    }
+}
+
 fn lost_last(location: &LogLocation, files: &Files, active: Option<&Segment>) -> Option<Offset> {
     let base = *files.time_indexes.last().filter(|base| files.logs.last() <= Some(*base))?;
     let is_lost = match active.filter(|active| active.base == base) {

@@ -168,6 +168,7 @@ pub(super) fn load(
         None => loader.recover_log(&mut loaded, &files, rebuild_from)?,
     }
     losses::sort_out_orphans(&loader, &mut loaded, &files)?;
+    files::rebuild_missing_indexes(location, &files, &loaded.segments);
     let lost_start = loaded.losses.start.as_ref().map(|lost| lost.offset);
     loaded.epochs.truncate_from_start(lost_start.unwrap_or(loaded.log_start_offset));
     if loaded.epochs != epochs || !epochs_are_whole {
