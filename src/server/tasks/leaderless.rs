@@ -42,7 +42,7 @@ pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: Con
                     names if names.is_empty() => warn!("waiting for the quorum to elect a leader; all controllers are reachable"),
                     names => warn!("waiting for the quorum: {}", names.join("; ")),
                 }
-                if lines == WAY_OUT_LINE && quorum.is_broker  {
+                if lines == WAY_OUT_LINE && quorum.is_broker {
                     warn!("the quorum still has no leader. {}", rescue::after_lost_majority(&config.all_dirs()));
                 }
             }
