@@ -19,7 +19,9 @@ use klamm_client::{ClientError, Cluster, IsolationLevel, UncheckedOffset};
 use klamm_directory::Directory;
 use klamm_directory::erase::has_trimmed_records;
 use klamm_protocol::ErrorCode;
-use klamm_types::{Clock, Offset, Order as _, SystemClock, TopicPartition, UnitError, suggest};
+use klamm_types::{
+    Clock, FutureRecord, Offset, Order as _, SystemClock, TargetFlags, TopicPartition, UnitError, suggest,
+};
 use serde_json::json;
 
 /// The DeleteRecords offset that means the high watermark.
@@ -408,6 +410,20 @@ async fn plan(
         };
         for (partition, bounds) in bounds {
             let named = |error: ClientError| anyhow!(error.naming(&partition));
+            if let Some(record) =
+                at_time.get(&partition).and_then(|found| future_record(found.as_ref().ok()?))
+            {
+                let times_ms = i64::MIN..=future_limit_ms();
+                let next = cluster.first_record_in(
+                    &partition,
+                    record.offset.0,
+                    times_ms,
+                    IsolationLevel::ReadUncommitted,
+                );
+                // The DELETE permission does not imply READ.
+                let next = next.await.map_or(Some(record.end_offset), |next| next.offset);
+                warn_of_future(&partition, record, next, output);
+            }
             let before =
                 trim.before(|| at_time.remove(&partition).context("no offset was found")?.map_err(named));
             let bounds = bounds.map_err(named);
@@ -433,11 +449,46 @@ fn plan_in(
         for partition in partitions {
             let start = directory.offset_at(&partition, EARLIEST);
             let bounds = start.and_then(|start| Ok((start, directory.offset_at(&partition, LATEST)?)));
-            let before = trim.before(|| directory.offset_at(&partition, until_ms.unwrap_or_default()));
+            let before = trim.before(|| {
+                let found = directory.offset_at(&partition, until_ms.unwrap_or_default())?;
+                if let Some(record) = future_record(&found)
+                    && let Some(log) = directory.log(&partition)?
+                {
+                    let next = log.first_record_until(future_limit_ms(), record.offset);
+                    let next = next.map_or(Some(record.end_offset), |next| Some(next?.offset));
+                    warn_of_future(&partition, record, next, output);
+                }
+                Ok(found)
+            });
             plan.add(partition, before, bounds, output)?;
         }
     }
     Ok(plan)
+}
+
+fn future_limit_ms() -> i64 {
+    FutureRecord::limit_ms(SystemClock::new().now_ms())
+}
+
+/// The first record that `--until` keeps, if its time is in the future.
+fn future_record(found: &FoundOffset) -> Option<FutureRecord> {
+    let offset = found.offset?;
+    let timestamp_ms = found.timestamp_ms.filter(|ms| *ms > future_limit_ms())?;
+    Some(FutureRecord { offset, timestamp_ms, end_offset: offset.next() })
+}
+
+/// `next` is the first later record that is not in the future. Without one, `record` keeps no old records.
+fn warn_of_future(
+    partition: &TopicPartition,
+    record: FutureRecord,
+    next: Option<Offset>,
+    output: &mut Output,
+) {
+    let Some(end_offset) = next else { return };
+    let way_out = FutureRecord { end_offset, ..record }.way_out(partition, &TargetFlags::of_process());
+    output.warn(format_args!(
+        "{partition}: '--until' stops at {record}, and keeps all later records. {way_out}; then repeat this command"
+    ));
 }
 
 /// A file goes only when all of its records are deleted.

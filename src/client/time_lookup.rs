@@ -4,7 +4,7 @@
 //! in transactions, the first marker is therefore the answer for every later time, and the log has to be read from there.
 
 use std::collections::BTreeMap;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 use klamm_record::{BatchError, batches};
 use klamm_types::{TopicPartition, Uuid};
@@ -45,7 +45,10 @@ impl Cluster {
         for (partition, answer) in self.are_markers(&starts).await {
             let record = match &answer {
                 Ok(false) => continue,
-                Ok(true) => self.read_until(&partition, starts[&partition], timestamp, isolation).await,
+                Ok(true) => {
+                    self.first_record_in(&partition, starts[&partition], timestamp..=i64::MAX, isolation)
+                        .await
+                }
                 Err(why) => Err(why.clone()),
             };
             match record {
@@ -87,11 +90,12 @@ impl Cluster {
         answers
     }
 
-    async fn read_until(
+    /// Reads the log from `start` up to the first data record with a timestamp in `times_ms`.
+    pub async fn first_record_in(
         &self,
         partition: &TopicPartition,
         start: i64,
-        timestamp_ms: i64,
+        times_ms: RangeInclusive<i64>,
         isolation: IsolationLevel,
     ) -> Result<FoundOffset, String> {
         let end = self.offsets_at(std::slice::from_ref(partition), LATEST, isolation).await.remove(partition);
@@ -105,7 +109,7 @@ impl Cluster {
             }
             if let Some(fetched) = data_of(event).map_err(|(_, why)| why)?
                 && let Some(found) =
-                    first_in(&fetched, timestamp_ms, &mut reading).map_err(|(_, it)| it.to_string())?
+                    first_in(&fetched, &times_ms, &mut reading).map_err(|(_, it)| it.to_string())?
             {
                 return Ok(found);
             }
@@ -151,14 +155,14 @@ fn data_of(event: ConsumerEvent) -> Result<Option<Fetched>, (TopicPartition, Str
 
 fn first_in(
     fetched: &Fetched,
-    timestamp_ms: i64,
+    times_ms: &RangeInclusive<i64>,
     reading: &mut ReadState,
 ) -> Result<Option<FoundOffset>, (i64, BatchError)> {
     let mut found = None;
     let mut headers = batches(&fetched.batches).map_while(Result::ok).map(|it| it.header);
-    if headers.any(|it| !it.is_control() && it.max_timestamp_ms >= timestamp_ms) {
+    if headers.any(|it| !it.is_control() && it.max_timestamp_ms >= *times_ms.start()) {
         let _ = fetched.read(reading, |batch, record| {
-            if record.timestamp_ms < timestamp_ms {
+            if !times_ms.contains(&record.timestamp_ms) {
                 return Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()));
             }
             found = Some(FoundOffset {

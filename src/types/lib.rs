@@ -4,11 +4,12 @@
 //! system's randomness, and only `task.rs` uses the runtime.
 
 #[cfg(not(target_os = "linux"))]
-compile_error!("klamm runs only on Linux. On other systems, use its container image: see docs/containers.md");
+compile_error!("klamm runs only on Linux. On other systems, use its container image: see docs/servers/containers.md");
 
 mod backoff;
 mod clock;
 mod descriptors;
+mod future_record;
 mod ids;
 mod lists;
 mod message_limit;
@@ -27,6 +28,7 @@ mod uuid;
 pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use descriptors::DescriptorBudget;
+pub use future_record::FutureRecord;
 pub use ids::{BrokerId, LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 pub use lists::{abbreviated_list, abbreviated_to};
 pub use message_limit::MessageLimit;

@@ -7,6 +7,7 @@
 mod against;
 mod compacted;
 mod comparison;
+mod future_record;
 pub(crate) mod metadata;
 mod next_step;
 mod pass;

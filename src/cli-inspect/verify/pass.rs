@@ -20,7 +20,7 @@ use klamm_storage::disk::read_small;
 use klamm_storage::{Disk, PartitionDir};
 use klamm_types::Order as _;
 
-use crate::verify::{metadata, workers};
+use crate::verify::{future_record, metadata, workers};
 
 /// How many times damage must be found in a directory that is in use before it is reported.
 const CHECKS_MAX: usize = 3;
@@ -372,6 +372,11 @@ impl Pass {
             checked.add_log(&outcome);
             let mut findings = std::mem::take(&mut outcome.findings);
             findings.append(plan.conclude(&outcome, known));
+            if !location.is_bucket()
+                && let Some(note) = future_record::note(&self.disk, &outcome, known)
+            {
+                findings.push(note);
+            }
             outcome.mark_skipped_repairs(&mut findings);
             checked.add_findings(findings);
             checked.outcomes.push(outcome);

@@ -30,6 +30,24 @@ impl LogReader {
         self.find_by_time(timestamp_ms, Some(TimeSearch::new(self, timestamp_ms..=i64::MAX)?))
     }
 
+    /// The first record from `from` on with a timestamp of at most `limit_ms`. No index helps to find it.
+    pub fn first_record_until(
+        &self,
+        limit_ms: i64,
+        from: Offset,
+    ) -> Result<Option<TimestampOffset>, StorageError> {
+        let matches = |record: &TimestampOffset| record.timestamp_ms <= limit_ms && record.offset >= from;
+        let mut cursor = self.cursor(from);
+        while let Some(bytes) = cursor.read(SCAN_WINDOW, Offset(i64::MAX))? {
+            let mut data =
+                ScannedBatch::all_in(&bytes).filter(|(it, _)| it.header.is_none_or(|it| !it.is_control()));
+            if let Some(found) = data.find_map(|(batch, bytes)| record_in(bytes, &batch, &matches)) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
+    }
+
     /// A `search` is for data records only.
     fn find_by_time(
         &self,

@@ -104,6 +104,7 @@ pub struct Counts {
     pub bytes: u64,
     /// Entries of `.index` and `.timeindex`.
     pub index_entries: u64,
+    pub max_timestamp_ms: i64,
 }
 
 impl Counts {
@@ -112,6 +113,7 @@ impl Counts {
         self.records += other.records;
         self.bytes += other.bytes;
         self.index_entries += other.index_entries;
+        self.max_timestamp_ms = self.max_timestamp_ms.max(other.max_timestamp_ms);
     }
 }
 
@@ -430,6 +432,7 @@ impl Reader<'_> {
         report.next = self.order.next();
         report.counts.bytes = position.saturating_sub(self.unit.start);
         report.counts.index_entries = report.index_check.entries;
+        report.counts.max_timestamp_ms = report.max_timestamp_ms;
         report.events = self.producer_events.into_events();
         Ok(report)
     }

@@ -22,8 +22,8 @@ use klamm_net::outgoing::ConnectionOptions;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Partition, PartitionError, Partitions, Topic};
 use klamm_security::authorization::Operation;
-use klamm_storage::{AppendError, Checkpoint, LogDirectories, ReadError};
-use klamm_types::{BrokerId, Clock, Offset, Uuid};
+use klamm_storage::{AppendError, Checkpoint, Log, LogDirectories, ReadError};
+use klamm_types::{BrokerId, Clock, Offset, TargetFlags, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tracing::error;
@@ -41,6 +41,8 @@ pub struct Core {
     pub failures: Failures,
     /// The partitions that have had no space for records since the last check of the disks, by topic id and partition.
     pub(crate) out_of_space: Mutex<BTreeSet<(Uuid, i32)>>,
+    /// When each partition whose retention is blocked gets its next warning, by topic id and partition.
+    pub(crate) retention_warnings: Mutex<BTreeMap<(Uuid, i32), Duration>>,
     pub(crate) remote: Arc<remote::RemoteLogs>,
     /// TLS and SASL for connections to other brokers.
     pub inter_broker_options: ConnectionOptions,
@@ -94,6 +96,26 @@ impl Core {
     pub(crate) fn note_writer(&self) {
         if self.has_only_readers.load(Ordering::Relaxed) {
             self.has_only_readers.store(false, Ordering::Relaxed);
+        }
+    }
+
+    /// `None` unless this is the broker of a command, and the log existed at its start.
+    pub(crate) fn log_at_start(&self, partition: &Partition) -> Option<&LogAtStart> {
+        self.command_start.as_ref()?.get(&(partition.topic_id(), partition.id().partition))
+    }
+
+    /// Whether the broker of a command has appended to the log, and so has to sync it anyway.
+    pub(crate) fn has_appended_to(&self, partition: &Partition) -> bool {
+        let end_offset = self.log_at_start(partition).map_or(Offset::ZERO, |log| log.end_offset);
+        partition.peek_log(Log::log_end_offset) > end_offset
+    }
+
+    /// Where the commands that this broker's log suggests are sent.
+    pub(crate) fn target_flags(&self) -> TargetFlags {
+        if self.config().is_command() {
+            TargetFlags::of_process()
+        } else {
+            suggestions::bootstrap_flag(&self.image(), self.id.0)
         }
     }
 

@@ -2,15 +2,12 @@
 
 use klamm_config::{InternalTopic, InternalTopicState, TopicConfig};
 use klamm_metadata::{ConfigResource, Image};
-use klamm_types::TargetFlags;
 
 use crate::core::Core;
-use crate::core::suggestions::bootstrap_flag;
 
 pub(super) fn warnings(core: &Core, image: &Image) -> Vec<String> {
     let config = core.config();
-    let target =
-        if config.is_command() { TargetFlags::of_process() } else { bootstrap_flag(image, core.id.0) };
+    let target = core.target_flags();
     let mut warnings = Vec::new();
     for internal in InternalTopic::ALL {
         let Some(topic) = image.topic(internal.name()) else { continue };

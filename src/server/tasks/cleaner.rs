@@ -92,7 +92,6 @@ pub async fn run(core: Arc<Core>) {
 /// For a broker that is about to stop: cleans the logs that are due, one at a time, and starts no new one after
 /// `budget`. A round cannot be resumed, so it runs to completion or, above `round_bytes_max`, not at all.
 pub async fn catch_up(core: Arc<Core>, budget: Duration, round_bytes_max: u64) {
-    const LOOK: Duration = Duration::from_millis(10);
     let cleaner = Cleaner::new(core, round_bytes_max);
     let core = &cleaner.core;
     if threads(&core.config().cleaner) == 0 || !core.partitions.compacts() {
@@ -110,9 +109,34 @@ pub async fn catch_up(core: Arc<Core>, budget: Duration, round_bytes_max: u64) {
             continue;
         }
         // Shutdown would abort a round that `run` has started.
-        while partition.peek_log(Log::is_being_cleaned) {
-            core.clock.wait(LOOK).await;
-        }
+        round_ended(core, &partition).await;
+    }
+}
+
+/// Compacts a whole log that only its coordinator reads, whatever its dirty ratio, and removes its tombstones too.
+pub async fn compact_fully(core: Arc<Core>, partition: Arc<Partition>) {
+    if threads(&core.config().cleaner) == 0 || !partition.config().cleanup_policy.compact {
+        return;
+    }
+    round_ended(&core, &partition).await;
+    let cleaner = Cleaner::new(core, u64::MAX);
+    let starter = Arc::clone(&cleaner);
+    let begun = spawn_blocking(move || {
+        let core = &starter.core;
+        let rolled = partition.with_log(-1, |log| Ok(log.roll(core.clock.now_ms())?));
+        rolled.inspect_err(|error| core.note_failure(&partition, error)).ok()?;
+        starter.begin(partition)
+    });
+    if let Ok(Some(mut job)) = begun.await {
+        job.cleaning.drop_tombstones();
+        clean(cleaner, job).await;
+    }
+}
+
+async fn round_ended(core: &Core, partition: &Partition) {
+    const POLL_INTERVAL: Duration = Duration::from_millis(10);
+    while partition.peek_log(Log::is_being_cleaned) {
+        core.clock.wait(POLL_INTERVAL).await;
     }
 }
 
@@ -158,6 +182,19 @@ impl Cleaner {
         Arc::new(Self { core, throttle: Mutex::default(), uncleanable: Mutex::default(), round_bytes_max })
     }
 
+    /// An unknown default stops the compaction of a topic, but not of a coordinator's log that this command has added to.
+    fn rules(&self, partition: &Partition) -> CompactionRules {
+        let mut rules = CompactionRules::from(&*partition.config());
+        if rules.min_compaction_lag_ms == i64::MAX
+            && self.core.config().lacks_defaults()
+            && partition.id().topic.is_internal()
+            && self.core.has_appended_to(partition)
+        {
+            rules.min_compaction_lag_ms = 0;
+        }
+        rules
+    }
+
     fn takes(&self, dirtiness: &Dirtiness) -> bool {
         dirtiness.clean_bytes + dirtiness.cleanable_bytes <= self.round_bytes_max
     }
@@ -183,7 +220,7 @@ impl Cleaner {
             if !config.cleanup_policy.compact || is_uncleanable() {
                 continue;
             }
-            let rules = CompactionRules::from(&*config);
+            let rules = self.rules(&partition);
             let now_ms = self.core.clock.now_ms();
             let is_replayed = self.core.command_start.is_some() && partition.id().topic.is_internal();
             let looked = partition.with_log(-1, |log| {
@@ -208,7 +245,7 @@ impl Cleaner {
     fn begin(&self, partition: Arc<Partition>) -> Option<Job> {
         let config = self.core.config();
         let limits = limits(&config.cleaner);
-        let rules = CompactionRules::from(&*partition.config());
+        let rules = self.rules(&partition);
         let now_ms = self.core.clock.now_ms();
         let secret = random::bytes();
         let begun = partition.with_log(-1, |log| Ok(Cleaning::begin(log, &rules, &limits, secret, now_ms)));
@@ -272,7 +309,12 @@ impl Cleaner {
         if self.core.command_start.is_some() {
             return;
         }
-        apply_retention(&self.core, vec![Arc::clone(partition)], Expiry::Scheduled, self.core.clock.now_ms());
+        apply_retention(
+            &self.core,
+            std::slice::from_ref(partition),
+            Expiry::Scheduled,
+            self.core.clock.now_ms(),
+        );
     }
 
     fn give_up(&self, job: &mut Job, why: &CleanError) {

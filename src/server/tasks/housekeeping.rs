@@ -10,7 +10,8 @@ use klamm_types::{Offset, duration_of_ms};
 use tokio::task::spawn_blocking;
 use tracing::{error, info};
 
-use crate::core::{Core, LogAtStart};
+use super::blocked_retention;
+use crate::core::Core;
 
 /// How often `flush.ms` is checked if a topic sets it. Kafka's flush scheduler does not run by default.
 const FLUSH_CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -44,19 +45,15 @@ impl Expiry {
             (Self::Scheduled, _) if partition.config().retention_ms.is_some_and(has_run_longer) => {
                 Offset(i64::MAX)
             }
-            (_, Some(_)) => at_start(core, partition).map_or(Offset::ZERO, |log| log.end_offset),
+            (_, Some(_)) => core.log_at_start(partition).map_or(Offset::ZERO, |log| log.end_offset),
         }
     }
-}
-
-fn at_start<'a>(core: &'a Core, partition: &Partition) -> Option<&'a LogAtStart> {
-    core.command_start.as_ref()?.get(&(partition.topic_id(), partition.id().partition))
 }
 
 /// Whether a topic's retention has been extended through the broker of this command.
 fn has_extended_retention(core: &Core) -> bool {
     core.partitions.all().iter().any(|partition| {
-        let before = at_start(core, partition).and_then(|log| log.retention_ms);
+        let before = core.log_at_start(partition).and_then(|log| log.retention_ms);
         before.is_some_and(|before| partition.config().retention_ms.is_none_or(|now| now > before))
     })
 }
@@ -175,7 +172,7 @@ fn next_deletion_ms(core: &Core) -> Option<i64> {
 fn work(core: &Core, job: Job) {
     let now_ms = core.clock.now_ms();
     match job {
-        Job::Retention => apply_retention(core, core.partitions.all(), Expiry::Scheduled, now_ms),
+        Job::Retention => apply_retention(core, &core.partitions.all(), Expiry::Scheduled, now_ms),
         Job::Flush => {
             core.partitions.all().iter().for_each(|partition| flush_if_due(partition, now_ms));
         }
@@ -225,7 +222,7 @@ pub fn free_space(core: &Core, retention: Option<Expiry>) {
     }
     delete_all_retired(core, &trimmed, now_ms);
     if let Some(expiry) = retention {
-        apply_retention(core, core.partitions.all(), expiry, now_ms);
+        apply_retention(core, &core.partitions.all(), expiry, now_ms);
     }
     // Readers can still use the files that they have open.
     core.directories.tick(i64::MAX);
@@ -236,7 +233,7 @@ fn has_segment_below_start(log: &Log) -> bool {
 }
 
 /// Advances log start offsets, checkpoints them, and only then deletes files: see [`Log::expire_segments`].
-pub(super) fn apply_retention(core: &Core, partitions: Vec<Arc<Partition>>, expiry: Expiry, now_ms: i64) {
+pub(super) fn apply_retention(core: &Core, partitions: &[Arc<Partition>], expiry: Expiry, now_ms: i64) {
     // The user may be about to extend the retention of another topic, with the next command.
     let is_deferred = expiry == Expiry::OfEarlierRecords && has_extended_retention(core);
     let expiry = if is_deferred { Expiry::BySizeOnly } else { expiry };
@@ -251,14 +248,22 @@ pub(super) fn apply_retention(core: &Core, partitions: Vec<Arc<Partition>>, expi
         }
     };
     for partition in partitions {
-        let kept_from = expiry.kept_from(core, &partition);
+        let kept_from = expiry.kept_from(core, partition);
         match partition.with_log(-1, |log| Ok(expire(log, kept_from)?)) {
-            Ok(true) => due.push(partition),
+            Ok(true) => due.push(Arc::clone(partition)),
             Ok(false) => {}
-            Err(error) => core.note_failure(&partition, &error),
+            Err(error) => core.note_failure(partition, &error),
         }
     }
     delete_all_retired(core, &due, now_ms);
+    if is_held {
+        return;
+    }
+    for partition in partitions {
+        let find = |log: &mut Log| Ok(log.record_blocking_retention(now_ms)?);
+        // Damage is reported to those who read the records.
+        blocked_retention::report(core, partition, || partition.with_log(-1, find).ok().flatten());
+    }
 }
 
 fn delete_all_retired(core: &Core, due: &[Arc<Partition>], now_ms: i64) {

@@ -1,5 +1,6 @@
 //! The broker's background tasks, driven by timers or by changes.
 
+mod blocked_retention;
 pub(crate) mod cleaner;
 pub(crate) mod fetcher_sources;
 pub(crate) mod flusher;

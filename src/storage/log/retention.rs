@@ -5,12 +5,12 @@
 
 use std::ops::Range;
 
-use klamm_types::Offset;
+use klamm_types::{FutureRecord, Offset};
 use klamm_workers::SyncException;
 
 use super::{CopyMode, Log};
 use crate::error::{ReadError, StorageError};
-use crate::segment::Segment;
+use crate::segment::{Segment, TimestampOffset};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Deleted {
@@ -176,8 +176,78 @@ impl Log {
     /// The time index and the last batch must agree, so that a corrupt index cannot delete recent records.
     fn is_expired(&self, segment: &Segment, now_ms: i64) -> Result<bool, StorageError> {
         let is_old = |timestamp_ms: i64| now_ms.saturating_sub(timestamp_ms) > self.options.retention_ms;
-        Ok(is_old(segment.largest_or_modified_ms(&self.location)?)
+        let largest_ms = segment.largest_or_modified_ms(&self.location)?;
+        if largest_ms > FutureRecord::limit_ms(now_ms) && segment.base < self.log_start_offset {
+            return self.is_rest_expired(segment, now_ms);
+        }
+        Ok(is_old(largest_ms)
             && segment.last_batch(&self.location)?.is_none_or(|last| is_old(last.max_timestamp_ms)))
+    }
+
+    /// Whether the records from the log start offset on have expired. A trimmed record with a time in the future is still in
+    /// the time index, but keeps nothing.
+    fn is_rest_expired(&self, segment: &Segment, now_ms: i64) -> Result<bool, StorageError> {
+        let start = self.log_start_offset;
+        let kept_from_ms = now_ms.saturating_sub(self.options.retention_ms);
+        let Some(last) = segment.last_batch(&self.location)? else { return Ok(false) };
+        let last_ms = if last.max_timestamp_ms >= 0 { last.max_timestamp_ms } else { segment.modified_ms() };
+        if last.base_offset >= start && last_ms >= kept_from_ms {
+            return Ok(false);
+        }
+        // Unreadable batches may be recent.
+        Ok(matches!(segment.find_timestamp(&self.location, kept_from_ms, start), Ok(None)))
+    }
+
+    /// The record with a time in the future for which `retention.ms` keeps expired records, once the due segments are deleted.
+    pub fn record_blocking_retention(&self, now_ms: i64) -> Result<Option<FutureRecord>, StorageError> {
+        let start = self.log_start_offset;
+        let limit_ms = FutureRecord::limit_ms(now_ms);
+        let first = &self.segments[self.segment_slot(start)];
+        let expires = self.options.delete_old_segments
+            && self.options.retention_ms >= 0
+            && self.copy_mode != CopyMode::Restore;
+        if !expires
+            || first.size == 0
+            || start < first.base
+            || first.largest(&self.location)?.timestamp_ms <= limit_ms
+        {
+            return Ok(None);
+        }
+        let kept_from_ms = now_ms.saturating_sub(self.options.retention_ms);
+        let first_kept = first.peek(|it| it.find_timestamp(&self.location, kept_from_ms, start))?;
+        let Some(record) = first_kept.filter(|record| record.timestamp_ms > limit_ms) else {
+            return Ok(None);
+        };
+        let (end_offset, keeps_expired) = match self.first_record_until(limit_ms, record.offset)? {
+            Some(next) => (next.offset, (0..kept_from_ms).contains(&next.timestamp_ms)),
+            None => (self.high_watermark, record.offset > start),
+        };
+        Ok(keeps_expired.then_some(FutureRecord {
+            offset: record.offset,
+            timestamp_ms: record.timestamp_ms,
+            end_offset,
+        }))
+    }
+
+    /// The first record from `from` on with a timestamp of at most `limit_ms`. Segments that begin and end later are not read,
+    /// because all are such if this clock is the wrong one.
+    fn first_record_until(
+        &self,
+        limit_ms: i64,
+        from: Offset,
+    ) -> Result<Option<TimestampOffset>, StorageError> {
+        for segment in self.segments[self.segment_slot(from)..].iter().filter(|segment| segment.size > 0) {
+            let found = segment.peek(|it| {
+                let is_later = it.base > from
+                    && it.first_timestamp_ms(&self.location)? > limit_ms
+                    && it.last_batch(&self.location)?.is_some_and(|last| last.max_timestamp_ms > limit_ms);
+                if is_later { Ok(None) } else { it.find_until(&self.location, limit_ms, from) }
+            })?;
+            if found.is_some() {
+                return Ok(found);
+            }
+        }
+        Ok(None)
     }
 
     fn count_retention_size_breached(&self) -> usize {

@@ -1,9 +1,9 @@
 //! Finds a record in a segment by timestamp.
 
 use klamm_record::{BatchRef, DecompressionLimits, LegacyMessage, Scratch};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::{FutureRecord, LeaderEpoch, Offset};
 
-use super::{Segment, TimestampOffset};
+use super::{RollParams, Segment, TimestampOffset};
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
 use crate::scan::{LOOKUP_WINDOW, ScannedBatch};
@@ -36,6 +36,42 @@ impl Segment {
             |batch| batch.max_timestamp_ms == largest.timestamp_ms,
             is_largest,
         )
+    }
+
+    /// The first record at or after `from` with a timestamp of at most `limit_ms`. A later batch that begins with a newer
+    /// record is not decompressed.
+    pub(crate) fn find_until(
+        &self,
+        location: &LogLocation,
+        limit_ms: i64,
+        from: Offset,
+    ) -> Result<Option<TimestampOffset>, StorageError> {
+        let may_hold = |batch: &ScannedBatch| {
+            batch.base_offset <= from
+                || batch.max_timestamp_ms <= limit_ms
+                || batch.header.is_some_and(|header| header.base_timestamp_ms <= limit_ms)
+        };
+        let found = |record: &TimestampOffset| record.timestamp_ms <= limit_ms && record.offset >= from;
+        self.find_record(location, from.max(self.base), may_hold, found)
+    }
+
+    /// The time from which `segment.ms` counts: that of the first batch. If that is in the future, the first time that is not
+    /// takes its place, or the segment would never roll by age.
+    pub(super) fn age_from_ms(
+        &self,
+        location: &LogLocation,
+        params: &RollParams,
+    ) -> Result<i64, StorageError> {
+        let first_ms = self.first_timestamp_ms(location)?;
+        let limit_ms = FutureRecord::limit_ms(params.now_ms);
+        if first_ms <= limit_ms || params.max_timestamp_ms > limit_ms {
+            return Ok(first_ms);
+        }
+        // Damage to earlier batches must not fail an append.
+        let found = self.find_until(location, limit_ms, self.base).ok().flatten();
+        let from_ms = found.map_or(params.max_timestamp_ms, |record| record.timestamp_ms);
+        self.first_timestamp_ms.set(Some(from_ms));
+        Ok(from_ms)
     }
 
     /// Searches the batches that satisfy `may_hold`, starting with the one that contains `from`.

@@ -277,7 +277,7 @@ impl Segment {
         }
     }
 
-    /// The max timestamp of the first batch.
+    /// The max timestamp of the first batch, or what [`Segment::age_from_ms`] has found in its place.
     pub(super) fn first_timestamp_ms(&self, location: &LogLocation) -> Result<i64, StorageError> {
         if let Some(first) = self.first_timestamp_ms.get() {
             return Ok(first);
@@ -313,7 +313,7 @@ impl Segment {
         if is_full {
             return Ok(true);
         }
-        let first = self.first_timestamp_ms(location)?;
+        let first = self.age_from_ms(location, params)?;
         let waited = if first >= 0 {
             params.max_timestamp_ms.saturating_sub(first)
         } else {

@@ -147,3 +147,17 @@ fn a_lost_manifest_stops_tiering_and_is_no_end_of_records() {
     scene.bucket.store.lock().objects.insert(key, manifest);
     assert_eq!(scene.run("consume t -e").succeeded(), lines(0..200));
 }
+
+#[test]
+fn a_future_record_that_blocks_the_retention_of_the_tier_is_named() {
+    let scene = Scene::with("--set log.message.timestamp.after.max.ms=9000000000000");
+    scene.run(&format!("topics create t {TIERED}")).succeeded();
+    for time in ["2100-01-01T00:00:00Z", "-30d"] {
+        scene.user().produce(&format!("t --timestamp {time}"), 0..2);
+        scene.user().await_all_remote();
+    }
+    let warning = scene.server.wait_for_log("t-0: retention stops at the record at offset 0,");
+    assert!(warning.contains("offsets trim t:0=2 --execute"), "{warning}");
+    scene.run("offsets trim t:0=2 --execute").succeeded();
+    eventually_blocking("retention continues", || scene.user().partition("t")["start_offset"] == 4);
+}

@@ -10,16 +10,18 @@ use klamm_bucket::{
     TierManifest, TieredTopic,
 };
 use klamm_config::Tiering;
+use klamm_log_reader::LogReader;
 use klamm_metadata::ConfigResource;
 use klamm_protocol::mirror::MirrorState;
 use klamm_replication::PartitionError;
 use klamm_storage::{Log, StableSegment, StorageError};
-use klamm_types::{LeaderEpoch, Offset, duration_of_ms};
+use klamm_types::{FutureRecord, LeaderEpoch, Offset, duration_of_ms};
 use tracing::warn;
 
 use super::TICK;
 use super::round::{Progress, Round};
 use crate::core::remote::TierError;
+use crate::tasks::blocked_retention;
 
 /// A manifest that this leader has claimed.
 pub(super) struct Claim {
@@ -218,7 +220,33 @@ impl Round<'_> {
         if start.0 > manifest.start_offset {
             self.change(claim, |manifest| manifest.advance_start(start, now_ms))?;
         }
-        self.with_log(|log| Ok(log.delete_records_before(start.min(log.high_watermark()))?)).map(drop)
+        self.with_log(|log| Ok(log.delete_records_before(start.min(log.high_watermark()))?))?;
+        if expires {
+            let find = || self.record_blocking_retention(&claim.manifest, now_ms);
+            blocked_retention::report(self.core, self.partition, find);
+        }
+        Ok(())
+    }
+
+    /// A record with a time in the future in the tier's first segment, if that would otherwise have expired. The manifest has
+    /// only each segment's largest timestamp, so a trim must remove the whole segment.
+    fn record_blocking_retention(&self, manifest: &Arc<TierManifest>, now_ms: i64) -> Option<FutureRecord> {
+        let expired_ms = 0..now_ms.saturating_sub(self.config.retention_ms?);
+        let limit_ms = FutureRecord::limit_ms(now_ms);
+        let slot = manifest.slot_of(Offset(manifest.start_offset));
+        let segments = &manifest.segments[slot..];
+        let count = segments.iter().take_while(|it| it.max_timestamp_ms > limit_ms).count();
+        let is_next_expired = segments.get(count).is_some_and(|it| expired_ms.contains(&it.max_timestamp_ms));
+        let last =
+            segments[..count].iter().rfind(|it| is_next_expired || expired_ms.contains(&it.modified_ms))?;
+        let remote = self.shared.tier().ok()?.log(self.key, Arc::clone(manifest));
+        let log = LogReader::new(Arc::new(remote.only(slot))).starting_at(Offset(segments[0].base_offset));
+        let record = log.offset_for_timestamp(limit_ms + 1).ok()??;
+        Some(FutureRecord {
+            offset: record.offset,
+            timestamp_ms: record.timestamp_ms,
+            end_offset: Offset(last.end_offset),
+        })
     }
 
     /// The start offset that `retention.ms` and `retention.bytes` leave of the tier.
