@@ -350,9 +350,12 @@ impl Controller {
     /// tokens are disabled.
     pub async fn remove_expired_tokens(self) {
         let settings = &self.config.tokens;
+        // A node may never run for a whole interval.
+        let mut pause_ms = settings.expiry_check_interval_ms.min(self.config.log_tasks.initial_delay_ms);
         while settings.secret_key.is_some() {
             let clock = Arc::clone(self.channel.clock());
-            clock.wait(duration_of_ms(settings.expiry_check_interval_ms)).await;
+            clock.wait(duration_of_ms(pause_ms)).await;
+            pause_ms = settings.expiry_check_interval_ms;
             let job = move |context: &mut Context<'_>| tokens::remove_expired(context, clock.now_ms());
             self.send(Command::Decide(Box::new(Pending::detached(job))));
         }

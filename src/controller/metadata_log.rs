@@ -141,8 +141,13 @@ impl MetadataLog {
         &mut self.snapshots
     }
 
-    /// `age_ms` is the time since the last snapshot was started.
+    /// `age_ms` is the time since the last snapshot or this process was started. Where no process runs for long, the segments
+    /// that have rolled show the age instead.
     pub(super) fn is_snapshot_due(&self, age_ms: i64) -> bool {
+        const SEGMENTS_MAX: usize = 2;
+        let end = self.snapshots.latest().map_or(Offset::ZERO, |id| id.end_offset);
+        let later_segments = self.log.segment_base_offsets().filter(|base| *base > end).count();
+        let age_ms = if later_segments > SEGMENTS_MAX { i64::MAX } else { age_ms };
         self.snapshots.limits.is_snapshot_due(self.bytes_since_snapshot, age_ms)
     }
 

@@ -134,7 +134,8 @@ impl Snapshots {
         let (next, _) = oldest_first.next()?;
         let snapshot_bytes: u64 = self.known.values().map(|facts| facts.bytes).sum();
         let is_over = |limit: i64, value: u64| u64::try_from(limit).is_ok_and(|limit| value > limit);
-        let age_ms = u64::try_from(now_ms.saturating_sub(oldest.timestamp_ms)).unwrap_or(0);
+        // A snapshot that a wrong clock has dated far ahead must not keep all later ones.
+        let age_ms = now_ms.abs_diff(oldest.timestamp_ms);
         let is_due = is_over(self.limits.retention_bytes, log_bytes.saturating_add(snapshot_bytes))
             || is_over(self.limits.retention_ms, age_ms);
         is_due.then_some(*next)

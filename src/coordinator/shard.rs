@@ -3,6 +3,7 @@
 
 use klamm_metadata::Authorization;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use klamm_protocol::{ApiError, Str};
 use klamm_types::{Offset, ProducerId};
 
@@ -112,6 +113,17 @@ impl Shard {
 
     pub fn on_state_task_report(&mut self, context: StepContext<'_>, report: &StateReport) -> Effects {
         self.step(context, |state, step| state.on_state_task_report(step, report))
+    }
+
+    /// The heartbeats with which all members of share groups leave.
+    pub fn share_leave_requests(&self) -> Vec<ShareGroupHeartbeatRequest> {
+        let mut requests = Vec::new();
+        for group in self.state.groups.values() {
+            if let Group::Share(group) = group {
+                requests.extend(group.leave_requests());
+            }
+        }
+        requests
     }
 
     pub fn group_count(&self) -> usize {

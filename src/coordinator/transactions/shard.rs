@@ -111,6 +111,11 @@ impl Shard {
         prepared.filter_map(|id| Some((id.to_string(), self.transaction(id)?.last_update_ms))).collect()
     }
 
+    /// The last change of the transactional id that has been unused for the longest time.
+    pub fn oldest_update_ms(&self) -> Option<i64> {
+        self.state.transactions.values().map(|transaction| transaction.last_update_ms).min()
+    }
+
     pub fn transaction_count(&self) -> usize {
         self.state.transactions.len()
     }

@@ -195,6 +195,7 @@ async fn serve(
     let was_alone = node.ready().listeners.is_empty() && !holder.has_served_others();
     if let Some(broker) = node.broker().filter(|_| was_alone && reason == StopReason::Finished) {
         broker.expire_own_producers();
+        broker.expire_share_members();
     }
     node.shutdown().await?;
     Ok(reason)

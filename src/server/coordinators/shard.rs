@@ -47,6 +47,11 @@ pub trait Shard: Default + Send + Sized + 'static {
     /// The interval between [`Step::Expire`] steps.
     fn expiry_interval_ms(config: &BrokerConfig) -> i64;
 
+    /// The time from loading to the first [`Step::Expire`]. A broker may never run for a whole interval.
+    fn first_expiry_ms(config: &BrokerConfig) -> i64 {
+        Self::expiry_interval_ms(config).min(config.log_tasks.initial_delay_ms)
+    }
+
     /// How long a response waits for its records to be committed.
     fn commit_timeout_ms(config: &BrokerConfig) -> i64;
 

@@ -23,6 +23,9 @@ use crate::core::Core;
 use crate::core::acknowledgement::until_durable;
 
 const NEVER_MS: i64 = i64::MAX;
+/// The timeout and the polling interval of [`Slot::until_loaded`].
+const LOADING_WAIT: Duration = Duration::from_secs(10);
+const LOADING_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
 pub struct Slot<S: Shard> {
     /// The leader epoch in which the shard was loaded.
@@ -93,7 +96,7 @@ impl<S: Shard> Slot<S> {
 
     /// Activates a shard that has replayed its log up to `end`.
     pub(super) fn loaded(self: &Arc<Self>, shard: S, end: Offset) {
-        let expires_at_ms = now_of(&self.core).timer_ms + S::expiry_interval_ms(&self.core.config());
+        let expires_at_ms = now_of(&self.core).timer_ms + S::first_expiry_ms(&self.core.config());
         let mut state = self.state.lock();
         if !matches!(*state, State::Loading) {
             return;
@@ -108,6 +111,15 @@ impl<S: Shard> Slot<S> {
 
     pub fn is_loading(&self) -> bool {
         matches!(*self.state.lock(), State::Loading)
+    }
+
+    /// Gives up after a while, because a load that fails is repeated without end.
+    pub async fn until_loaded(&self) {
+        let clock = &self.core.clock;
+        let deadline = clock.elapsed() + LOADING_WAIT;
+        while self.is_loading() && !self.core.is_stopping() && clock.elapsed() < deadline {
+            clock.wait(LOADING_POLL_INTERVAL).await;
+        }
     }
 
     pub fn look<T>(&self, look: impl FnOnce(&S) -> T) -> Option<T> {
@@ -273,7 +285,7 @@ impl<S: Shard> Slot<S> {
     }
 
     /// Runs the timer steps that are due.
-    pub(super) fn tick(self: &Arc<Self>) {
+    pub fn tick(self: &Arc<Self>) {
         loop {
             let now_ms = now_of(&self.core).timer_ms;
             let mut state = self.state.lock();
@@ -291,6 +303,13 @@ impl<S: Shard> Slot<S> {
             let taken = self.take(&mut state, None, step);
             drop(state);
             self.run_side_effects(taken);
+        }
+    }
+
+    /// Removes expired state before that is due, unless the disk has no space for the tombstones.
+    pub fn expire_now(self: &Arc<Self>) {
+        if self.partition.peek_log(|log| log.disk().has_space(log.size_bytes(), None)) {
+            self.act(Step::Expire);
         }
     }
 

@@ -72,6 +72,11 @@ impl Shard for klamm_coordinator::Shard {
         config.groups.offsets_retention_check_interval_ms
     }
 
+    /// As in Kafka: after a long outage, members have this time to return before their offsets expire.
+    fn first_expiry_ms(config: &BrokerConfig) -> i64 {
+        Self::expiry_interval_ms(config)
+    }
+
     fn commit_timeout_ms(config: &BrokerConfig) -> i64 {
         config.groups.offsets_commit_timeout_ms
     }

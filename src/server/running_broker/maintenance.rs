@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_coordinator::transactions::{Request, Response};
+use klamm_coordinator::transactions::{Request, Response, Shard};
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_replication::Partition;
 use klamm_storage::cleaner::CompactionRules;
 use klamm_storage::last_command::LastCommand;
-use klamm_storage::{Checkpoint, StorageError};
+use klamm_storage::{Checkpoint, Log, StorageError};
 use klamm_types::Boxed;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use tokio::sync::oneshot;
@@ -19,6 +19,7 @@ use tokio::task::spawn_blocking;
 use super::RunningBroker;
 use crate::broker::Broker;
 use crate::core::Core;
+use crate::groups::GroupCoordinator;
 use crate::tasks::cleaner;
 use crate::tasks::housekeeping::{self, Expiry};
 use crate::transactions::TransactionCoordinator;
@@ -27,6 +28,11 @@ use crate::transactions::TransactionCoordinator;
 const COMPACTION_TIME: Duration = Duration::from_secs(1);
 /// The most that a command compacts in one log: a segment of the default size, plus as many clean bytes.
 const COMPACTION_BYTES_MAX: u64 = 2 << 30;
+/// A command without transactions leaves expired transactional ids to one with transactions for this long, which spares it the
+/// syncs of another log.
+const EXPIRY_DELAY_MS: i64 = 86_400_000;
+/// A transaction log mostly has expired ids if it exceeds the first size, plus the second for each remaining id.
+const TRANSACTION_LOG_BYTES: (u64, u64) = (32 << 10, 512);
 /// The timeout and the polling interval for the markers of prepared transactions.
 const MARKERS_WAIT: Duration = Duration::from_secs(10);
 const MARKERS_POLL_INTERVAL: Duration = Duration::from_millis(5);
@@ -53,14 +59,18 @@ impl RunningBroker {
         })
     }
 
-    /// Housekeeping for a broker that is about to stop: retention, a bounded amount of compaction and pruning, a metadata
-    /// snapshot if one is due, and removal of deleted files.
+    /// Housekeeping for a broker that is about to stop: retention, the coordinators' expiry, a bounded amount of compaction, a
+    /// metadata snapshot if one is due, and removal of deleted files.
     pub fn maintain(&mut self, expiry: Expiry) -> Work<()> {
         self.work(move |broker| async move {
             settle(&broker).await?;
             let core = Arc::clone(&broker.core);
             core.controller.maintain();
-            broker.share_states.prune_now().await;
+            if !core.holds_records() {
+                expire_transactions(&broker.transactions).await;
+                expire_offsets(&broker.groups).await;
+                broker.share_states.prune_now().await;
+            }
             cleaner::catch_up(Arc::clone(&core), COMPACTION_TIME, COMPACTION_BYTES_MAX).await;
             spawn_blocking(move || housekeeping::free_space(&core, Some(expiry))).await.ok()
         })
@@ -74,6 +84,19 @@ impl RunningBroker {
         }
     }
 
+    /// Removes the members of share groups from the logs that this command has written. None may be connected. A worker need not
+    /// wait for the session of one that was killed, so these would fill the group. A member that is alive joins again.
+    pub fn expire_share_members(&self) {
+        let groups = &self.broker.groups;
+        for slot in groups.all().iter().filter(|slot| groups.core.has_appended_to(&slot.partition)) {
+            for request in slot.look(klamm_coordinator::Shard::share_leave_requests).unwrap_or_default() {
+                let group_id = request.group_id.clone();
+                let request = klamm_coordinator::Request::ShareGroupHeartbeat(request);
+                drop(groups.submit_as_broker(&group_id, 1, request));
+            }
+        }
+    }
+
     fn work<T, F>(&mut self, work: impl FnOnce(Arc<Broker>) -> F) -> Work<T>
     where
         T: Send + 'static,
@@ -84,6 +107,43 @@ impl RunningBroker {
         self.workers.retain(|worker| !worker.is_finished());
         self.spawn_worker(async move { drop(done.send(work.await)) });
         Box::pin(async { outcome.await.ok().flatten() })
+    }
+}
+
+/// Aborts the transactions that have timed out, and removes expired transactional ids. The shards must be loaded.
+async fn expire_transactions(transactions: &TransactionCoordinator) {
+    let core = &transactions.core;
+    let slots = transactions.all();
+    slots.iter().for_each(|slot| slot.tick());
+    markers_written(transactions).await;
+    let has_appended = slots.iter().any(|slot| core.has_appended_to(&slot.partition));
+    let delay_ms = if has_appended { 0 } else { EXPIRY_DELAY_MS };
+    let due_ms = core.clock.now_ms() - delay_ms - core.config().transactions.id_expiration_ms;
+    if !transactions.look(Shard::oldest_update_ms).into_iter().flatten().any(|ms| ms <= due_ms) {
+        return;
+    }
+    for slot in slots {
+        let before = slot.look(Shard::transaction_count);
+        slot.expire_now();
+        let Some(left) = slot.look(Shard::transaction_count).filter(|left| Some(*left) < before) else {
+            continue;
+        };
+        // Tombstones are too small to raise the dirty ratio, so every command would still read the expired ids.
+        let bytes_max = TRANSACTION_LOG_BYTES.0 + TRANSACTION_LOG_BYTES.1 * left as u64;
+        if (bytes_max..COMPACTION_BYTES_MAX).contains(&slot.partition.peek_log(Log::size_bytes)) {
+            cleaner::compact_fully(Arc::clone(core), Arc::clone(&slot.partition)).await;
+        }
+    }
+}
+
+/// Applies an `offsets.retention.minutes` that `serve` has recorded. Without one, even groups without offsets stay.
+async fn expire_offsets(groups: &GroupCoordinator) {
+    if !groups.core.config().expires_offsets() {
+        return;
+    }
+    for slot in groups.all() {
+        slot.until_loaded().await;
+        slot.expire_now();
     }
 }
 

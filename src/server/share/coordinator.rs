@@ -2,7 +2,6 @@
 //! partitions.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_config::BrokerConfig;
@@ -28,7 +27,8 @@ pub struct SnapshotAll;
 
 /// A command leaves a log of at most this many redundant records for the next one to replay.
 const COMMAND_RECORDS_MAX: i64 = 1_000;
-const LOADING_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// A log with few records still gets a segment every `segment.ms`.
+const COMMAND_SEGMENTS_MAX: usize = 2;
 
 impl ShareCoordinator {
     /// Prunes the long logs. The broker of a command seldom runs until that is due.
@@ -36,13 +36,15 @@ impl ShareCoordinator {
         for slot in self.all() {
             let end = || slot.partition.peek_log(Log::log_end_offset);
             let records = end() - slot.partition.peek_log(Log::log_start_offset);
-            if records <= COMMAND_RECORDS_MAX || self.core.holds_records() {
+            let has_old_segments = slot.partition.peek_log(Log::segment_count) > COMMAND_SEGMENTS_MAX
+                && self.core.has_appended_to(&slot.partition);
+            if records <= COMMAND_RECORDS_MAX && !has_old_segments {
                 continue;
             }
-            while slot.is_loading() && !self.core.is_stopping() {
-                self.core.clock.wait(LOADING_POLL_INTERVAL).await;
-            }
-            if slot.look(|shard| records > COMMAND_RECORDS_MAX + 2 * shard.count() as i64) == Some(true) {
+            slot.until_loaded().await;
+            if has_old_segments
+                || slot.look(|shard| records > COMMAND_RECORDS_MAX + 2 * shard.count() as i64) == Some(true)
+            {
                 slot.hear(SnapshotAll);
                 let end = end();
                 if let Some(offset) = slot.look(|shard| shard.needed_from(end)) {
@@ -80,20 +82,27 @@ impl Shard for state::Shard {
     ) -> Result<Effects<Self>, LogError> {
         let ShardContext { now, image, record_bytes_max, log_end, .. } = *around;
         let settings = &around.config.groups.share.coordinator;
+        let initial_delay_ms = around.config.log_tasks.initial_delay_ms;
         let around = StepContext { now, image, settings, record_bytes_max, log_end };
         let mut records = Vec::new();
         let mut responses = Vec::new();
         let mut side_effects = Vec::new();
         match step {
-            Step::Loaded => self.loaded(&around),
+            Step::Loaded => {
+                self.loaded(&around);
+                // A broker may never run for a whole interval.
+                self.tick_by(now.timer_ms.saturating_add(initial_delay_ms));
+            }
             Step::Handle(ShardRequest { token, request, .. }) => {
                 let (record, response) = self.handle(&around, request);
                 records.extend(record);
                 responses.push((token, response));
             }
             Step::Hear(SnapshotAll) => {
+                records = self.forget_deleted(&around);
+                let around = StepContext { log_end: log_end + records.len() as i64, ..around };
                 self.loaded(&around);
-                records = self.tick(&around);
+                records.extend(self.tick(&around));
             }
             Step::Tick => records = self.tick(&around),
             Step::Follow(changes) if changes.gone.is_empty() => {}

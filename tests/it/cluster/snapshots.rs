@@ -219,3 +219,16 @@ async fn what_a_crash_leaves_of_a_snapshot_is_no_snapshot() {
     let names = node.names();
     assert!(!names.contains(&later.part_name(1)) && !names.contains(&later.deleted_name()), "{names:?}");
 }
+
+#[tokio::test]
+async fn a_node_that_never_runs_for_the_interval_still_takes_snapshots() {
+    let node = Node::new(&[]);
+    for week in 0..8 {
+        let controller = node.start();
+        create(&controller, &format!("t{week}")).await;
+        controller.shutdown().await.unwrap();
+        node.clock.advance(std::time::Duration::from_secs(8 * 86_400));
+    }
+    assert!(!node.names().contains("00000000000000000000.log"), "{:?}", node.names());
+    assert!(node.start().image().topic("t0").is_some());
+}

@@ -91,6 +91,15 @@ impl ShareGroup {
         self.forget_deleted_topics(step);
     }
 
+    pub(crate) fn leave_requests(&self) -> impl Iterator<Item = ShareGroupHeartbeatRequest> {
+        self.members.keys().map(|member_id| ShareGroupHeartbeatRequest {
+            group_id: self.id.clone(),
+            member_id: member_id.clone(),
+            member_epoch: LEAVE,
+            ..Default::default()
+        })
+    }
+
     fn renew_session(&self, step: &mut Step<'_>, times: MemberTimeouts, member_id: &Str) {
         let ends_ms = step.now.timer_ms + i64::from(times.session_timeout_ms);
         step.timers.set(&self.id, Timer::Session(member_id.detached()), ends_ms);

@@ -54,6 +54,11 @@ impl Shard {
         self.cold_below = context.log_end;
     }
 
+    /// Makes the next [`Shard::tick`] due at `timer_ms` at the latest.
+    pub fn tick_by(&mut self, timer_ms: i64) {
+        self.next_tick_ms = self.next_tick_ms.min(Some(timer_ms));
+    }
+
     /// When [`Shard::tick`] is due.
     pub fn next_deadline_ms(&self) -> Option<i64> {
         self.next_tick_ms
