@@ -6,7 +6,7 @@ use std::path::Path;
 
 use nix::sys::statvfs::{Statvfs, fstatvfs};
 use parking_lot::Mutex;
-use rustix::fs::{Mode, OFlags, openat};
+use rustix::fs::{Mode, OFlags, fstat, openat};
 use rustix::io::Errno;
 
 use super::descriptor_budget;
@@ -14,7 +14,9 @@ use super::location::Location;
 
 /// Enough for a roll or a new partition, and a checkpoint.
 const FREE_MIN: u64 = 10;
-const RESERVED_MAX: u64 = 32;
+const RESERVED_PER_DIRECTORY: u64 = 16;
+/// Retention may roll each partition, and a shutdown writes its snapshot and its leader epochs.
+const RESERVED_PER_PARTITION: u64 = 6;
 /// With more free inodes, none are reserved, since that costs each command time and descriptors.
 const PLENTY: u64 = 100_000;
 
@@ -53,9 +55,12 @@ impl ReservedInodes {
     pub(super) fn refill(&self, dir: impl AsFd) {
         let free = fstatvfs(&dir).ok().as_ref().and_then(free_inodes);
         let Some(free) = free.filter(|free| *free < PLENTY) else { return };
+        // A directory has a link from each of its subdirectories.
+        let partitions: u64 = fstat(&dir).map_or(0, |found| found.st_nlink as _);
+        let wanted = RESERVED_PER_DIRECTORY + partitions * RESERVED_PER_PARTITION;
         let mut files = self.0.lock();
         let spare = (free + files.len() as u64).saturating_sub(FREE_MIN);
-        let count = ((spare / 2).min(RESERVED_MAX) as usize).min(descriptor_budget().limit / 32);
+        let count = ((spare / 2).min(wanted) as usize).min(descriptor_budget().limit / 32);
         while files.len() < count
             && let Ok(file) = unnamed_file(&dir)
         {
