@@ -158,7 +158,12 @@ fn offset_in(zone: &TimeZone, civil: DateTime, context: TimeContext) -> Option<O
     let second_ms = after.to_timestamp(civil).ok()?.as_millisecond();
     let is_now = (second_ms - SKEW_MS_MAX..second_ms + SKEW_MS_MAX).contains(&context.now_ms);
     let follows = context.previous_ms.is_some_and(|previous_ms| {
-        previous_ms > first_ms + DISORDER_MS_MAX && previous_ms <= second_ms + DISORDER_MS_MAX
+        let back_ms = previous_ms.saturating_sub(first_ms);
+        // At the limit, a line stays in the pass of the line before it.
+        let was_second =
+            Timestamp::from_millisecond(previous_ms).is_ok_and(|time| zone.to_offset(time) == after);
+        let is_beyond_first = if was_second { back_ms >= DISORDER_MS_MAX } else { back_ms > DISORDER_MS_MAX };
+        is_beyond_first && previous_ms <= second_ms + DISORDER_MS_MAX
     });
     Some(if is_now || follows { after } else { before })
 }
@@ -312,6 +317,8 @@ mod tests {
             ("02:09:58", "00:09:58"),
             ("02:50:00", "00:50:00"),
             ("02:40:00", "00:40:00"),
+            ("02:01:00", "01:01:00"),
+            ("02:57:00", "00:57:00"),
             ("02:05:00", "01:05:00"),
             ("02:55:00", "01:55:00"),
             ("03:00:00", "02:00:00"),
