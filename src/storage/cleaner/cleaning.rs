@@ -1,7 +1,7 @@
 //! One round of log cleaning, as a state machine. The owner calls [`Cleaning::work`] without the log's lock until it
 //! returns [`Progress::NeedsLog`], then [`Cleaning::work_locked`] under the lock, and repeats until the round ends.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,7 +13,7 @@ use klamm_workers::SyncException;
 use super::conversion::Conversion;
 use super::filter::Filter;
 use super::groups::{SegmentSize, group_segments_by_size};
-use super::offset_map::OffsetMap;
+use super::offset_map::{ENTRY_BYTES, OffsetMap};
 use super::transactions::CleanedTransactionMetadata;
 use super::{CleanError, CleaningLimits, CompactionRules};
 use crate::disk::{Access, DiskFile};
@@ -130,8 +130,38 @@ impl Cleaning {
         now_ms: i64,
     ) -> Result<Option<Self>, StorageError> {
         let dirtiness = log.dirtiness(rules, now_ms)?;
-        let first_dirty = dirtiness.first_dirty_offset;
-        let upper = dirtiness.first_uncleanable_offset;
+        let dirty = dirtiness.first_dirty_offset..dirtiness.first_uncleanable_offset;
+        Self::begin_within(log, dirty, rules.delete_retention_ms, limits, secret, now_ms)
+    }
+
+    /// Like [`Cleaning::begin`], but only the records at the `replacing` offsets replace earlier ones, and only the tombstones
+    /// among them are removed. Tombstones and markers go in a second round.
+    pub fn begin_selective(
+        log: &mut Log,
+        replacing: BTreeSet<Offset>,
+        secret: [u8; 16],
+        now_ms: i64,
+    ) -> Result<Option<Self>, StorageError> {
+        let stable = || log.segment_base_offsets().filter(|base| *base <= log.last_stable_offset());
+        let upper = stable().find(|base| Some(base) > replacing.last()).or_else(|| stable().last());
+        let dirty = log.log_start_offset()..upper.unwrap_or_default();
+        let key_map_bytes = 2 * (replacing.len() as u64 + 1) * ENTRY_BYTES;
+        let limits = CleaningLimits { key_map_bytes, ..CleaningLimits::default() };
+        let mut round = Self::begin_within(log, dirty, 0, &limits, secret, now_ms)?;
+        if let Some(round) = &mut round {
+            round.filter.replacing = Some(replacing);
+        }
+        Ok(round)
+    }
+
+    fn begin_within(
+        log: &mut Log,
+        Range { start: first_dirty, end: upper }: Range<Offset>,
+        delete_retention_ms: i64,
+        limits: &CleaningLimits,
+        secret: [u8; 16],
+        now_ms: i64,
+    ) -> Result<Option<Self>, StorageError> {
         if first_dirty >= upper {
             return Ok(None);
         }
@@ -150,7 +180,7 @@ impl Cleaning {
             segment_bytes: log.options().segment_bytes,
             segments: source.segments,
             map: OffsetMap::new(key_map_bytes, load_factor, records, secret),
-            filter: Filter::new(now_ms, rules.delete_retention_ms, upper, source.last_records),
+            filter: Filter::new(now_ms, delete_retention_ms, upper, source.last_records),
             txn_metadata: CleanedTransactionMetadata::new(&source.aborted, first_dirty),
             aborted: source.aborted,
             unconfirmed: Offset::ZERO..source.aborts_unconfirmed_to,

@@ -5,7 +5,7 @@
 //! unneeded transaction marker first gets a delete horizon (KIP-534), which replaces the batch's base timestamp, and is
 //! removed by a round after that time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_record::{
     BatchBuilder, BatchError, BatchHeader, BatchRef, Codec, Compression, ControlKey, ControlType,
@@ -27,6 +27,8 @@ pub(super) struct Filter {
     pub(super) last_records: BTreeMap<ProducerId, LastRecord>,
     /// Whether tombstones are removed without a delete horizon.
     pub(super) drops_tombstones: bool,
+    /// The offsets of the only records that replace earlier ones; `None` if all do.
+    pub(super) replacing: Option<BTreeSet<Offset>>,
     scratch: Scratch,
     builders: [Option<BatchBuilder>; Codec::ALL.len()],
 }
@@ -59,7 +61,16 @@ impl Filter {
     ) -> Self {
         let scratch = Scratch::new();
         let builders = std::array::from_fn(|_| None);
-        Self { now_ms, delete_retention_ms, upper, last_records, drops_tombstones: false, scratch, builders }
+        Self {
+            now_ms,
+            delete_retention_ms,
+            upper,
+            last_records,
+            drops_tombstones: false,
+            replacing: None,
+            scratch,
+            builders,
+        }
     }
 
     /// Adds the keys of a dirty batch to the offset map. Returns `false` if the map filled up before the last key.
@@ -79,6 +90,7 @@ impl Filter {
             while let Some(record) = records.next() {
                 let record = record?;
                 if let Some(key) = record.key.filter(|_| record.offset >= from)
+                    && self.replacing.as_ref().is_none_or(|offsets| offsets.contains(&record.offset))
                     && !map.put(key, record.offset)
                 {
                     return Ok(false);
@@ -145,7 +157,7 @@ impl Filter {
             let record = record?;
             counts.read += 1;
             counts.keyless += u64::from(record.key.is_none() && record.offset <= map.latest());
-            if should_retain_record(&batch.header, &record, map, keeps_tombstones) {
+            if should_retain_record(&batch.header, &record, map, self.replacing.as_ref(), keeps_tombstones) {
                 counts.retained += 1;
                 counts.has_tombstone |= record.value.is_none();
             }
@@ -168,7 +180,7 @@ impl Filter {
         let mut records = batch.records(&DecompressionLimits::default(), &mut self.scratch)?;
         while let Some(record) = records.next() {
             let record = record?;
-            if should_retain_record(&batch.header, &record, map, keeps_tombstones) {
+            if should_retain_record(&batch.header, &record, map, self.replacing.as_ref(), keeps_tombstones) {
                 let offset_delta = (record.offset - batch.header.base_offset) as i32;
                 builder.append_at(
                     offset_delta,
@@ -215,6 +227,7 @@ fn should_retain_record(
     header: &BatchHeader,
     record: &RecordRef<'_>,
     map: &OffsetMap,
+    replacing: Option<&BTreeSet<Offset>>,
     keeps_tombstones: bool,
 ) -> bool {
     if header.is_control() || record.offset > map.latest() {
@@ -222,7 +235,8 @@ fn should_retain_record(
     }
     let Some(key) = record.key else { return false };
     let is_newest = map.get(key).is_none_or(|newest| record.offset >= newest);
-    is_newest && (record.value.is_some() || keeps_tombstones)
+    let hides_values = replacing.is_some_and(|offsets| !offsets.contains(&record.offset));
+    is_newest && (record.value.is_some() || keeps_tombstones || hides_values)
 }
 
 #[cfg(test)]
