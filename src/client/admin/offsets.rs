@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::delete_records_request::{
     DeleteRecordsPartition, DeleteRecordsRequest, DeleteRecordsTopic,
 };
@@ -14,6 +13,7 @@ use klamm_protocol::messages::list_offsets_response::ListOffsetsResponse;
 use klamm_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderEpochRequest, OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
+use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 
 use super::leaders::{ByPartition, missing_from_response, result_of};
@@ -32,6 +32,8 @@ const MAX_TIMESTAMP_FROM: i16 = 7;
 /// The timestamp for the local log start offset. Older brokers have no tiered storage.
 const EARLIEST_LOCAL: i64 = -4;
 const EARLIEST_LOCAL_FROM: i16 = 8;
+/// The timestamp for the first offset of a lost segment. Only klamm knows it.
+const FIRST_LOST: i64 = -32_000;
 const CONSUMER_REPLICA_ID: i32 = -1;
 /// The replica id that lets ListOffsets read from a follower.
 const DEBUGGING_REPLICA_ID: i32 = -2;
@@ -86,6 +88,21 @@ impl Cluster {
     ) -> Offsets {
         let send = move |cluster: Self, leader, partitions: Vec<TopicPartition>| async move {
             cluster.list_offsets(leader, &partitions, timestamp, isolation).await
+        };
+        self.at_leaders(partitions.to_vec(), timeout, send).await
+    }
+
+    /// The first offset that each partition's leader has lost, unless that loss is accepted. The error of a broker that cannot
+    /// tell is UNSUPPORTED_VERSION.
+    pub async fn first_lost_offsets(&self, partitions: &[TopicPartition], timeout: Duration) -> Offsets {
+        let send = move |cluster: Self, leader, partitions: Vec<TopicPartition>| async move {
+            let connection = cluster.connection(leader, Channel::Requests).await?;
+            // Older versions of Kafka would treat the timestamp as a time before 1970.
+            if connection.versions().range(ApiKey::WriteMirrorRecords).is_none() {
+                let about = format!("broker {leader}");
+                return Err(BrokerError { code: ErrorCode::UnsupportedVersion, about, message: None }.into());
+            }
+            cluster.list_offsets(leader, &partitions, FIRST_LOST, ReadUncommitted).await
         };
         self.at_leaders(partitions.to_vec(), timeout, send).await
     }

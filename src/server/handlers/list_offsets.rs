@@ -48,6 +48,8 @@ const MAX_TIMESTAMP: (i64, i16) = (-3, 7);
 const EARLIEST_LOCAL: (i64, i16) = (-4, 8);
 const LATEST_TIERED: (i64, i16) = (-5, 9);
 const EARLIEST_PENDING_UPLOAD: (i64, i16) = (-6, 11);
+/// klamm only: the first offset of a lost segment. Without it, a backup would take a lost start for a deletion.
+const FIRST_LOST: (i64, i16) = (-32_000, 1);
 
 /// Timestamp, offset and leader epoch; each may be unknown.
 type OffsetLookup = Option<(i64, Offset, LeaderEpoch)>;
@@ -186,7 +188,7 @@ fn look_up(
 }
 
 fn check_special(timestamp: i64, version: i16) -> Result<(), ErrorCode> {
-    let special = [MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD];
+    let special = [MAX_TIMESTAMP, EARLIEST_LOCAL, LATEST_TIERED, EARLIEST_PENDING_UPLOAD, FIRST_LOST];
     let known = match timestamp {
         EARLIEST.. => true,
         other => special.iter().any(|(time, since)| *time == other && version >= *since),
@@ -205,6 +207,7 @@ fn offset_for(
         EARLIEST => with_epoch(log, log.log_start_offset()),
         time if time == EARLIEST_LOCAL.0 => with_epoch(log, log.local_log_start_offset()),
         time if time == LATEST_TIERED.0 || time == EARLIEST_PENDING_UPLOAD.0 => None,
+        time if time == FIRST_LOST.0 => log.first_lost_offset().and_then(|lost| with_epoch(log, lost)),
         time if time == MAX_TIMESTAMP.0 => below(end, log.max_timestamp()?),
         time => below(end, log.offset_for_timestamp(time)?),
     })

@@ -8,6 +8,13 @@ use crate::error::StorageError;
 use crate::recovery::{LostStart, remove_indexes};
 
 impl Log {
+    /// The first offset of the first lost segment, until the loss is accepted. It may be below the log start offset.
+    pub fn first_lost_offset(&self) -> Option<Offset> {
+        let losses = self.losses.as_ref()?;
+        let inside = losses.orphans.iter().copied().find(|base| *base >= self.log_start_offset);
+        losses.start.as_ref().map(|lost| lost.offset).or(inside)
+    }
+
     /// The entry for `log-start-offset-checkpoint`: set if the log is tiered or starts after its first segment's base
     /// offset, or if a crash could leave earlier segments or leader epochs.
     pub(crate) fn start_to_checkpoint(&self) -> Option<Offset> {
