@@ -470,9 +470,9 @@ impl Mirrors {
     }
 }
 
-/// Whether repeating a write may succeed. Corrupt batches stay corrupt.
+/// Whether repeating a write may succeed. Corrupt batches stay corrupt, and the caller decides whether to wait for space.
 fn may_pass(error: &ClientError) -> bool {
-    error.is_transient() && error.code() != Some(ErrorCode::CorruptMessage)
+    error.is_transient() && error.code() != Some(ErrorCode::CorruptMessage) && !error.is_disk_full()
 }
 
 fn checked(result: MirrorPartitionResult, partition: &TopicPartition) -> Outcome {

@@ -41,6 +41,12 @@ pub(super) fn is_being_restored(code: ErrorCode, message: &str) -> bool {
         && [MirrorState::Restore, MirrorState::Stopping].iter().any(|state| message.contains(state.remedy()))
 }
 
+impl crate::ClientError {
+    pub fn is_disk_full(&self) -> bool {
+        matches!(self, Self::Broker(error) if is_disk_full(error.code, error.message.as_deref().unwrap_or_default()))
+    }
+}
+
 /// Whether the partition's leader must be looked up again.
 pub(super) fn is_stale_metadata(code: ErrorCode) -> bool {
     matches!(

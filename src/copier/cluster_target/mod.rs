@@ -21,7 +21,7 @@ use access::Scope;
 use groups::Existing;
 use klamm_client::admin::{LATEST, concurrently};
 use klamm_client::mirror::{MirrorLog, MirrorState, MirrorTopic, MirrorWrite, Mirrors, RestorePoint};
-use klamm_client::{Assignment, ClientError, Cluster, IsolationLevel};
+use klamm_client::{Assignment, Bootstrap, ClientError, Cluster, IsolationLevel};
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_protocol::ErrorCode;
 use klamm_storage::backup::gap_batches;
@@ -212,6 +212,9 @@ impl ClusterTarget {
     async fn send(&mut self, writes: Vec<MirrorWrite>) -> Vec<Result<MirrorLog, PartitionError>> {
         let partitions: Vec<TopicPartition> = writes.iter().map(|write| write.partition.clone()).collect();
         let outcomes = self.topics.mirrors.write(writes).await.into_iter().zip(partitions);
+        // A mirror waits for space, and in a cluster another replica may take over.
+        let needs_space = self.topics.options.mode == Mode::Restore
+            && matches!(self.topics.cluster.bootstrap(), Bootstrap::Dial(_));
         let note = |(outcome, partition): (Result<MirrorLog, ClientError>, _)| match outcome {
             Ok(log) => {
                 if self.logs.insert(partition, log.clone()).is_some_and(|earlier| log.end < earlier.end) {
@@ -223,7 +226,10 @@ impl ClusterTarget {
             Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                 Err(PartitionError::Transient(error.to_string()))
             }
-            Err(error) if error.code() == Some(ErrorCode::CorruptMessage) => {
+            Err(error)
+                if error.code() == Some(ErrorCode::CorruptMessage)
+                    || (needs_space && error.is_disk_full()) =>
+            {
                 Err(PartitionError::Permanent(error.to_string()))
             }
             Err(error) => Err(error.into()),

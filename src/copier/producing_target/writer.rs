@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_client::admin::{ConfigResource, EARLIEST, LATEST};
-use klamm_client::{ClientError, Cluster, IsolationLevel, ProducedBatch, Retry};
+use klamm_client::{Bootstrap, ClientError, Cluster, IsolationLevel, ProducedBatch, Retry};
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchBuilder, Compression, Header, Record};
 use klamm_types::{Offset, TopicPartition};
@@ -129,6 +129,10 @@ impl Writer {
                     return Ok(Sent::Misplaced);
                 }
                 Some(ErrorCode::UnknownProducerId) => return Ok(Sent::ProducerUnknown),
+                // A directory has no other replica that could take over.
+                _ if error.is_disk_full() && matches!(self.cluster.bootstrap(), Bootstrap::Dial(_)) => {
+                    return Err(error.into());
+                }
                 _ if clock.elapsed() >= deadline => return Err(error.into()),
                 Some(ErrorCode::MessageTooLarge) => self.make_room(batch).await?,
                 _ if error.is_transient() => {}
