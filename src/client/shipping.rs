@@ -3,7 +3,7 @@
 //! Keys and values are JSON objects. A key's `topic` is the topic that is shipped to. A value's `evidence` ties it to the
 //! lines that it covers, so that the right version of a position can be chosen for a log that has lost its end.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use klamm_config::{ConfigSource, InternalTopic};
@@ -14,6 +14,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::admin::{ConfigResource, NewTopic};
 use crate::{ClientError, Cluster, ConsumeError, Consumer, ConsumerEvent, Fetched, Mark, ReadState};
+
+/// The records of each topic that a reader keeps as they are. It compacts the earlier ones, as their broker may at any time,
+/// because a restored or served backup can have millions.
+const UNCOMPACTED_RECORDS: usize = 10_000;
 
 /// The last lines that a position covers.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,16 +97,14 @@ impl History {
             self.push(record.key.unwrap_or_default(), record.value, is_wanted);
             Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
         });
+        for versions in self.0.values_mut().filter(|it| it.len() > 2 * UNCOMPACTED_RECORDS) {
+            compact_before(versions, versions.len() - UNCOMPACTED_RECORDS);
+        }
         read.map(drop).map_err(|(offset, source)| ConsumeError::Damaged { offset, source })
     }
 
     pub fn push(&mut self, key: &[u8], value: Option<&[u8]>, is_wanted: &dyn Fn(&str) -> bool) {
-        #[derive(Deserialize)]
-        struct Key {
-            topic: String,
-        }
-        if let Some(Key { topic }) = serde_json::from_slice::<Key>(key).ok().filter(|it| is_wanted(&it.topic))
-        {
+        if let Some(topic) = topic_of(key).filter(|topic| is_wanted(topic)) {
             self.0.entry(topic).or_default().push(Version::new(key, value));
         }
     }
@@ -125,17 +127,27 @@ impl History {
     /// For each key, the last value whose evidence `holds`.
     pub fn latest_that(&self, topic: &str, holds: &dyn Fn(&[u8], &Evidence) -> bool) -> Values<'_> {
         let mut values = Values::new();
-        let mut has_passed_any = false;
-        for Version { key, value, bound } in self.0.get(topic).into_iter().flatten() {
-            let value = value.as_deref();
-            let evidence = |value| bound.clone().unwrap_or_else(|| evidence_of(value));
-            // A position is deleted when another takes its place, and that one may not hold.
-            let counts = value.map_or(!has_passed_any, |value| holds(key, &evidence(value)));
-            has_passed_any |= !counts;
-            let latest = values.entry(key).or_default();
-            *latest = if counts { value } else { *latest };
+        let versions = self.0.get(topic).map(Vec::as_slice).unwrap_or_default();
+        for (version, counts) in versions.iter().zip(counting(versions, holds)) {
+            let latest = values.entry(&version.key).or_default();
+            if counts {
+                *latest = version.value.as_deref();
+            }
         }
         values
+    }
+
+    /// Forgets the versions of `topic` on which no value of [`Self::latest`] or [`Self::latest_that`] depends, whatever is
+    /// added later. Returns the number of the others.
+    pub fn reduce(&mut self, topic: &str, holds: &dyn Fn(&[u8], &Evidence) -> bool) -> usize {
+        let Some(versions) = self.0.get_mut(topic) else { return 0 };
+        let counts = counting(versions, holds);
+        let mut kept = last_indexes(versions, &|_| true);
+        kept.extend(last_indexes(versions, &|at| counts[at]));
+        kept.extend(counts.iter().position(|counts| !counts));
+        kept.retain(|at| versions[*at].value.is_some() || !counts[*at]);
+        retain_indexes(versions, &|at| kept.contains(&at));
+        versions.len()
     }
 
     /// Whether a position for `topic` covers lines without evidence, as those of version 0.2.0 do.
@@ -155,10 +167,46 @@ impl History {
     /// Forgets the versions of `topic` that a later one has replaced.
     pub fn compact(&mut self, topic: &str) {
         let versions = self.0.entry(topic.to_owned()).or_default();
-        let mut latest = BTreeMap::new();
-        latest.extend(versions.drain(..).map(|version| (version.key.clone(), version)));
-        versions.extend(latest.into_values());
+        compact_before(versions, versions.len());
     }
+}
+
+/// Whether each version may be its key's value in a log for which `holds` judges the evidence.
+fn counting(versions: &[Version], holds: &dyn Fn(&[u8], &Evidence) -> bool) -> Vec<bool> {
+    let mut has_passed_any = false;
+    let judge = |Version { key, value, bound }: &Version| {
+        let evidence = |value| bound.clone().unwrap_or_else(|| evidence_of(value));
+        // A position is deleted when another takes its place, and that one may not hold.
+        let counts = value.as_deref().map_or(!has_passed_any, |value| holds(key, &evidence(value)));
+        has_passed_any |= !counts;
+        counts
+    };
+    versions.iter().map(judge).collect()
+}
+
+/// The index of each key's last version among those that are included.
+fn last_indexes(versions: &[Version], is_included: &dyn Fn(usize) -> bool) -> BTreeSet<usize> {
+    let mut keys = BTreeSet::new();
+    (0..versions.len()).rev().filter(|at| is_included(*at) && keys.insert(&versions[*at].key)).collect()
+}
+
+fn retain_indexes(versions: &mut Vec<Version>, is_kept: &dyn Fn(usize) -> bool) {
+    let mut indexes = 0..;
+    versions.retain(|_| indexes.next().is_some_and(is_kept));
+}
+
+fn compact_before(versions: &mut Vec<Version>, end: usize) {
+    let last = last_indexes(versions, &|at| at < end);
+    retain_indexes(versions, &|at| at >= end || last.contains(&at));
+}
+
+/// The topic that is shipped to.
+pub fn topic_of(key: &[u8]) -> Option<String> {
+    #[derive(Deserialize)]
+    struct Key {
+        topic: String,
+    }
+    serde_json::from_slice::<Key>(key).ok().map(|key| key.topic)
 }
 
 /// Empty for a value of version 0.2.0.
@@ -231,5 +279,14 @@ mod tests {
         let offsets: Vec<_> =
             chosen.values().map(|value| value.map(|it| evidence_of(it).marks[&0].offset)).collect();
         assert_eq!(offsets, [Some(3), None, Some(4), None]);
+
+        let holds = |_: &[u8], evidence: &Evidence| evidence.marks[&0].offset < 5;
+        let mut reduced = History::default();
+        let later = (9..100).map(|offset| Version::new(b"a", value(offset).as_deref()));
+        for version in history.versions("t").map(|(key, value)| Version::new(key, value)).chain(later) {
+            reduced.0.entry("t".to_owned()).or_default().push(version);
+            assert!(reduced.reduce("t", &holds) <= 6);
+        }
+        assert!(reduced.latest_that("t", &holds).values().flatten().eq(chosen.values().flatten()));
     }
 }
