@@ -40,6 +40,8 @@ pub(crate) fn topic(directory: &Directory, name: &TopicName, id: Option<Uuid>, p
     let registered = |number| directory.registration(&TopicPartition::new(name.clone(), number));
     let registrations: Vec<_> = (0..).take(partitions).map(registered).collect();
     let replicas = registrations.iter().flatten().map(|it| it.replicas.len()).min();
+    let inherited =
+        image.map(|image| directory.inherited_settings.get_or_init(|| inherited_settings(directory, image)));
     Topic {
         name: name.clone(),
         id,
@@ -47,7 +49,7 @@ pub(crate) fn topic(directory: &Directory, name: &TopicName, id: Option<Uuid>, p
         partitions: vec![None; partitions],
         leader_epochs: registrations.iter().map(|it| it.map_or(-1, |it| it.leader_epoch)).collect(),
         settings: own.or_else(usual),
-        inherited_settings: image.map(|image| inherited_settings(directory, image)).unwrap_or_default(),
+        inherited_settings: inherited.cloned().unwrap_or_default(),
         mirrored_ends: BTreeMap::new(),
     }
 }

@@ -77,6 +77,8 @@ pub struct Directory {
     is_metadata_damaged: bool,
     /// Whether the dynamic broker configuration makes `compact` the default cleanup policy.
     compacts_by_default: OnceLock<bool>,
+    /// The topic defaults that a copy takes, where they are not Kafka's.
+    pub(crate) inherited_settings: OnceLock<BTreeMap<String, String>>,
     high_watermarks: BTreeMap<TopicPartition, Offset>,
     /// If set, only these logs are read.
     salvage: Option<salvage::Salvage>,
@@ -131,6 +133,7 @@ impl Directory {
             partition_dirs: Vec::new(),
             image: None,
             is_metadata_damaged: false,
+            inherited_settings: OnceLock::new(),
             compacts_by_default: OnceLock::new(),
             high_watermarks: BTreeMap::new(),
             salvage: None,
