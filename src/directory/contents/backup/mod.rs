@@ -29,7 +29,7 @@ struct Reader<'a> {
     catalog: &'a Catalog,
     /// The chosen run, or the last one.
     run: &'a Run,
-    /// The checkpointed log start offsets, which '--keep' moves before it writes its list.
+    /// The log start offsets, which '--keep' may have moved since the chosen run.
     starts: BTreeMap<TopicPartition, Offset>,
     groups: BTreeMap<TopicName, Vec<Group>>,
 }
@@ -40,7 +40,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     let run = chosen.as_ref().unwrap_or(&last_run);
     let catalog = chosen.as_ref().map_or(&backup.catalog, |run| &run.catalog);
     let files = DirectoryReader::open(directory.location().disk(), directory.path())?;
-    let starts = files.checkpoint(LOG_START_OFFSET_FILE)?;
+    let starts = starts_of(&files, &backup.catalog, &last_run)?;
     let tiered: Vec<TopicName> = directory.tiered_topics().map(|it| it.tier.name.clone()).collect();
     let copied = tiered.first().map(|_| directory.without_tier()).transpose()?;
     let reader = Reader {
@@ -100,6 +100,24 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     }
     reader.compare_with_earlier_run(&mut contents)?;
     Ok(contents)
+}
+
+/// The checkpoint has a new start before the list of its run does, but only until the earlier segments are deleted.
+fn starts_of(
+    files: &DirectoryReader,
+    catalog: &Catalog,
+    last_run: &Run,
+) -> anyhow::Result<BTreeMap<TopicPartition, Offset>> {
+    let mut starts = files.checkpoint(LOG_START_OFFSET_FILE)?;
+    for (name, all) in
+        last_run.offsets.iter().filter(|(name, _)| last_run.catalog.id_of(name) == catalog.id_of(name))
+    {
+        for (number, offsets) in (0..).zip(all) {
+            let start = starts.entry(TopicPartition::new(TopicName::new(name)?, number)).or_default();
+            *start = Offset(offsets.start).max(*start);
+        }
+    }
+    Ok(starts)
 }
 
 /// The groups that have only settings.
