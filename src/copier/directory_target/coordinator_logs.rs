@@ -37,6 +37,8 @@ const SHARE_SETTINGS: [(&str, &str); 5] = [
 const BATCH_BYTES: usize = 256 << 10;
 /// A log is rewritten once it is larger than this, and than four times its current records.
 const REWRITE_BYTES_MIN: u64 = 256 << 10;
+/// Or once it has more segments than this. They are rolled for their age, however small they are.
+const SEGMENTS_MAX: usize = 2;
 const RENEWAL_INTERVAL_MS: i64 = 3_600_000;
 
 type Record = (Bytes, Bytes);
@@ -128,6 +130,7 @@ impl CoordinatorLogs {
         if has_changed {
             let bytes: usize = records.iter().map(|(key, value)| key.len() + value.len()).sum();
             let rewrites = written.keys().any(|key| !desired.contains_key(key))
+                || slot.log.segment_count() > SEGMENTS_MAX
                 || slot.log.size_bytes() > REWRITE_BYTES_MIN.max(4 * bytes as u64);
             if rewrites {
                 slot.log.roll(now_ms)?;
