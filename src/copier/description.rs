@@ -23,6 +23,8 @@ pub struct Description {
     pub groups: Vec<Group>,
     /// Those of `topics` that are being uploaded to a tier beside the target, with the partitions that continue their logs there.
     pub tiered: BTreeMap<TopicName, BTreeMap<i32, Uploaded>>,
+    /// The partitions that have lost records, or may have. Read only for a backup that expires records.
+    pub losses: BTreeMap<TopicPartition, SourceLoss>,
     /// `None` if they could not be read. Empty if the source has no authorizer.
     pub acls: Option<Vec<Acl>>,
     /// `None` if they could not be read.
@@ -70,6 +72,15 @@ impl Description {
             && !self.acls.iter().flatten().any(|acl| acls.contains(acl))
             && !self.quotas.iter().flatten().any(|quota| entities.contains(&quota.entity))
     }
+}
+
+/// Records that a source lacks although it has not deleted them, and whose loss nobody has accepted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SourceLoss {
+    /// The first lost offset.
+    From(i64),
+    /// The source could tell, but has not.
+    Unknown,
 }
 
 /// A partition's log in the tier.

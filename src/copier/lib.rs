@@ -37,14 +37,16 @@ mod throttle;
 
 pub use description::{
     Acl, Bounds, Description, Group, GroupKind, GroupOffset, KAFKA_DEFAULTS, MIN_INSYNC_REPLICAS, Quota,
-    SkippedItem, SkippedKind, Topic, Uploaded, acl_of, is_of_tier, kafka_default,
+    SkippedItem, SkippedKind, SourceLoss, Topic, Uploaded, acl_of, is_of_tier, kafka_default,
 };
 pub(crate) use description::{binding_of, is_portable};
 pub use engine::{Stop, copy};
 pub(crate) use error::Context;
 pub use error::{CopyError, PartitionError, ReadError};
 pub use event::{Divergence, Event, MissedTombstones, Observer, PartitionEvent, PartitionStatus, Status};
-pub use notice::{Notice, ReopenedTransactions, absent_topic, old_format_remedy, whole_topic_hint};
+pub use notice::{
+    HeldExpiry, Notice, ReopenedTransactions, absent_topic, old_format_remedy, whole_topic_hint,
+};
 pub use options::Options;
 pub use report::{Gap, PartitionReport, Report};
 pub use selection::Selection;

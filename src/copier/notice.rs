@@ -31,10 +31,7 @@ pub enum Notice {
     TopicExpired {
         topic: String,
     },
-    /// It is due to be removed, but the source may have lost it.
-    TopicSpared {
-        topic: String,
-    },
+    ExpiryHeld(HeldExpiry),
     /// The source has lost so many ACLs and quotas together with all its topics.
     AccessSpared {
         acls: usize,
@@ -98,9 +95,7 @@ impl fmt::Display for Notice {
             Self::TopicExpired { topic } => {
                 write!(f, "topic {topic} is removed: the source has not had it for longer than '--keep'")
             }
-            Self::TopicSpared { topic } => {
-                write!(f, "'--keep' does not remove topic {topic}: {EMPTIED_SOURCE}")
-            }
+            Self::ExpiryHeld(held) => held.fmt(f),
             Self::AccessSpared { acls, quotas } => {
                 let (acls, quotas) = (plural(acls, "ACL"), plural(quotas, "quota"));
                 write!(f, "the backup keeps {acls} and {quotas} that the source lacks: {EMPTIED_SOURCE}")
@@ -153,6 +148,56 @@ impl fmt::Display for Notice {
             }
             Self::PartitionNotCut { partition, error } => {
                 write!(f, "{partition} is not in the source, and keeps its records: {error}")
+            }
+        }
+    }
+}
+
+/// Why `--keep` does not delete what may be due.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum HeldExpiry {
+    /// It is due to be removed, but the source may have lost it.
+    TopicSpared {
+        topic: String,
+    },
+    ClockJumped {
+        from_ms: i64,
+        to_ms: i64,
+        until_ms: i64,
+    },
+    SourceHasLost {
+        partition: TopicPartition,
+        offset: i64,
+    },
+    PositionsNotRemoved {
+        error: String,
+    },
+}
+
+impl fmt::Display for HeldExpiry {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::TopicSpared { topic } => {
+                write!(f, "'--keep' does not remove topic {topic}: {EMPTIED_SOURCE}")
+            }
+            Self::ClockJumped { from_ms, to_ms, until_ms } => {
+                let [from, to, until] = [from_ms, to_ms, until_ms]
+                    .map(|ms| jiff::Timestamp::from_second(ms / 1_000).unwrap_or(jiff::Timestamp::MAX));
+                write!(
+                    f,
+                    "'--keep' is suspended and expires nothing, because the clock may be wrong: a run at {to} followed one at \
+                     {from}. That ends when the clock returns, or if runs continue until {until}. If the clock is right, \
+                     '--prune' ends it at once; that also removes any topics, ACLs and quotas that were kept because all \
+                     topics left the source together"
+                )
+            }
+            Self::SourceHasLost { partition, offset } => write!(
+                f,
+                "the source has lost a segment of {partition} at offset {offset}, so '--keep' expires nothing from there on; \
+                 restore the missing records, or accept the loss in the source with 'klamm offsets trim' or 'klamm verify --repair'"
+            ),
+            Self::PositionsNotRemoved { error } => {
+                write!(f, "'--keep' cannot remove the old positions of shippers: {error}")
             }
         }
     }

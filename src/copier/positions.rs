@@ -3,7 +3,7 @@
 //! All shippers of a cluster share one topic. A restore and a mirror therefore copy its records by key, and the target's own
 //! shippers keep theirs. A backup copies the whole topic, so that it can be served.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use klamm_client::admin::{EARLIEST, LATEST};
@@ -15,19 +15,22 @@ use klamm_client::{
     Producer, ProducerOptions,
 };
 use klamm_protocol::ErrorCode;
+use klamm_record::Record;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Boxed, TopicName, TopicPartition, Uuid};
 use serde_json::Value;
 use thiserror::Error;
 
 use crate::batch_search::offsets_of;
-use crate::directory_source::{CommittedRecords, StoredTopic};
+use crate::directory_source::{CommittedRecords, StoredLog};
 use crate::{ReadError, Selection, SkippedItem, SkippedKind};
 
 /// The keys that say only that something has run. They stay in a target, where their absence would look like a loss.
 const KEPT_KINDS: [&str; 2] = ["pattern", "shipper"];
 /// How often a mirror checks that its target still has the positions.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How many stored positions are read before those that a restore does not need are dropped.
+const UNREDUCED_RECORDS: usize = 1_000;
 
 #[derive(Debug, Error)]
 pub enum PositionsError {
@@ -128,20 +131,53 @@ impl Reader {
     }
 }
 
-/// The positions in a backup. Those without evidence count only up to `until_ms`.
-pub fn stored(topic: &StoredTopic, until_ms: Option<i64>) -> Result<History, ReadError> {
-    let mut history = History::default();
-    for log in &topic.logs {
-        let mut records = CommittedRecords::new(log, Default::default());
+pub(crate) fn for_each_committed(
+    logs: &[StoredLog],
+    visit: &mut dyn FnMut(&Record),
+) -> Result<(), ReadError> {
+    for log in logs {
+        let mut records = CommittedRecords::new(log, BTreeSet::new());
         while let Some(record) = records.peek()? {
-            let value = record.value.as_deref();
-            let has_evidence = || value.is_some_and(|value| !shipping::evidence_of(value).is_empty());
-            if until_ms.is_none_or(|until_ms| record.timestamp_ms <= until_ms) || has_evidence() {
-                history.push(record.key.as_deref().unwrap_or_default(), value, &|_| true);
-            }
+            visit(record);
             records.advance();
         }
     }
+    Ok(())
+}
+
+/// The topics that have positions in `logs`.
+pub fn shipped_topics(logs: &[StoredLog]) -> Result<BTreeSet<String>, ReadError> {
+    let mut topics = BTreeSet::new();
+    for_each_committed(logs, &mut |record| {
+        topics.extend(record.key.as_deref().and_then(shipping::topic_of))
+    })?;
+    Ok(topics)
+}
+
+/// The positions in a backup that `topics` need. Those without evidence count only up to `until_ms`.
+pub fn stored(
+    logs: &[StoredLog],
+    topics: &[CopiedTopic],
+    until_ms: Option<i64>,
+) -> Result<History, ReadError> {
+    let mut history = History::default();
+    if topics.is_empty() {
+        return Ok(history);
+    }
+    let names: BTreeSet<&str> = topics.iter().map(|topic| topic.source_name.as_str()).collect();
+    let mut room = UNREDUCED_RECORDS;
+    for_each_committed(logs, &mut |record| {
+        let value = record.value.as_deref();
+        let has_evidence = || value.is_some_and(|value| !shipping::evidence_of(value).is_empty());
+        if until_ms.is_none_or(|until_ms| record.timestamp_ms <= until_ms) || has_evidence() {
+            history.push(record.key.as_deref().unwrap_or_default(), value, &|name| names.contains(name));
+        }
+        room -= 1;
+        if room == 0 {
+            let kept = topics.iter().map(|topic| history.reduce(&topic.source_name, &topic.holds()));
+            room = UNREDUCED_RECORDS + kept.sum::<usize>();
+        }
+    })?;
     Ok(history)
 }
 
@@ -158,16 +194,20 @@ pub struct CopiedTopic {
 }
 
 impl CopiedTopic {
-    /// For each key, the last position whose lines the copy has.
-    fn chosen<'a>(&self, history: &'a History) -> Values<'a> {
+    /// Tells whether the copy has the lines of a position.
+    fn holds(&self) -> impl Fn(&[u8], &Evidence) -> bool {
         let source_id = self.source_id.map(|id| id.to_string());
-        let holds = |_: &[u8], evidence: &Evidence| {
+        move |_: &[u8], evidence: &Evidence| {
             let end =
                 |partition: i32| usize::try_from(partition).ok().and_then(|at| self.ends.get(at)).copied();
             evidence.topic_id != source_id
                 || evidence.marks.iter().all(|(number, mark)| Some(mark.offset) < end(*number))
-        };
-        history.latest_that(&self.source_name, &holds)
+        }
+    }
+
+    /// For each key, the last position whose lines the copy has.
+    fn chosen<'a>(&self, history: &'a History) -> Values<'a> {
+        history.latest_that(&self.source_name, &self.holds())
     }
 
     /// Whether a shipper had run when the copy ends, but compaction has left only its later positions.

@@ -17,6 +17,9 @@ pub struct Report {
     /// Copied since the copier started. Transaction markers count as records.
     pub records: u64,
     pub bytes: u64,
+    /// Deleted from a backup since the copier started, and counted like `records`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expired_records: Option<u64>,
     pub elapsed_ms: u64,
     /// When the round began to read the source.
     pub time_ms: i64,

@@ -40,6 +40,11 @@ pub trait Target: Send {
     /// interrupted one. Returns what could not be applied.
     fn commit<'a>(&'a mut self, checkpoint: &'a Checkpoint)
     -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>>;
+
+    /// See [`Report::expired_records`].
+    fn expired_records(&self) -> Option<u64> {
+        None
+    }
 }
 
 #[derive(Debug, Clone, Default)]

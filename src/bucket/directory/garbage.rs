@@ -58,6 +58,11 @@ impl BucketDirectory {
         Ok(Leftovers { abandoned, spared: has_records.then_some(number + 1..=last) })
     }
 
+    /// Begins the day that readers of older manifests get again. After a jump of the clock, its passing is not known.
+    pub fn postpone_garbage_collection(&self) {
+        self.head.lock().manifest.garbage.time_ms = self.store.clock.now_ms();
+    }
+
     /// Once a day, deletes the garbage that was found the day before, and lists the new. All files must be published.
     pub(super) fn collect_garbage(&self, head: &mut Head) -> io::Result<()> {
         let time_ms = self.store.clock.now_ms();

@@ -26,8 +26,8 @@ use klamm_directory::require_log_directory;
 use klamm_log_reader::backup::{Backup, Catalog};
 use klamm_storage::RealDisk;
 use klamm_storage::backup::{Marker, Stage};
-use klamm_types::TargetFlags;
 use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{TargetFlags, plural};
 
 use crate::copying::{self, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
@@ -81,8 +81,8 @@ pub struct Args {
     #[arg(long, value_name = "DURATION", value_parser = parse_keep)]
     keep: Option<Duration>,
 
-    /// Remove what was kept because all topics left the source at once. These are its ACLs and quotas and, with --keep, the
-    /// topics whose time has passed
+    /// Remove what was kept as a precaution. This ends the suspension of --keep after a jump of the clock. If all topics left the
+    /// source at once, it removes its ACLs and quotas and, with --keep, the topics whose time has passed
     #[arg(long, conflicts_with_all = ["status", "release"])]
     prune: bool,
 
@@ -99,7 +99,7 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["topics", "exclude", "follow", "keep", "cut", "throttle", "release", "bootstrap"])]
     status: bool,
 
-    /// With --status, exit with 4 if the last complete run is older than this, as in 26h, or if there is none
+    /// With --status, exit with 4 if the last complete run is older than this, as in 26h, is dated in the future, or if there is none
     #[arg(long, value_name = "AGE", value_parser = parse_with_unit, requires = "status")]
     fail_above: Option<Duration>,
 
@@ -240,7 +240,8 @@ async fn back_up(
     if !is_bucket(&args.backup) {
         privacy::protect(&args.backup);
     }
-    let source = Arc::new(BackupSource::new(origin, &selection, &catalog, tier));
+    let source =
+        Arc::new(BackupSource::new(origin, &selection, &catalog, tier).reading_losses(args.keep.is_some()));
     let copied = copying::copy(source, &mut target, &options, args.copy.json, metrics, output).await;
     let closed = target.close();
     let mut report = copied?;
@@ -249,6 +250,9 @@ async fn back_up(
         report.gaps.push(gap);
     }
     print_report(&report, args.copy.json, output)?;
+    if args.keep.is_some() {
+        output.info(format_args!("expired {}", plural(report.expired_records.unwrap_or(0), "record")));
+    }
     if let Some(embedded) = embedded {
         embedded.stop().await?;
     }

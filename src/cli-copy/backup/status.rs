@@ -9,8 +9,9 @@ use anyhow::Context as _;
 use klamm_bucket::Location;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
+use klamm_copier::directory_target::is_in_future;
 use klamm_copier::losses;
-use klamm_log_reader::backup::{Backup, Run, StoppedPartition};
+use klamm_log_reader::backup::{Backup, ClockJump, Run, StoppedPartition};
 use klamm_log_reader::{CleanupPolicy, LogReader};
 use klamm_storage::backup::{MARKER_FILE, Stage};
 use klamm_types::{
@@ -28,6 +29,8 @@ struct Status {
     last_complete_run: Option<u64>,
     last_complete_time_ms: Option<i64>,
     age_ms: Option<i64>,
+    /// The time of the run that has suspended `--keep`, while that lasts.
+    keep_suspended_ms: Option<i64>,
     /// Those whose lists are kept, oldest first.
     runs: Vec<RunRow>,
     gaps: Vec<Finding>,
@@ -75,6 +78,22 @@ pub(super) fn run(
     }
     if backup.marker.stage != Stage::Backup {
         output.warn(format_args!("a broker or a command has run on {} since its last run", dir.display()));
+    }
+    if let Some(time_ms) = status.keep_suspended_ms {
+        let time = time_text(time_ms / 1_000 * 1_000);
+        output.info(format_args!(
+            "the run at {time} came after a long pause or had a wrong clock, so '--keep' is suspended"
+        ));
+    }
+    let latest_ms = status.runs.last().map(|run| run.time_ms).max(status.last_complete_time_ms);
+    if let Some(time_ms) = latest_ms.filter(|ms| is_in_future(*ms, SystemClock::new().now_ms())) {
+        let time = time_text(time_ms / 1_000 * 1_000);
+        output.warn(format_args!(
+            "a run is dated in the future, at {time}, so the backup's age is unknown; check the clocks"
+        ));
+        if fail_above.is_some() {
+            return Ok(Exit::Condition);
+        }
     }
     let is_too_old = |limit: &Duration| status.age_ms.is_none_or(|age_ms| duration_of_ms(age_ms) > *limit);
     let Some(limit) = fail_above.filter(is_too_old) else { return Ok(Exit::Done) };
@@ -137,6 +156,7 @@ impl Status {
             last_complete_run: success.map(|(number, _)| number),
             last_complete_time_ms: success.map(|(_, time_ms)| time_ms),
             age_ms: success.map(|(_, time_ms)| (SystemClock::new().now_ms() - time_ms).max(0)),
+            keep_suspended_ms: last.clock_jump.filter(ClockJump::is_forward).map(|jump| jump.to_ms),
             runs,
             gaps,
             defects,

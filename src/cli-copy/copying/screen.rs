@@ -39,6 +39,8 @@ pub(super) struct Screen<'a> {
     /// Messages that wait for [`Self::flush`], so that an error of many partitions takes one line.
     pending: BTreeMap<(Level, String), Vec<TopicPartition>>,
     listed: BTreeSet<SkippedItem>,
+    /// As of the last round.
+    expired_records: u64,
 }
 
 impl<'a> Screen<'a> {
@@ -57,6 +59,7 @@ impl<'a> Screen<'a> {
             bytes_per_second: 0.0,
             pending: BTreeMap::new(),
             listed: BTreeSet::new(),
+            expired_records: 0,
         }
     }
 
@@ -155,6 +158,11 @@ impl Observer for Screen<'_> {
     fn round_committed(&mut self, report: &Report) -> io::Result<()> {
         if let Some(metrics) = &self.metrics {
             metrics.update(report);
+        }
+        if let Some(total) = report.expired_records.filter(|total| *total > self.expired_records) {
+            let records = plural(total - self.expired_records, "record");
+            self.print(Level::Info, format_args!("expired {records}"));
+            self.expired_records = total;
         }
         if !self.json {
             return Ok(());

@@ -3,8 +3,11 @@
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
+use klamm_cli_base::args::Target;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::admin::concurrently;
@@ -16,6 +19,8 @@ use klamm_copier::directory_source::{DirectorySource, StoredLog, StoredTopic, me
 use klamm_copier::positions::{self, CopiedTopic};
 use klamm_copier::producing_target::{Meter, Produced, ProducingTarget};
 use klamm_copier::{CopyError, Group, Options, SkippedItem, SkippedKind};
+use klamm_directory::paths::split;
+use klamm_storage::{Disk as _, RealDisk};
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Offset, ProducerId, TopicName, TopicPartition, Uuid};
 use serde::Serialize;
@@ -23,6 +28,8 @@ use serde::Serialize;
 use super::Args;
 use super::plan::{Action, Plan, Step};
 use crate::copying;
+
+const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Each with its partition and its first offset.
 type OpenTransactions = [(i32, ProducerId, Offset)];
@@ -38,6 +45,7 @@ pub(super) struct Outcome {
     pub(super) warnings: Vec<String>,
     is_damaged: bool,
     is_interrupted: bool,
+    is_disk_full: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -53,6 +61,7 @@ impl Outcome {
         match self {
             Self { is_damaged: true, .. } => Exit::Damage,
             Self { is_interrupted: true, .. } => Exit::Interrupted,
+            Self { is_disk_full: true, .. } => Exit::Failed,
             _ => Exit::failed_if(!self.errors.is_empty() || self.skipped.iter().any(|it| it.is_failure)),
         }
     }
@@ -67,11 +76,40 @@ struct Execution<'a> {
 
 pub(super) async fn execute(args: &Args, plan: &Plan, output: &mut Output) -> anyhow::Result<Outcome> {
     let mut execution = Execution { args, plan, output, outcome: Outcome::default() };
-    match plan.produce_reason {
-        None => execution.restore_verbatim().await?,
-        Some(_) => execution.restore_by_producing().await?,
+    let work = async {
+        match plan.produce_reason {
+            None => execution.restore_verbatim().await,
+            Some(_) => execution.restore_by_producing().await,
+        }
+    };
+    let dir = tokio::select! {
+        biased;
+        done = work => return done.map(|()| execution.outcome),
+        dir = full_directory(args, plan) => dir,
+    };
+    let message = format!(
+        "the disk of {} is full; after you free space, {}",
+        dir.display(),
+        super::how_to_continue(plan.until)
+    );
+    execution.output.error(&message);
+    for step in execution.steps(|action| action.writes_records() || action == Action::Promote) {
+        execution.outcome.errors.entry(step.stored.name().clone()).or_insert_with(|| message.clone());
     }
-    Ok(execution.outcome)
+    Ok(Outcome { is_disk_full: true, ..execution.outcome })
+}
+
+/// Resolves once the target is a directory whose disk is full. Its controller and its coordinators do not name that cause, so
+/// their requests would be retried for minutes.
+async fn full_directory(args: &Args, plan: &Plan) -> PathBuf {
+    let Ok(Target::Dir(target)) = args.connection.target() else { return std::future::pending().await };
+    let disk = RealDisk::new();
+    loop {
+        plan.cluster.clock().wait(DISK_CHECK_INTERVAL).await;
+        if split(&target).iter().all(|dir| disk.space(dir).is_ok_and(|space| space.is_full())) {
+            return target;
+        }
+    }
 }
 
 impl<'a> Execution<'a> {
@@ -130,12 +168,15 @@ impl<'a> Execution<'a> {
     }
 
     /// `open` has the transactions that are left out of each topic, whose lines no position may cover.
-    async fn store_positions(&mut self, topics: Vec<(&StoredTopic, &OpenTransactions)>) {
-        let Plan { cluster, positions, .. } = self.plan;
+    async fn store_positions(
+        &mut self,
+        topics: Vec<(&StoredTopic, &OpenTransactions)>,
+    ) -> anyhow::Result<()> {
+        let Plan { cluster, shipped_topics, until, .. } = self.plan;
         let mut copied = Vec::new();
         for (stored, open) in topics {
             let name = stored.name().as_str();
-            if positions.versions(stored.source_name.as_str()).next().is_none() {
+            if !shipped_topics.contains(stored.source_name.as_str()) {
                 continue;
             }
             let end = |(partition, log): (TopicPartition, &StoredLog)| {
@@ -151,6 +192,7 @@ impl<'a> Execution<'a> {
                 keeps_offsets: self.plan.produce_reason.is_none(),
             });
         }
+        let positions = &positions::stored(&self.plan.positions, &copied, until.map(|until| until.time_ms))?;
         let lacking = copied.iter().filter(|topic| topic.lacks_positions(positions)).map(|topic| {
             let why = format!(
                 "compaction has left only later positions for topic {}, so 'klamm produce --resume' will send lines \
@@ -163,6 +205,7 @@ impl<'a> Execution<'a> {
         if let Err(error) = positions::Writer::new(cluster).write(positions, &copied).await {
             self.skip(vec![error.skipped()]);
         }
+        Ok(())
     }
 
     /// Keeps a topic unfinished while one of its groups, an ACL or a quota is missing. The next run then stores them, and
@@ -191,7 +234,7 @@ impl<'a> Execution<'a> {
         )
         .await?;
 
-        self.store_positions(copied.iter().map(|(stored, _)| (*stored, &[][..])).collect()).await;
+        self.store_positions(copied.iter().map(|(stored, _)| (*stored, &[][..])).collect()).await?;
         copied.retain(|(stored, _)| self.may_finish(stored));
         let stopping = self.steps(|action| action == Action::Promote);
         let topics =
@@ -288,7 +331,7 @@ impl<'a> Execution<'a> {
         self.store_positions(
             produced.iter().filter_map(|(name, it)| Some((stored(name)?, &it.open[..]))).collect(),
         )
-        .await;
+        .await?;
         produced.retain(|(name, _)| stored(name).is_none_or(|stored| self.may_finish(stored)));
         let ends = concurrently(produced, |(name, produced)| {
             let target = target.clone();

@@ -6,12 +6,11 @@ use std::sync::Arc;
 use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::{Mirrors, RestorePoint};
-use klamm_client::shipping::History;
 use klamm_copier::cluster_target::access::{Access, Scope, acls_of_topic};
 use klamm_copier::cluster_target::replication::Replication;
 use klamm_copier::cluster_target::settings::{self, Settings};
 use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions};
-use klamm_copier::directory_source::StoredTopic;
+use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::positions;
 use klamm_copier::producing_target::{Inspection, ProducingTarget};
 use klamm_copier::{Acl, Group};
@@ -84,7 +83,9 @@ pub(super) struct Plan {
     pub(super) idle_groups: Vec<Group>,
     pub(super) group_choices: Vec<GroupChoice>,
     /// The positions of shippers, unless their whole topic is restored.
-    pub(super) positions: History,
+    pub(super) positions: Vec<StoredLog>,
+    /// The topics that have `positions`, by their names in the backup.
+    pub(super) shipped_topics: BTreeSet<String>,
     /// What is the same in every restore of this backup, and no loss.
     pub(super) notes: Vec<String>,
     pub(super) warnings: Vec<String>,
@@ -134,7 +135,8 @@ impl Plan {
                 std::mem::take(&mut contents.idle_groups)
             },
             group_choices: Vec::new(),
-            positions: History::default(),
+            positions: Vec::new(),
+            shipped_topics: BTreeSet::new(),
             notes: std::mem::take(&mut contents.notes),
             warnings: std::mem::take(&mut contents.warnings),
             rejections: Vec::new(),
@@ -228,15 +230,16 @@ impl Plan {
             && self.until.is_none()
             && self.produce_reason.is_none()
             && step.action != Action::Reject;
-        let positions = positions::stored(&step.stored, self.until.map(|until| until.time_ms))?;
+        let shipped = positions::shipped_topics(&step.stored.logs)?;
         // A position names the ID of its topic, and a topic that was created beforehand keeps its own.
         let has_other_id = |it: &Step| it.present.is_some() && it.stored.topic.id != Some(it.present_id());
-        let is_shipped_to = |it: &Step| positions.versions(it.stored.name().as_str()).next().is_some();
+        let is_shipped_to = |it: &Step| shipped.contains(it.stored.name().as_str());
         let is_begun = matches!(step.action, Action::Resume | Action::Promote);
         let is_whole =
             is_whole && (is_begun || !self.steps.iter().any(|it| has_other_id(it) && is_shipped_to(it)));
         if !is_whole || step.action == Action::None {
-            self.positions = positions;
+            self.positions.clone_from(&step.stored.logs);
+            self.shipped_topics = shipped;
         }
         if !is_whole {
             self.steps.remove(at);

@@ -1,16 +1,18 @@
 //! A cluster as the origin of a backup.
 
+use std::collections::BTreeMap;
+
 use klamm_bucket::PartitionKey;
 use klamm_client::Topics;
 use klamm_client::denial::not_authorized_message;
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchRef;
-use klamm_types::Boxed;
+use klamm_types::{Boxed, TopicPartition};
 
 use super::{LocalBatch, Origin};
 use crate::batch_search::find;
-use crate::cluster_source::{ClusterSource, add_bounds};
-use crate::{CopyError, PartitionError, SkippedItem, SkippedKind, Topic};
+use crate::cluster_source::{ClusterSource, ELECTION_WAIT, add_bounds};
+use crate::{CopyError, PartitionError, SkippedItem, SkippedKind, SourceLoss, Topic};
 
 impl Origin for ClusterSource {
     /// A broker does not list a topic that the user may not describe, so these are requested by name.
@@ -40,6 +42,23 @@ impl Origin for ClusterSource {
 
     fn update_bounds<'a>(&'a self, topics: &'a mut [Topic]) -> Boxed<'a, ()> {
         Box::pin(add_bounds(self.cluster(), topics))
+    }
+
+    fn losses<'a>(&'a self, topics: &'a [Topic]) -> Boxed<'a, BTreeMap<TopicPartition, SourceLoss>> {
+        Box::pin(async move {
+            let partitions: Vec<_> =
+                topics.iter().flat_map(Topic::topic_partitions).map(|(it, _)| it).collect();
+            let mut losses = BTreeMap::new();
+            for (partition, found) in self.cluster().first_lost_offsets(&partitions, ELECTION_WAIT).await {
+                let loss = match found {
+                    Ok(found) => found.offset.map(|offset| SourceLoss::From(offset.0)),
+                    Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => None,
+                    Err(_) => Some(SourceLoss::Unknown),
+                };
+                losses.extend(loss.map(|loss| (partition, loss)));
+            }
+            losses
+        })
     }
 
     fn local_batch<'a>(

@@ -4,7 +4,7 @@
 mod cluster;
 mod tier;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 
 use crate::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind,
-    Source, Topic,
+    Source, SourceLoss, Topic,
 };
 
 /// What a backup asks of a cluster or a log directory, besides its description and its batches.
@@ -25,6 +25,9 @@ pub trait Origin: Source {
     fn unlisted<'a>(&'a self, names: &'a [&'a str]) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>>;
 
     fn update_bounds<'a>(&'a self, topics: &'a mut [Topic]) -> Boxed<'a, ()>;
+
+    /// Empty for a source that cannot tell a loss from a deletion.
+    fn losses<'a>(&'a self, topics: &'a [Topic]) -> Boxed<'a, BTreeMap<TopicPartition, SourceLoss>>;
 
     /// The batch with `offset`, or else the next one.
     fn local_batch<'a>(
@@ -50,6 +53,7 @@ pub struct BackupSource {
     /// Where a tier in the backup's prefix would be.
     tier: Option<Arc<Tier>>,
     checked_ends: tier::CheckedEnds,
+    reads_losses: bool,
 }
 
 impl BackupSource {
@@ -68,7 +72,13 @@ impl BackupSource {
             has_topics: AtomicBool::new(!catalog.topics.is_empty()),
             tier,
             checked_ends: Arc::default(),
+            reads_losses: false,
         }
+    }
+
+    #[must_use]
+    pub fn reading_losses(self, reads_losses: bool) -> Self {
+        Self { reads_losses, ..self }
     }
 
     async fn read_description(&self) -> Result<Description, CopyError> {
@@ -96,6 +106,10 @@ impl BackupSource {
         }
         if let Some(tier) = &self.tier {
             tier::describe(&self.source, tier, &self.checked_ends, &mut description).await?;
+        }
+        // After the bounds, so that a start that a loss has moved comes with that loss.
+        if self.reads_losses {
+            description.losses = self.source.losses(&description.topics).await;
         }
         Ok(description)
     }

@@ -20,7 +20,7 @@ use tokio::sync::OnceCell;
 pub use self::access::{read_acls, read_quotas};
 pub(crate) use self::groups::read_offsets as read_group_offsets;
 pub use self::hidden::hidden_topics;
-pub(crate) use self::topics::add_bounds;
+pub(crate) use self::topics::{ELECTION_WAIT, add_bounds};
 use crate::batch_search::has_schemas;
 use klamm_types::shipping::POSITIONS_TOPIC;
 
@@ -130,6 +130,7 @@ impl ClusterSource {
         add_bounds(&self.cluster, &mut topics).await;
         Ok(Description {
             tiered: Default::default(),
+            losses: Default::default(),
             cluster_id: metadata.cluster_id.clone(),
             time_ms,
             topics,

@@ -21,7 +21,7 @@ const FROM_BROKER: [ConfigSource; 3] = [
     ConfigSource::StaticBrokerConfig,
 ];
 /// How long an election may delay a description. The copier asks again for the partitions that are missing.
-const ELECTION_WAIT: Duration = Duration::from_secs(1);
+pub(crate) const ELECTION_WAIT: Duration = Duration::from_secs(1);
 const CONTROLLER_WAIT: Duration = Duration::from_secs(2);
 
 pub(super) type Selected = Vec<(TopicName, Arc<TopicMetadata>)>;

@@ -103,6 +103,10 @@ impl Logs {
         }
     }
 
+    pub(super) fn limit_completion(&mut self, latest_ms: i64) {
+        self.slots.values_mut().for_each(|slot| slot.complete_ms = slot.complete_ms.min(Some(latest_ms)));
+    }
+
     /// New logs are synced at once: a broker refuses records whose `partition.metadata` a power cut has lost.
     pub(super) fn create_missing(&mut self, catalog: &Catalog, now_ms: i64) -> Result<(), CopyError> {
         let mut created = Vec::new();

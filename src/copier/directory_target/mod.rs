@@ -18,12 +18,14 @@ mod groups;
 mod logs;
 mod metadata;
 mod opening;
+mod positions;
 mod repaired;
 mod retention;
 mod runs;
 mod store;
 mod superseded;
 mod tails;
+mod timing;
 mod topics;
 mod unchanged;
 
@@ -36,6 +38,7 @@ use klamm_bucket::BucketDirectory;
 use klamm_storage::{Disk, disk_full_hint};
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use store::Store;
+pub use timing::is_in_future;
 
 use crate::{
     Checkpoint, Context as _, CopyError, Cut, Description, Gap, Notice, PartitionError, Position, Prepared,
@@ -51,7 +54,8 @@ pub struct Settings {
     pub selection: Selection,
     /// How long to keep what the source has deleted; `None` is forever.
     pub keep: Option<Duration>,
-    /// Whether what the source has lost together with all its topics counts as deleted on purpose.
+    /// Whether what the source has lost together with all its topics counts as deleted on purpose, and whether the clock of
+    /// the first round is trusted.
     pub prunes: bool,
     /// Whether a partition is cut and copied again from the first record that a repair has dropped, or from its start if it
     /// has a defect.
@@ -198,6 +202,11 @@ impl DirectoryTarget {
         let rejected = self.with_store(|store| Ok(store.colliding_topics(description)))?;
         let description = &*description.without_topics(|name| rejected.iter().any(|(it, _)| it == name));
         self.with_store(|store| store.prepare(description))?;
+        if self.with_store(|store| Ok(store.has_clock_jumped()))?
+            && let Some(bucket) = &self.bucket
+        {
+            bucket.postpone_garbage_collection();
+        }
         let prepared = self.with_store(|store| store.follow_tier(description))?;
         if is_first {
             if self.settings.cuts_at_losses {
@@ -258,5 +267,9 @@ impl Target for DirectoryTarget {
     ) -> Boxed<'a, Result<Vec<SkippedItem>, CopyError>> {
         let committed = self.with_store(|store| store.commit(checkpoint));
         Box::pin(ready(committed.and_then(|skipped| self.publish(0).map(|()| skipped))))
+    }
+
+    fn expired_records(&self) -> Option<u64> {
+        self.store.as_ref().map(|store| store.expired_records)
     }
 }

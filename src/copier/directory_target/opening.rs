@@ -17,6 +17,7 @@ use super::groups::Groups;
 use super::logs::Logs;
 use super::runs::Runs;
 use super::store::Store;
+use super::timing::Timing;
 use super::{Settings, metadata, unchanged};
 use crate::{Context as _, CopyError, Gap, Selection};
 
@@ -80,6 +81,10 @@ impl Store {
             unreported_gaps: gaps_since(&last_run, &catalog),
             last_selection: (last_run.number > 0).then(|| Selection::of_run(&last_run)),
             last_success: last_run.last_success(),
+            last_timing: (last_run.number > 0).then(|| Timing::of(&last_run)),
+            timing: Timing::at(now_ms),
+            trusts_clock: settings.prunes,
+            expired_records: 0,
             stopped: BTreeMap::new(),
             standing_notices: BTreeSet::new(),
             notices: Vec::new(),

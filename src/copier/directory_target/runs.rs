@@ -9,6 +9,7 @@ use klamm_storage::backup::run_file_name;
 use klamm_storage::disk::{Access, replace_file};
 
 use super::store::{Store, partitions_of};
+use super::timing::{Timing, is_in_future};
 use crate::{Checkpoint, Context as _, CopyError, SkippedItem, SkippedKind};
 
 const NEWEST_KEPT: usize = 10;
@@ -42,8 +43,20 @@ impl Runs {
         self.0.last_key_value().map_or(0, |(number, _)| *number)
     }
 
+    /// The number of the last run that is older than `keep_ms`. Whatever its clock has said, a run is no older than an earlier
+    /// one, and no newer than a later one.
+    fn last_expired(&self, now_ms: i64, keep_ms: i64) -> Option<u64> {
+        let dated = self.0.iter().filter(|(_, time_ms)| !is_in_future(**time_ms, now_ms));
+        dated
+            .take_while(|(_, time_ms)| now_ms.saturating_sub(**time_ms) > keep_ms)
+            .last()
+            .map(|(number, _)| *number)
+    }
+
     /// Removes and returns the runs whose lists are no longer kept.
-    fn thin(&mut self, now_ms: i64, keep_ms: Option<i64>) -> Vec<u64> {
+    fn thin(&mut self, timing: Timing, keep_ms: Option<i64>) -> Vec<u64> {
+        let now_ms = timing.time_ms;
+        let last_expired = keep_ms.and_then(|keep_ms| self.last_expired(now_ms, keep_ms));
         let mut dropped = Vec::new();
         let mut newer = None;
         for (rank, (&number, &time_ms)) in
@@ -54,8 +67,9 @@ impl Runs {
                 PERIODS.iter().find(|(age_max, _)| age_ms <= *age_max).map_or(HOUR_MS, |(_, period)| *period);
             let is_last_of_period =
                 newer.is_none_or(|newer: i64| newer.div_euclid(period_ms) != time_ms.div_euclid(period_ms));
-            let is_expired = rank > 0 && keep_ms.is_some_and(|keep_ms| age_ms > keep_ms);
-            if is_expired || (rank >= NEWEST_KEPT && !is_last_of_period) {
+            let is_expired = rank > 0 && Some(number) <= last_expired;
+            let is_spared = timing.suspension().is_some_and(|jump| time_ms < jump.to_ms);
+            if !is_spared && (is_expired || (rank >= NEWEST_KEPT && !is_last_of_period)) {
                 dropped.push(number);
             }
             newer = Some(time_ms);
@@ -98,6 +112,8 @@ impl Store {
             earlier_success: self.last_success,
             selected: self.settings.selection.topics.clone(),
             excluded: self.settings.selection.exclude.clone(),
+            interval_ms: self.timing.interval_ms,
+            clock_jump: self.timing.jump,
         };
         self.last_success = run.last_success();
         let json = serde_json::to_vec(&run);
@@ -105,7 +121,9 @@ impl Store {
         let path = self.path().join(run_file_name(run.number));
         replace_file(self.disk(), &path, &json?).cannot("write", &path)?;
         self.runs.0.insert(run.number, run.time_ms);
-        for number in self.runs.thin(run.time_ms, self.settings.keep_ms()) {
+        self.last_timing = Some(self.timing);
+        self.trusts_clock = false;
+        for number in self.runs.thin(self.timing, self.settings.keep_ms()) {
             let path = self.path().join(run_file_name(number));
             self.disk().remove_file(&path).cannot("remove", &path)?;
         }
@@ -150,12 +168,12 @@ mod tests {
         let last = 365 * DAY_MS / step_ms;
         for number in 1..=last {
             runs.0.insert(number.unsigned_abs(), number * step_ms);
-            runs.thin(number * step_ms, None);
+            runs.thin(Timing::at(number * step_ms), None);
         }
         assert!((110..=130).contains(&runs.0.len()), "{}", runs.0.len());
         assert!(runs.0.values().next().is_some_and(|oldest| *oldest < 30 * DAY_MS));
         assert_eq!(runs.0.range((last - 9).unsigned_abs()..).count(), 10);
-        runs.thin(400 * DAY_MS, Some(DAY_MS));
+        runs.thin(Timing::at(400 * DAY_MS), Some(DAY_MS));
         assert_eq!(Vec::from_iter(runs.0.into_keys()), [last.unsigned_abs()]);
     }
 }

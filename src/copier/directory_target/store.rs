@@ -14,6 +14,7 @@ use super::coordinator_logs::CoordinatorLogs;
 use super::groups::Groups;
 use super::logs::Logs;
 use super::runs::Runs;
+use super::timing::Timing;
 use super::{Settings, metadata};
 use crate::{
     Checkpoint, Context as _, CopyError, Description, Gap, Notice, Selection, SkippedItem, SkippedKind,
@@ -39,7 +40,14 @@ pub(super) struct Store {
     pub(super) last_selection: Option<Selection>,
     /// The number and the time of the last run that has succeeded.
     pub(super) last_success: Option<(u64, i64)>,
-    /// The time of the current round.
+    /// That of the last run.
+    pub(super) last_timing: Option<Timing>,
+    /// That of the current round.
+    pub(super) timing: Timing,
+    /// `--prune` vouches for the clock only until the first run has ended.
+    pub(super) trusts_clock: bool,
+    pub(super) expired_records: u64,
+    /// The time of the current round, as if the clock had not jumped back.
     pub(super) now_ms: i64,
     /// Gaps that are in the catalog, but in no list of an earlier process.
     pub(super) unreported_gaps: Vec<Gap>,
@@ -112,9 +120,10 @@ impl Store {
         for partition in report.partitions.iter().filter(|it| it.complete && it.error.is_none()) {
             self.logs.get_mut(&partition.topic_partition())?.complete_ms = Some(description.time_ms);
         }
-        self.apply_retention(description)?;
+        let may_scan = self.is_scan_due();
+        self.apply_retention(checkpoint, may_scan)?;
         self.logs.sync(self.now_ms)?;
-        self.groups.merge(description);
+        self.groups.merge(&Description { time_ms: self.now_ms, ..description.clone() });
         let mut catalog = self.catalog_with_group_settings(description);
         self.follow_access(&mut catalog, description);
         for name in report.complete_topics() {
@@ -126,6 +135,7 @@ impl Store {
         self.update(catalog)?;
         self.write_groups()?;
         self.write_run(checkpoint)?;
+        self.expire_positions(checkpoint, may_scan)?;
         Ok(self.defects())
     }
 

@@ -139,7 +139,7 @@ impl Slot {
 }
 
 /// Ends at the first error.
-fn batches_before(mut cursor: LogCursor, limit: Offset) -> impl Iterator<Item = Batch> {
+pub(super) fn batches_before(mut cursor: LogCursor, limit: Offset) -> impl Iterator<Item = Batch> {
     let mut bytes = bytes::Bytes::new();
     std::iter::from_fn(move || {
         if bytes.is_empty() {

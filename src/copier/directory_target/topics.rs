@@ -12,13 +12,15 @@ use crate::{CopyError, Description, Notice, PartitionError, SkippedKind, Topic, 
 
 impl Store {
     pub(super) fn prepare(&mut self, description: &Description) -> Result<(), CopyError> {
-        let is_first_round = std::mem::replace(&mut self.now_ms, description.time_ms) == description.time_ms;
+        let is_first_round = self.timing.time_ms == description.time_ms;
+        self.set_time(description.time_ms);
         let epochs = description.topics.iter().flat_map(|topic| &topic.leader_epochs);
         self.reserve(0, epochs.copied().max().unwrap_or(0))?;
         for topic in &description.topics {
             self.make_way_for(topic)?;
         }
         let mut catalog = self.catalog.clone();
+        self.correct_future_times(&mut catalog);
         access::note_loss(&mut catalog, description);
         for topic in &description.topics {
             let copy = catalog.topics.entry(topic.name.to_string()).or_insert_with(|| lists::Topic {

@@ -298,6 +298,7 @@ impl Engine<'_> {
             interrupted,
             records: self.totals.records,
             bytes: self.totals.bytes,
+            expired_records: None,
             elapsed_ms: self.clock.elapsed_ms().unsigned_abs(),
             time_ms: description.time_ms,
             groups: description.groups.iter().filter(|group| !group.offsets.is_empty()).count(),
@@ -310,6 +311,7 @@ impl Engine<'_> {
         self.report_skipped(&skipped);
         let mut report = checkpoint.report;
         report.skipped.extend(skipped);
+        report.expired_records = self.target.expired_records();
         report.elapsed_ms = self.clock.elapsed_ms().unsigned_abs();
         Ok(report)
     }

@@ -4,6 +4,7 @@
 mod reading;
 mod round;
 
+use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use klamm_bucket::{Location, PartitionKey};
 use klamm_copier::backup_source::{LocalBatch, Origin};
 use klamm_copier::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind,
-    Source, Topic, is_repartition_topic,
+    Source, SourceLoss, Topic, is_repartition_topic,
 };
 use klamm_log_reader::backup::Catalog;
 use klamm_storage::checkpoint::SOCKET_FILE;
@@ -211,6 +212,20 @@ impl Origin for FileSource {
                 });
                 topic.partitions = bounds.await.unwrap_or_else(|_| vec![None; topic.partitions.len()]);
             }
+        })
+    }
+
+    fn losses<'a>(&'a self, topics: &'a [Topic]) -> Boxed<'a, BTreeMap<TopicPartition, SourceLoss>> {
+        Box::pin(async move {
+            let owned = topics.to_vec();
+            let losses = self.with_state(move |state| Ok(state.round.losses(&owned))).await;
+            losses.unwrap_or_else(|_| {
+                topics
+                    .iter()
+                    .flat_map(Topic::topic_partitions)
+                    .map(|(it, _)| (it, SourceLoss::Unknown))
+                    .collect()
+            })
         })
     }
 

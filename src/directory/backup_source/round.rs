@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use klamm_copier::directory_source::StoredLog;
 use klamm_copier::{
-    Bounds, Description, GroupOffset, PartitionError, Selection, SkippedItem, SkippedKind, Topic,
+    Bounds, Description, GroupOffset, PartitionError, Selection, SkippedItem, SkippedKind, SourceLoss, Topic,
     absent_topic, positions,
 };
+use klamm_log_reader::LogReader;
 use klamm_log_reader::backup::Catalog;
 use klamm_protocol::mirror::MirrorState;
 use klamm_storage::DamageKind;
@@ -122,22 +123,45 @@ impl Round {
         }
     }
 
+    pub(super) fn losses(&self, topics: &[Topic]) -> BTreeMap<TopicPartition, SourceLoss> {
+        let mut losses = BTreeMap::new();
+        for topic in topics {
+            for (partition, _) in topic.topic_partitions() {
+                let loss = match self.logs.get(&partition) {
+                    Some(Ok(Some(log))) => first_loss(&log.reader, topic.is_compacted()),
+                    Some(Ok(None)) => None,
+                    Some(Err(_)) | None => Some(SourceLoss::Unknown),
+                };
+                losses.extend(loss.map(|loss| (partition, loss)));
+            }
+        }
+        losses
+    }
+
     /// Whether a shipper has positions for a selected topic. The copy of the positions reports any error.
     pub(super) fn is_shipped_to(&self, selection: &Selection) -> bool {
         let directory = &*self.directory;
         let has_positions = || {
             let name = TopicName::new(POSITIONS_TOPIC)?;
-            let Some(reader) = directory.log(&TopicPartition::new(name.clone(), 0))? else {
+            let Some(reader) = directory.log(&TopicPartition::new(name, 0))? else {
                 return Ok(false);
             };
             let offsets = reader.log_start_offset()?..reader.log_end_offset()?;
-            let logs = vec![StoredLog::whole(Uuid::ZERO, reader, offsets)];
-            let history = positions::stored(&description::described(directory, &name, None, logs), None)?;
+            let shipped = positions::shipped_topics(&[StoredLog::whole(Uuid::ZERO, reader, offsets)])?;
             let mut selected = directory.copied_topics()?.into_keys().filter(|it| selection.includes(it));
-            anyhow::Ok(selected.any(|it| history.versions(it.as_str()).next().is_some()))
+            anyhow::Ok(selected.any(|it| shipped.contains(it.as_str())))
         };
         has_positions().unwrap_or(true)
     }
+}
+
+/// Only a compacted log is searched beyond its start. The backup may copy that again, and expire the earlier copy.
+fn first_loss(log: &LogReader, is_compacted: bool) -> Option<SourceLoss> {
+    let found =
+        if is_compacted { log.damage_from(Offset::ZERO) } else { log.damage_at_start().map(Vec::from_iter) };
+    let Ok(found) = found else { return Some(SourceLoss::Unknown) };
+    let lost = found.iter().filter(|it| it.kind == DamageKind::Missing && !it.offsets.is_empty());
+    lost.map(|it| it.offsets.start.0).min().map(SourceLoss::From)
 }
 
 /// Returns an item if a restore is still writing the topic.

@@ -268,6 +268,33 @@ pub struct Run {
     pub selected: Vec<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub excluded: Vec<String>,
+    /// The time since the previous run, without those of a wrong clock that has returned.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub interval_ms: Option<i64>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub clock_jump: Option<ClockJump>,
+}
+
+/// A step between the times of two runs that a wrong clock would explain. The later runs store it until the clock has returned
+/// or is trusted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ClockJump {
+    pub from_ms: i64,
+    pub to_ms: i64,
+    /// That of the run before the step.
+    pub interval_ms: Option<i64>,
+}
+
+impl ClockJump {
+    /// Such a jump suspends `--keep`.
+    pub fn is_forward(&self) -> bool {
+        self.to_ms > self.from_ms
+    }
+
+    /// The later of `time_ms` and what the clock would show without the jump.
+    pub fn latest_ms(&self, time_ms: i64) -> i64 {
+        time_ms.max(self.from_ms.saturating_add(time_ms.saturating_sub(self.to_ms).max(1)))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,8 +15,8 @@ use klamm_storage::disk::read_small;
 use klamm_storage::{Disk, StorageError};
 use klamm_types::Order as _;
 pub use lists::{
-    Acl, Catalog, Cut, Defect, DefectKind, Gap, Group, GroupOffset, Offsets, Omitted, OmittedKind, Quota,
-    Run, StoppedPartition, SupersededLog, Topic,
+    Acl, Catalog, ClockJump, Cut, Defect, DefectKind, Gap, Group, GroupOffset, Offsets, Omitted, OmittedKind,
+    Quota, Run, StoppedPartition, SupersededLog, Topic,
 };
 use serde::de::DeserializeOwned;
 use thiserror::Error;

@@ -3,6 +3,7 @@
 mod backup;
 mod buckets;
 mod going_back;
+mod keep;
 mod mirror;
 mod mirror_topics;
 mod positions;

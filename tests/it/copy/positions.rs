@@ -9,13 +9,13 @@ use crate::support::{CommandOutput, KLAMM, Process, Server, eventually_blocking,
 const SHIP: &str = "klamm produce t --resume app.log";
 
 /// A directory in which shell lines run. `$A` and `$B` are the `-b` flags of its brokers.
-struct Site {
+pub(super) struct Site {
     home: TempDir,
     brokers: Vec<Server>,
 }
 
 impl Site {
-    fn with_brokers(count: usize) -> Self {
+    pub(super) fn with_brokers(count: usize) -> Self {
         let start = |_| Server::start(&["--set", "group.initial.rebalance.delay.ms=0"]);
         Self { home: tempfile::tempdir().unwrap(), brokers: (0..count).map(start).collect() }
     }
@@ -33,12 +33,12 @@ impl Site {
         command
     }
 
-    fn run(&self, script: &str) -> CommandOutput {
+    pub(super) fn run(&self, script: &str) -> CommandOutput {
         run(&mut self.command(script))
     }
 
     #[track_caller]
-    fn must(&self, script: &str) -> String {
+    pub(super) fn must(&self, script: &str) -> String {
         self.run(script).succeeded()
     }
 

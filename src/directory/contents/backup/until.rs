@@ -8,22 +8,16 @@ use klamm_types::Offset;
 use super::name_in;
 use crate::contents::{Contents, GroupChoice};
 
-/// The last kept run that began at or before `until_ms`.
+/// The last kept run that began at or before `until_ms`. A wrong clock leaves the times of runs out of order.
 pub(super) fn run_before(backup: &Backup, until_ms: i64) -> anyhow::Result<Option<Run>> {
-    let numbers = backup.run_numbers()?;
-    let (mut low, mut high) = (0, numbers.len());
-    let mut before = None;
-    while low < high {
-        let middle = low.midpoint(high);
-        match backup.run(numbers[middle])?.filter(|run| run.time_ms <= until_ms) {
-            Some(run) => {
-                before = Some(run);
-                low = middle + 1;
-            }
-            None => high = middle,
+    let is_before =
+        |run: &Run| run.clock_jump.map_or(run.time_ms, |jump| jump.latest_ms(run.time_ms)) <= until_ms;
+    for number in backup.run_numbers()?.into_iter().rev() {
+        if let Some(run) = backup.run(number)?.filter(is_before) {
+            return Ok(Some(run));
         }
     }
-    Ok(before)
+    Ok(None)
 }
 
 /// By partition, the offsets up to which `run` had copied the topic.

@@ -168,6 +168,23 @@ fn a_backup_goes_on_if_the_last_manifest_of_a_killed_one_arrives_while_it_starts
 }
 
 #[test]
+fn keep_removes_the_positions_of_expired_lines() {
+    let scene = Scene::new();
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("app.log");
+    for lines in ["a\n", "a\nb\n", "a\nb\nc\n"] {
+        std::fs::write(&file, lines).unwrap();
+        scene.at_source(&format!("produce app --resume {}", file.display())).succeeded();
+    }
+    scene.back_up().succeeded();
+    scene.at_source("offsets trim app=end --execute").succeeded();
+    scene.at_source("backup s3://b/p --keep 1ms").succeeded();
+    assert_eq!(scene.in_bucket("consume _klamm_positions -e").succeeded().matches("sent_bytes").count(), 1);
+    scene.back_up().succeeded();
+    scene.assert_equals_source();
+}
+
+#[test]
 fn a_gap_is_reported_and_keep_drops_a_topic_that_the_source_has_deleted() {
     let scene = Scene::new();
     scene.produce("gone", 0..1);

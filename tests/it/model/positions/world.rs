@@ -227,7 +227,7 @@ impl World {
         self.shell.must("rm -rf copy")?;
         match copy {
             Copy::Backup { is_named } => {
-                self.klamm(&format!("backup copy {} {LIVE}", topics(is_named)))?;
+                self.klamm(&format!("backup copy {} --keep 1ms {LIVE}", topics(is_named)))?;
                 self.shell.must("copied_ms=$(date +%s%3N)").map(drop)
             }
             Copy::Mirror { is_named } => {

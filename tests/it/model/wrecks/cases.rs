@@ -75,7 +75,24 @@ fn a_backup_records_a_lost_segment_as_a_gap() {
 fn a_backup_keeps_what_its_source_has_lost() {
     let mut user = User::after(&format!("{THREE_SEGMENTS}; klamm backup safe -d d"));
     user.hears("rm d/t-0/*000.log; klamm backup safe --keep 30d -d d", 0, &["offsets 0 to 9 are missing"]);
+    user.serve();
+    user.hears("klamm backup safe --keep 30d $at", 0, &["has lost a segment of t-0", "expired 0 records"]);
     user.sees("klamm count t -d safe", "30");
+    user.run("klamm offsets trim t:0=10 --execute $at", 0);
+    user.hears("klamm backup safe --keep 30d $at", 0, &["expired 10 records"]);
+}
+
+#[test]
+fn a_restore_reports_a_full_disk_and_continues_later() {
+    let Some(shell) = Shell::with_small_disk(&binary()) else { return };
+    let mut user = User(shell);
+    user.run("yes $(printf %01000d 0) | head -n 9000 | klamm produce t -X compression.type=none -d d", 0);
+    user.run("head -c 24M /dev/zero > disk/filler", 0);
+    let said = user.run("klamm restore d -d disk/new --execute", 1).stderr;
+    assert!(said.contains("is full") && !said.contains("gave up"), "{said}");
+    user.hears("klamm restore d t --as u --produce -d disk/new --execute", 1, &["is full"]);
+    user.run("rm disk/filler; klamm restore d -d disk/new --execute", 0);
+    user.sees("klamm count t -d disk/new", "9000");
 }
 
 #[test]

@@ -19,6 +19,7 @@ use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_record::{BatchBuilder, BatchHeader, Compression, ProducerState, batches};
 use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition, Uuid};
 use tokio::runtime::Runtime;
 
@@ -53,7 +54,12 @@ fn batch(offset: i64, epoch: i32, producer: i64, is_transactional: bool) -> Byte
     let state = ProducerState { id, epoch: ProducerEpoch(0), base_sequence, is_transactional };
     let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(epoch)).by(state);
     for number in 0..2 {
-        builder.append(1_000, Some(b"key"), Some(format!("{offset}.{number} {:60}", epoch).as_bytes()), []);
+        builder.append(
+            1_000,
+            Some(br#"{"topic":"x"}"#),
+            Some(format!("{offset}.{number} {:50}", epoch).as_bytes()),
+            [],
+        );
     }
     builder.build().unwrap()
 }
@@ -67,6 +73,7 @@ fn history() -> Vec<Source> {
     let mut first = Source {
         time_ms: 10_000,
         topics: BTreeMap::from([
+            (POSITIONS_TOPIC, given(6, 0, &[0, 2, 4], 2)),
             ("again", given(1, 0, &[0, 2], 0)),
             ("compacted", given(2, 0, &[4, 10, 20], 0)),
             ("cut", given(3, 0, &[0, 2, 4, 6, 8], 0)),
@@ -110,7 +117,10 @@ impl Source {
             replication_factor: 3,
             partitions: vec![Some(Bounds { start: given.start, end: given.end() })],
             leader_epochs: vec![0],
-            settings: Some(BTreeMap::from([("retention.ms".to_owned(), "1".to_owned())])),
+            settings: Some(BTreeMap::from([match *name {
+                POSITIONS_TOPIC => ("cleanup.policy".to_owned(), "compact".to_owned()),
+                _ => ("retention.ms".to_owned(), "1".to_owned()),
+            }])),
             inherited_settings: BTreeMap::new(),
             mirrored_ends: BTreeMap::new(),
         });
@@ -180,8 +190,9 @@ async fn copy(
 ) -> anyhow::Result<Vec<Gap>> {
     let requested = [partition.clone()];
     let mut position = target.positions(&requested).await?.remove(0)?;
-    let is_given =
-        |last: LastBatch| given.batches.iter().any(|batch| LastBatch::from(&header(batch)) == last);
+    let is_given = |last: LastBatch| {
+        given.batches.iter().any(|batch| LastBatch::from(&header(batch)).has_position_of(&last))
+    };
     if position.last.is_some_and(|last| last.next_offset > given.start && !is_given(last)) {
         let offset = header(&given.batches[0]).next_offset().0;
         target
@@ -309,9 +320,30 @@ fn a_backup_can_be_served_and_continued_after_a_power_cut_at_every_call() {
         }
         before = after;
     }
-    assert_eq!(Vec::from_iter(records(&disk).unwrap().into_keys()), ["again", "compacted", "cut", "trimmed"]);
+    assert_eq!(
+        Vec::from_iter(records(&disk).unwrap().into_keys()),
+        [POSITIONS_TOPIC, "again", "compacted", "cut", "trimmed"]
+    );
+    assert_eq!(records(&disk).unwrap()[POSITIONS_TOPIC].len(), 1);
     count.broken.truncate(12);
     count.finish("backups");
+}
+
+#[test]
+fn daily_runs_leave_few_segments_of_group_offsets() {
+    let runtime = Runtime::new().unwrap();
+    let disk = FaultyDisk::new();
+    for day in 1..=6 {
+        let source = Source {
+            time_ms: day * 86_400_000,
+            topics: BTreeMap::from([("t", given(1, 0, &[0, 2, 4], 0))]),
+            committed: vec![("t", day)],
+            keep: Some(Duration::from_secs(86_400)),
+        };
+        runtime.block_on(source.back_up(&disk)).unwrap();
+    }
+    let reader = DirectoryReader::open(disk, Path::new(DIR)).unwrap();
+    assert!(reader.log(&partition("__consumer_offsets")).unwrap().unwrap().segments().unwrap().len() <= 3);
 }
 
 #[test]
