@@ -149,7 +149,7 @@ pub(crate) fn for_each_committed(
 pub fn shipped_topics(logs: &[StoredLog]) -> Result<BTreeSet<String>, ReadError> {
     let mut topics = BTreeSet::new();
     for_each_committed(logs, &mut |record| {
-        topics.extend(record.key.as_deref().and_then(shipping::topic_of))
+        topics.extend(record.key.as_deref().and_then(shipping::topic_of));
     })?;
     Ok(topics)
 }

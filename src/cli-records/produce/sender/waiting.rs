@@ -94,7 +94,7 @@ impl Sender<'_> {
                 self.reporter.report_resumed(after, self.output);
             }
             Event::Notice(ProducerNotice::MaybeDuplicated { tags, broker, age }) => {
-                self.report_duplicate(&tags, broker, age)
+                self.report_duplicate(&tags, broker, age);
             }
             Event::Notice(ProducerNotice::TimestampsRenewed) => {
                 if self.waiting.clock_warnings.admit(message_time()) {
