@@ -307,7 +307,7 @@ impl Writer {
         let (mut producer, mut deliveries) =
             Producer::start(cluster.clone(), ProducerOptions::default()).map_err(failed)?;
         let topic = producer.open_topic(POSITIONS_TOPIC).await?;
-        let timestamp_ms = cluster.clock().now_ms();
+        let timestamp_ms = producer.generate_time();
         for (key, value) in &changes {
             let record =
                 NewRecord { partition: Some(0), timestamp_ms, key: Some(key), value: value.as_deref() };

@@ -160,7 +160,7 @@ impl Log {
             |failure, why: String| RegistryError::Unwritable { topic: self.topic.clone(), failure, why };
         let mut writer = self.writer.lock().await;
         let Writer { producer, deliveries, topic, written } = &mut *writer;
-        let timestamp_ms = self.cluster.clock().now_ms();
+        let timestamp_ms = producer.generate_time();
         let first = *written;
         for record in records {
             let key = record.key.bytes();
