@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use klamm_protocol::Str;
+use tracing::info;
 
 use super::CommittedOffset;
 use crate::group::state::State;
@@ -36,7 +37,11 @@ impl State {
                     && !group.is_subscribed_to(topic)
                     && !self.offsets.is_pending(group_id, topic, partition)
             };
-            for tombstone in self.offsets.tombstones(group_id, is_expired) {
+            let tombstones = self.offsets.tombstones(group_id, is_expired);
+            if !tombstones.is_empty() {
+                info!(group = %group_id, offsets = tombstones.len(), "expired offsets removed (offsets.retention.minutes)");
+            }
+            for tombstone in tombstones {
                 self.write(step, tombstone);
             }
         }
