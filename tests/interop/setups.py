@@ -13,6 +13,7 @@ RETENTION_DAYS = 21
 KEEP_DAYS = 42
 # The lines that each reader or topic has gained.
 Arrivals = dict[str, list[str]]
+GROUP_OF_READER = {"out": "piping", "mailed": "piping", "printed": "printing"}
 
 
 class Setup:

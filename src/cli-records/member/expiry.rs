@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use klamm_cli_base::output::warn_directly;
 use klamm_client::admin::ConfigResource;
-use klamm_client::{Cluster, ClusterMetadata, Committed, CommittedOffsets, Group, IsolationLevel};
+use klamm_client::{Cluster, ClusterMetadata, Committed, Group, IsolationLevel};
 use klamm_types::{TopicPartition, suggest};
 
 const RETENTION: &str = "offsets.retention.minutes";
@@ -55,17 +55,11 @@ pub(crate) async fn recover(
     recovered
 }
 
-/// Warns of those of `missing` whose topic has offsets in `committed`, and whose records are so old that an offset can have
-/// expired.
-pub(crate) async fn warn_of_partial_loss(
-    group: &Group,
-    missing: &[TopicPartition],
-    committed: &CommittedOffsets,
-) {
+/// Warns of those of `missing` whose records are so old that an offset can have expired. A group that has expired cannot be
+/// told from a new one.
+pub(crate) async fn warn_of_possible_expiry(group: &Group, missing: &[TopicPartition]) {
     let mut suspects = missing.to_vec();
-    suspects.retain(|it| {
-        group.last_commit(it).is_none() && committed.keys().any(|other| other.topic == it.topic)
-    });
+    suspects.retain(|partition| group.last_commit(partition).is_none());
     let mut times = first_times(group.cluster(), &suspects).await;
     if times.is_empty() {
         return;
@@ -74,8 +68,8 @@ pub(crate) async fn warn_of_partial_loss(
     times.retain(|_, time_ms| *time_ms <= expired_until_ms);
     if let Some(first) = times.keys().next() {
         warn_directly(format_args!(
-            "group {} has no offsets in {}, but in other partitions; if they have expired ({RETENTION}), records are \
-             read again or skipped. {} says where to continue",
+            "group {} has no offsets in {}; if it is not new there, they have expired ({RETENTION}), and records \
+             are read again or skipped. {} says where to continue",
             group.id(),
             names(times.keys()),
             suggest!("groups reset {} {}:{} --to TIME", group.id(), first.topic, first.partition)

@@ -37,7 +37,7 @@ YEARS: list[tuple[str, type[Setup], bool, str]] = [
     ("a mirror", setups.Mirror, True, "consumer"),
 ]
 # The only accepted reason for a repetition, and only after more than a week without a run.
-EXPIRED_OFFSETS = re.compile(r"warning: .*offsets?.*expired")
+EXPIRED_GROUP = re.compile(r"warning: .*?group (\w+) .*expired")
 ADVICE_TO_TRIM = re.compile(r"'klamm (offsets trim \S+=\d+ --execute)[^']*'")
 
 
@@ -69,8 +69,9 @@ def steps_of(rng: random.Random) -> list[Step]:
 
 
 def check_arrivals(step: Step, arrivals: setups.Arrivals, messages: str) -> None:
-    may_repeat = (step.ends_suspension or step.clock_error > 7) and EXPIRED_OFFSETS.search(messages)
+    expired = EXPIRED_GROUP.findall(messages) if step.ends_suspension or step.clock_error > 7 else []
     for reader, arrived in arrivals.items():
+        may_repeat = setups.GROUP_OF_READER.get(reader) in expired
         counted = [line for line in arrived if line in step.lines] if may_repeat else arrived
         expect(f"the new lines of {reader}", sorted(counted), step.lines)
 

@@ -395,9 +395,9 @@ impl Member<'_> {
         for (partition, last) in &recovered {
             starts.insert(partition.clone(), ((last.offset, last.leader_epoch), None));
         }
-        // In the other modes, a partition that has not been read has no offset either.
-        if self.commit == CommitWhen::After {
-            self.runtime.block_on(expiry::warn_of_partial_loss(&self.group, &fresh, &committed));
+        // With `--commit before`, a partition that has not been read has no offset either.
+        if self.commit == CommitWhen::After || (self.commit == CommitWhen::Before && committed.is_empty()) {
+            self.runtime.block_on(expiry::warn_of_possible_expiry(&self.group, &fresh));
         }
         let ConsumerOptions { offset_reset, isolation, .. } = self.config.consumer;
         let mut firsts =
