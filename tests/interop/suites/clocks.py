@@ -48,11 +48,11 @@ def a_classic_group_that_reads_two_topics_repeats_nothing(host: Host) -> None:
     expect("the records", printed, ["0", "once", "4", "8", "12"])
 
 
-def a_suspended_pipe_repeats_nothing(host: Host) -> None:
+def a_suspended_pipe_repeats_nothing(host: Host, setting: str = f"session.timeout.ms={SESSION_MS}") -> None:
     broker = host.serve("data", "--topic", "out")
     to = f"-b {broker.bootstrap}"
     host.run(f"produce in {to}", LINES)
-    pipe = host.start(f"pipe in out -g g -X session.timeout.ms={SESSION_MS} {to} -- tee -a mailed")
+    pipe = host.start(f"pipe in out -g g -X {setting} {to} -- tee -a mailed")
     wait_until("the first lines", lambda: kcat(broker, "out") == LINES)
     pipe.send_signal(signal.SIGSTOP)
     wait_until("the session expires", lambda: host.group_states(to)["g"] == "Empty")
@@ -62,6 +62,10 @@ def a_suspended_pipe_repeats_nothing(host: Host) -> None:
     wait_until("the last line", lambda: "4" in kcat(broker, "out"), 60)
     expect("the topic", kcat(broker, "out"), [*LINES, "4"])
     expect("the program's input", host.new_lines("mailed"), [*LINES, "4"])
+
+
+def a_suspended_pipe_of_the_consumer_protocol_repeats_nothing(host: Host) -> None:
+    a_suspended_pipe_repeats_nothing(host, "group.protocol=consumer")
 
 
 def a_record_from_the_future_is_named(host: Host) -> None:
@@ -135,9 +139,17 @@ def a_certificate_from_the_future_is_issued_again(host: Host) -> None:
     expect(f"kcat's exit code after {listed.stderr}", listed.returncode, 0)
 
 
-CASES = [a_wrong_clock_empties_no_backup, a_classic_group_that_reads_two_topics_repeats_nothing, a_suspended_pipe_repeats_nothing,
-         a_record_from_the_future_is_named, a_clock_that_is_set_back_costs_no_line, the_panic_of_a_quiet_program_is_recent,
-         a_released_backup_keeps_the_offsets_of_a_quiet_group, a_certificate_from_the_future_is_issued_again]
+CASES: list[Callable[[Host], None]] = [
+    a_wrong_clock_empties_no_backup,
+    a_classic_group_that_reads_two_topics_repeats_nothing,
+    a_suspended_pipe_repeats_nothing,
+    a_suspended_pipe_of_the_consumer_protocol_repeats_nothing,
+    a_record_from_the_future_is_named,
+    a_clock_that_is_set_back_costs_no_line,
+    the_panic_of_a_quiet_program_is_recent,
+    a_released_backup_keeps_the_offsets_of_a_quiet_group,
+    a_certificate_from_the_future_is_issued_again,
+]
 
 
 def cases(world: World, book: Book) -> None:
