@@ -21,6 +21,8 @@ pub enum SyncException {
     EndOfLog,
     /// A log rolls or deletes segments before the flusher has synced the directory entry of its first one.
     FirstSegment,
+    /// A command rolls a log that it has not written yet. A flush would add syncs that the command's end repeats.
+    RollAtStart,
     /// The index of a sealed segment is missing or corrupt, and the reader needs it.
     IndexRebuild,
 }

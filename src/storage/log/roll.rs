@@ -54,8 +54,10 @@ impl Log {
         }
         self.write_time_ranges(true);
         self.segments[slot].seal(&self.location)?;
-        if !self.has_flusher && self.flushed_offset >= self.log_end_offset {
-            // The owner may never flush again.
+        let is_start_of_command = self.location.disk.flushes_early() && !self.is_modified;
+        if (!self.has_flusher || is_start_of_command) && self.flushed_offset >= self.log_end_offset {
+            // The owner may never flush again, or only at its end.
+            let _exception = SyncException::RollAtStart.allow();
             self.segments[slot].sync(&self.location)?;
         } else {
             self.unsynced_indexes.push(self.segments[slot].base);
