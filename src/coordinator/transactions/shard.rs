@@ -111,9 +111,9 @@ impl Shard {
         prepared.filter_map(|id| Some((id.to_string(), self.transaction(id)?.last_update_ms))).collect()
     }
 
-    /// The last change of the transactional id that has been unused for the longest time.
-    pub fn oldest_update_ms(&self) -> Option<i64> {
-        self.state.transactions.values().map(|transaction| transaction.last_update_ms).min()
+    /// The number of transactional ids that have not changed after `time_ms`.
+    pub fn count_unchanged_since(&self, time_ms: i64) -> usize {
+        self.state.transactions.values().filter(|transaction| transaction.last_update_ms <= time_ms).count()
     }
 
     pub fn transaction_count(&self) -> usize {

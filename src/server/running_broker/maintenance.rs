@@ -28,9 +28,9 @@ use crate::transactions::TransactionCoordinator;
 const COMPACTION_TIME: Duration = Duration::from_secs(1);
 /// The most that a command compacts in one log: a segment of the default size, plus as many clean bytes.
 const COMPACTION_BYTES_MAX: u64 = 2 << 30;
-/// A command without transactions leaves expired transactional ids to one with transactions for this long, which spares it the
-/// syncs of another log.
+/// How long, and how many, expired transactional ids are left to a command with transactions.
 const EXPIRY_DELAY_MS: i64 = 86_400_000;
+const EXPIRED_IDS_MAX: usize = 250;
 /// A transaction log mostly has expired ids if it exceeds the first size, plus the second for each remaining id.
 const TRANSACTION_LOG_BYTES: (u64, u64) = (32 << 10, 512);
 /// The timeout and the polling interval for the markers of prepared transactions.
@@ -116,10 +116,7 @@ async fn expire_transactions(transactions: &TransactionCoordinator) {
     let slots = transactions.all();
     slots.iter().for_each(|slot| slot.tick());
     markers_written(transactions).await;
-    let has_appended = slots.iter().any(|slot| core.has_appended_to(&slot.partition));
-    let delay_ms = if has_appended { 0 } else { EXPIRY_DELAY_MS };
-    let due_ms = core.clock.now_ms() - delay_ms - core.config().transactions.id_expiration_ms;
-    if !transactions.look(Shard::oldest_update_ms).into_iter().flatten().any(|ms| ms <= due_ms) {
+    if !is_expiry_due(transactions) {
         return;
     }
     for slot in slots {
@@ -134,6 +131,20 @@ async fn expire_transactions(transactions: &TransactionCoordinator) {
             cleaner::compact_fully(Arc::clone(core), Arc::clone(&slot.partition)).await;
         }
     }
+}
+
+/// The removal costs a command without transactions the syncs of another log. So that one acts only if transactions are no longer
+/// used, or the expired ids slow its start.
+fn is_expiry_due(transactions: &TransactionCoordinator) -> bool {
+    let core = &transactions.core;
+    let expired_ms = core.clock.now_ms() - core.config().transactions.id_expiration_ms;
+    let unchanged_since =
+        |time_ms| transactions.look(|shard| shard.count_unchanged_since(time_ms)).into_iter().sum::<usize>();
+    if transactions.all().iter().any(|slot| core.has_appended_to(&slot.partition)) {
+        return unchanged_since(expired_ms) > 0;
+    }
+    let overdue = unchanged_since(expired_ms - EXPIRY_DELAY_MS);
+    overdue > EXPIRED_IDS_MAX || (overdue > 0 && overdue == unchanged_since(core.clock.now_ms()))
 }
 
 /// Applies an `offsets.retention.minutes` that `serve` has recorded. Without one, even groups without offsets stay.

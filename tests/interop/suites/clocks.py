@@ -68,6 +68,15 @@ def a_suspended_pipe_of_the_consumer_protocol_repeats_nothing(host: Host) -> Non
     a_suspended_pipe_repeats_nothing(host, "group.protocol=consumer")
 
 
+def a_plain_produce_leaves_expired_ids_to_a_pipe_that_still_runs(host: Host) -> None:
+    for day, has_pipe, ids in (0, True, 1), (5, True, 2), (9, False, 2), (10, True, 2), (19, False, 0):
+        host.at(day)
+        host.run("produce in -d data", LINES)
+        if has_pipe:
+            host.run("pipe in out -g g -e -d data -- cat")
+        expect(f"the transactional IDs on day {day}", len(host.objects("transactions list -d data")), ids)
+
+
 def a_record_from_the_future_is_named(host: Host) -> None:
     host.run("topics create t --config retention.ms=7d --config segment.ms=1d -d data")
     host.at(WRONG_DAY)
@@ -144,6 +153,7 @@ CASES: list[Callable[[Host], None]] = [
     a_classic_group_that_reads_two_topics_repeats_nothing,
     a_suspended_pipe_repeats_nothing,
     a_suspended_pipe_of_the_consumer_protocol_repeats_nothing,
+    a_plain_produce_leaves_expired_ids_to_a_pipe_that_still_runs,
     a_record_from_the_future_is_named,
     a_clock_that_is_set_back_costs_no_line,
     the_panic_of_a_quiet_program_is_recent,
