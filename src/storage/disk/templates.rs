@@ -117,7 +117,7 @@ impl<'a> Templates<'a> {
     }
 
     fn for_folder(&self, mode_max: u32) -> Option<Ownership> {
-        let (template, mode) = if let Some((_, partition)) = self.newest_partition() {
+        let (template, mode) = if let Some((_, partition)) = self.partition_like(self.location.path()) {
             (partition, partition.st_mode)
         } else {
             let file = self.identifying_file()?;
@@ -183,7 +183,7 @@ impl<'a> Templates<'a> {
         if folder.as_os_str().is_empty() {
             return None;
         }
-        self.newest_file(&self.newest_partition()?.0, &kind)
+        self.newest_file(&self.partition_like(folder)?.0, &kind)
     }
 
     /// The file with the highest number. A folder is listed again only when that file is gone.
@@ -220,6 +220,19 @@ impl<'a> Templates<'a> {
                 created.clone_into(newest);
             }
         }
+    }
+
+    /// The first partition of the same topic, which may be more private than other topics, or else the newest of any.
+    fn partition_like(&self, folder: &Path) -> Option<(PathBuf, Stat)> {
+        if let Some((topic, number)) = folder.to_str().and_then(|name| name.rsplit_once('-'))
+            && number != "0"
+        {
+            let first = PathBuf::from(format!("{topic}-0"));
+            if let Some(found) = self.candidate(&first).filter(is_directory) {
+                return Some((first, found));
+            }
+        }
+        self.newest_partition()
     }
 
     /// The partition that was created last. The metadata log does not count: it has credentials, and may be more private.

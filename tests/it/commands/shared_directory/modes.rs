@@ -104,6 +104,17 @@ fn root_takes_the_newest_file_of_the_kind_or_else_meta_properties() {
 }
 
 #[test]
+fn a_partition_that_root_adds_is_as_private_as_its_topic() {
+    let Some((dir, _)) = of_service() else { return };
+    for (mask, line) in [("077", "produce secret"), ("022", "produce public")] {
+        run_with_input(&mut of_member(&dir, SERVICE, mask, line), "x\n").succeeded();
+    }
+    dir.output_of("topics alter secret -p 2", "");
+    assert_eq!(access_of(&dir.path.join("secret-1")).2, 0o700);
+    assert_as_by_service(&dir.path.join("secret-1"), 0o077, "topics alter");
+}
+
+#[test]
 fn a_replaced_file_keeps_its_mode_unless_it_is_a_secret() {
     let dir = tempfile::tempdir().unwrap();
     set_mode(dir.path(), 0o755);
