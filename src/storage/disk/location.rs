@@ -19,8 +19,8 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::links::{self, Entry, LastLink, Link, User};
-use super::owner::{NewEntry, Ownership, has_other_writers, is_shared_mode};
-use super::templates::{TemplateNames, Templates, has_extension, identifying_file, is_file};
+use super::owner::{NewEntry, Ownership, copy_acl, has_other_writers, is_shared_mode};
+use super::templates::{DRAFTS, TemplateNames, Templates, has_extension, identifying_file, is_file};
 
 /// The buffer for one read of a directory.
 const LISTING_BYTES: usize = 64 << 10;
@@ -234,6 +234,9 @@ impl<'a> Location<'a> {
                 Ok(created) => {
                     let file = fs::File::from(created);
                     self.inherit(&file, entry, template)?;
+                    if template.is_some() && has_extension(self.path, &DRAFTS) {
+                        self.copy_acl_to_draft(&file);
+                    }
                     Ok(file)
                 }
                 Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(error),
@@ -243,6 +246,14 @@ impl<'a> Location<'a> {
                 Err(_) => Ok(resolved.open(flags | OFlags::CREATE, mode)?.into()),
             }
         })
+    }
+
+    fn copy_acl_to_draft(&self, draft: &fs::File) {
+        let path = self.path.with_extension("");
+        let open = |entry: Entry<'_>| entry.open(OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK, 0);
+        if let Ok(original) = self.with_path(&path).resolve(LastLink::Itself, open) {
+            copy_acl(&original.into(), draft);
+        }
     }
 
     fn inherit(&self, file: &fs::File, entry: NewEntry, template: Option<Ownership>) -> io::Result<()> {

@@ -6,7 +6,7 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 
-use rustix::fs::Stat;
+use rustix::fs::{Stat, XattrFlags, fgetxattr, fsetxattr};
 
 use super::links::is_root;
 
@@ -75,6 +75,15 @@ pub fn copy_permissions(original: &fs::Metadata, file: &fs::File) -> io::Result<
         let _ = fchown(file, Some(original.uid()), None);
     }
     Ok(())
+}
+
+/// Copies a POSIX ACL, if there is one. Without it, the mode would give its mask to the group, and nothing to its named users.
+pub(super) fn copy_acl(original: &fs::File, file: &fs::File) {
+    const NAME: &str = "system.posix_acl_access";
+    let mut acl = [0_u8; 4096];
+    if let Ok(length) = fgetxattr(original, NAME, &mut acl[..]) {
+        let _ = fsetxattr(file, NAME, &acl[..length], XattrFlags::empty());
+    }
 }
 
 /// What a new entry takes from its directory, if it has no [template](super::templates).

@@ -17,7 +17,7 @@ use super::owner::{NewEntry, OTHERS_WRITE, Ownership, has_other_writers, is_shar
 use crate::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE};
 
 /// The extensions of files that are renamed when they are complete.
-const DRAFTS: [&str; 3] = ["tmp", "cleaned", "part"];
+pub(super) const DRAFTS: [&str; 3] = ["tmp", "cleaned", "part"];
 const SEGMENT_KIND: &str = ".log";
 const SET_GROUP_ID: u32 = 0o2000;
 /// Bounds what is remembered of deleted partitions.

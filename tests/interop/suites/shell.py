@@ -8,6 +8,7 @@ import os
 import random
 import re
 import shlex
+import struct
 import subprocess
 from pathlib import Path
 
@@ -140,6 +141,22 @@ def runs_the_examples_of_the_manual(folder: Path) -> None:
     expect("the answers", done.stdout.split(), ["level,ms", "error,900", "info,12", "912", "2"])
 
 
+def a_replaced_checkpoint_keeps_its_acl(folder: Path) -> None:
+    klamm_out("produce", "t", "-d", folder, given="1\n2\n")
+    checkpoint, attribute = folder / "log-start-offset-checkpoint", "system.posix_acl_access"
+    # What `setfacl -m u:1501:r` stores for mode 600: a version, and a tag, permissions and an ID for each entry.
+    entries = [(1, 6, -1), (2, 4, 1501), (4, 0, -1), (16, 4, -1), (32, 0, -1)]
+    acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+    try:
+        os.setxattr(checkpoint, attribute, acl)
+    except OSError as error:
+        print(f"SKIPPED  ACLs of files: {error}", flush=True)
+        return
+    klamm_out("offsets", "trim", "t:0=1", "--execute", "-d", folder)
+    expect("the checkpoint's entry", checkpoint.read_text().splitlines()[-1], "t 0 1")
+    expect("its ACL", os.getxattr(checkpoint, attribute), acl)
+
+
 def cases(world: World, book: Book) -> None:
     directory = world.folder / "shell"
     book.case("--jq prints what jq prints", prints_what_jq_prints, directory)
@@ -160,3 +177,4 @@ def cases(world: World, book: Book) -> None:
     book.case("kafka: a shipper refuses to run without its positions", refuses_without_positions, world.folder / "lost",
               ("-b", kafka.bootstrap))
     kafka.stop()
+    book.case("a replaced checkpoint keeps its ACL", a_replaced_checkpoint_keeps_its_acl, world.folder / "with-acl")
