@@ -21,10 +21,22 @@ int fdatasync(int fd) {
 }
 "#;
 
+/// Prints a line for each sync.
+const PRINTED_SYNC: &str = r#"
+#include <sys/syscall.h>
+#include <unistd.h>
+int fsync(int fd) { return write(1, "sync\n", 5) < 0 ? -1 : syscall(SYS_fsync, fd); }
+int fdatasync(int fd) { return fsync(fd); }
+"#;
+
 fn with_failing_sync(dir: &Dir, line: &str) -> Command {
-    let source = dir.above.path().join("failing.c");
+    with_library(dir, FAILING_SYNC, line)
+}
+
+fn with_library(dir: &Dir, text: &str, line: &str) -> Command {
+    let source = dir.above.path().join("preloaded.c");
     let library = source.with_extension("so");
-    fs::write(&source, FAILING_SYNC).unwrap();
+    fs::write(&source, text).unwrap();
     run(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source])).succeeded();
     let mut command = dir.command(line);
     command.env("LD_PRELOAD", library);
@@ -136,5 +148,15 @@ fn serve_acknowledges_nothing_into_a_removed_or_emptied_segment() {
         dir.run(&line, "second\n").failed(1);
         let message = server.finish().failed(1);
         assert!(message.contains(&format!("{FIRST_SEGMENT}: another program has")), "{message}");
+    }
+}
+
+#[test]
+fn one_line_takes_ten_syncs_and_a_roll_three_more() {
+    let dir = Dir::new();
+    dir.output_of("produce t --timestamp -9d", "old\n");
+    for syncs_max in [13, 10] {
+        let printed = run_with_input(&mut with_library(&dir, PRINTED_SYNC, "produce t"), "new\n").succeeded();
+        assert!((1..=syncs_max).contains(&printed.lines().count()), "{printed}");
     }
 }
