@@ -4,7 +4,9 @@
 //! system's randomness, and only `task.rs` uses the runtime.
 
 #[cfg(not(target_os = "linux"))]
-compile_error!("klamm runs only on Linux. On other systems, use its container image: see docs/servers/containers.md");
+compile_error!(
+    "klamm runs only on Linux. On other systems, use its container image: see docs/servers/containers.md"
+);
 
 mod backoff;
 mod clock;
