@@ -20,6 +20,8 @@ pub(super) struct Slot {
     pub(super) log: Log,
     /// Becomes the log start offset once the records after it are synced.
     pub(super) pending_start: Offset,
+    /// Whether `--keep` has moved the start since the last run's list was written.
+    pub(super) has_unlisted_start: bool,
     pub(super) complete_ms: Option<i64>,
     /// Segments that were closed since the last flush. Flushing opens the files of all of them at once.
     pub(super) unflushed_segments: usize,
@@ -27,11 +29,26 @@ pub(super) struct Slot {
 
 impl Slot {
     fn new(log: Log) -> Self {
-        Self { log, pending_start: Offset::ZERO, complete_ms: None, unflushed_segments: 0 }
+        Self {
+            log,
+            pending_start: Offset::ZERO,
+            has_unlisted_start: false,
+            complete_ms: None,
+            unflushed_segments: 0,
+        }
     }
 
     pub(super) fn start(&self) -> Offset {
         self.log.log_start_offset().max(self.pending_start)
+    }
+
+    /// A restore takes a start that neither the checkpoint nor the last list has for a loss.
+    fn checkpoint(&self) -> LogCheckpoint {
+        let mut point = self.log.checkpoint();
+        if self.has_unlisted_start {
+            point.log_start_offset = Some(self.log.log_start_offset());
+        }
+        point
     }
 
     pub(super) fn is_empty(&self) -> bool {
@@ -103,6 +120,10 @@ impl Logs {
         }
     }
 
+    pub(super) fn note_listed(&mut self) {
+        self.slots.values_mut().for_each(|slot| slot.has_unlisted_start = false);
+    }
+
     pub(super) fn limit_completion(&mut self, latest_ms: i64) {
         self.slots.values_mut().for_each(|slot| slot.complete_ms = slot.complete_ms.min(Some(latest_ms)));
     }
@@ -155,7 +176,7 @@ impl Logs {
     }
 
     fn points(&self) -> Vec<LogCheckpoint> {
-        self.slots.values().map(|slot| slot.log.checkpoint()).collect()
+        self.slots.values().map(Slot::checkpoint).collect()
     }
 
     /// `others` belong to logs that are closed.

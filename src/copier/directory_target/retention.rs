@@ -142,6 +142,7 @@ impl Store {
             {
                 self.expired_records += slot.records_before(start, topic);
                 slot.pending_start = start;
+                slot.has_unlisted_start = true;
             }
         }
         Ok(())

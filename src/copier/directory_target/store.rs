@@ -135,6 +135,7 @@ impl Store {
         self.update(catalog)?;
         self.write_groups()?;
         self.write_run(checkpoint)?;
+        self.logs.note_listed();
         self.expire_positions(checkpoint, may_scan)?;
         Ok(self.defects())
     }

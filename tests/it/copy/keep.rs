@@ -75,3 +75,14 @@ fn positions_expire_with_their_lines_except_the_last_one() {
     site.must(&format!("{} && echo 4 >> gone.log && {}", ship("kept", "new"), ship("gone", "new")));
     assert_eq!(site.must("klamm consume kept -e -d new; klamm consume gone -e -d new"), "1\n2\n4\n");
 }
+
+#[test]
+fn a_run_that_fails_after_expiring_records_leaves_no_damage() {
+    let site = Site::with_brokers(0);
+    site.must("for age in 60 0; do echo $age | klamm produce t --timestamp -${age}d -d d; done");
+    site.must(&format!("{KEEP}; klamm offsets trim t:0=1 --execute -d d"));
+    site.must("mkdir -p safe/backup-run-0000000002.json.tmp/in-the-way");
+    site.run(KEEP).failed(1);
+    site.must("klamm restore safe -d new --execute");
+    assert_eq!(site.must("klamm consume t -e -d new"), "0\n");
+}

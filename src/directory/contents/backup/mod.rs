@@ -102,7 +102,7 @@ pub(super) fn read(directory: &Directory, backup: &Backup, choice: Choice<'_>) -
     Ok(contents)
 }
 
-/// The checkpoint has a new start before the list of its run does, but only until the earlier segments are deleted.
+/// The checkpoint has a new start only until the list of its run is written.
 fn starts_of(
     files: &DirectoryReader,
     catalog: &Catalog,
