@@ -79,7 +79,7 @@ impl Description {
 pub enum SourceLoss {
     /// The first lost offset.
     From(i64),
-    /// The source could tell, but has not.
+    /// The source has not answered, or lacks the files that would tell.
     Unknown,
 }
 

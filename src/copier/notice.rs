@@ -169,6 +169,10 @@ pub enum HeldExpiry {
         partition: TopicPartition,
         offset: i64,
     },
+    DeletionNotProven {
+        partition: TopicPartition,
+        start: i64,
+    },
     PositionsNotRemoved {
         error: String,
     },
@@ -195,6 +199,11 @@ impl fmt::Display for HeldExpiry {
                 f,
                 "the source has lost a segment of {partition} at offset {offset}, so '--keep' expires nothing from there on; \
                  restore the missing records, or accept the loss in the source with 'klamm offsets trim' or 'klamm verify --repair'"
+            ),
+            Self::DeletionNotProven { partition, start } => write!(
+                f,
+                "the source does not show whether it has deleted or lost the records of {partition} before offset {start}, so \
+                 '--keep' does not expire them in this run; if they are lost, restore them now"
             ),
             Self::PositionsNotRemoved { error } => {
                 write!(f, "'--keep' cannot remove the old positions of shippers: {error}")

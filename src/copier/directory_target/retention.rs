@@ -128,7 +128,13 @@ impl Store {
             let Some(bounds) = bounds.filter(|_| continued.contains(&partition)) else { continue };
             let deleted_to = match description.losses.get(&partition).copied() {
                 None => bounds.start,
-                Some(SourceLoss::Unknown) => continue,
+                Some(SourceLoss::Unknown) => {
+                    if self.logs.get(&partition)?.start() < Offset(bounds.start) {
+                        let held = HeldExpiry::DeletionNotProven { partition, start: bounds.start };
+                        self.notify_once(Notice::ExpiryHeld(held));
+                    }
+                    continue;
+                }
                 Some(SourceLoss::From(offset)) => {
                     let held = HeldExpiry::SourceHasLost { partition: partition.clone(), offset };
                     self.notify_once(Notice::ExpiryHeld(held));

@@ -161,7 +161,12 @@ fn first_loss(log: &LogReader, is_compacted: bool) -> Option<SourceLoss> {
         if is_compacted { log.damage_from(Offset::ZERO) } else { log.damage_at_start().map(Vec::from_iter) };
     let Ok(found) = found else { return Some(SourceLoss::Unknown) };
     let lost = found.iter().filter(|it| it.kind == DamageKind::Missing && !it.offsets.is_empty());
-    lost.map(|it| it.offsets.start.0).min().map(SourceLoss::From)
+    if let Some(offset) = lost.map(|it| it.offsets.start.0).min() {
+        return Some(SourceLoss::From(offset));
+    }
+    // The leader epochs show where a deletion has ended. A job that removes old files takes them too.
+    let lacks_epochs = log.leader_epochs().is_ok_and(|epochs| epochs.is_empty());
+    (lacks_epochs && log.log_start_offset().ok() < log.log_end_offset().ok()).then_some(SourceLoss::Unknown)
 }
 
 /// Returns an item if a restore is still writing the topic.

@@ -86,3 +86,12 @@ fn a_run_that_fails_after_expiring_records_leaves_no_damage() {
     site.must("klamm restore safe -d new --execute");
     assert_eq!(site.must("klamm consume t -e -d new"), "0\n");
 }
+
+#[test]
+fn a_segment_that_is_removed_with_the_leader_epochs_does_not_expire() {
+    let site = Site::with_brokers(0);
+    site.must("for age in 60 0; do echo $age | klamm produce t --timestamp -${age}d -d d; done");
+    site.must(&format!("{KEEP}; rm d/t-0/*000.* d/t-0/leader-epoch-checkpoint"));
+    let said = site.run(KEEP).failed(0);
+    assert!(said.contains("deleted or lost") && said.contains("expired 0 records"), "{said}");
+}
