@@ -68,7 +68,12 @@ impl Timing {
         let jump = match self.jump {
             jump if !has_jumped => jump.filter(|jump| now_ms.saturating_sub(jump.to_ms) < keep_ms),
             Some(jump) if jump.is_forward() || !is_late => Some(ClockJump { to_ms: now_ms, ..jump }),
-            _ => Some(ClockJump { from_ms: self.time_ms, to_ms: now_ms, interval_ms: self.interval_ms }),
+            _ => Some(ClockJump {
+                from_ms: self.time_ms,
+                to_ms: now_ms,
+                interval_ms: self.interval_ms,
+                keep_ms,
+            }),
         };
         Self { time_ms: now_ms, interval_ms: Some(now_ms.saturating_sub(self.time_ms)), jump }
     }
@@ -77,7 +82,8 @@ impl Timing {
 impl Store {
     /// Begins a round at the clock's `time_ms`.
     pub(super) fn set_time(&mut self, time_ms: i64) {
-        let keep_ms = self.settings.keep_ms().unwrap_or(LATE_MS_MIN);
+        let stored_ms = self.last_timing.and_then(|last| last.jump).map(|jump| jump.keep_ms);
+        let keep_ms = self.settings.keep_ms().or(stored_ms).unwrap_or(LATE_MS_MIN);
         self.timing = self.last_timing.map_or(Timing::at(time_ms), |last| last.next(time_ms, keep_ms));
         if self.trusts_clock {
             self.timing.jump.take_if(|jump| jump.is_forward());

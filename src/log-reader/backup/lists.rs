@@ -283,6 +283,8 @@ pub struct ClockJump {
     pub to_ms: i64,
     /// That of the run before the step.
     pub interval_ms: Option<i64>,
+    /// The time to keep at the step, for later runs without `--keep`.
+    pub keep_ms: i64,
 }
 
 impl ClockJump {

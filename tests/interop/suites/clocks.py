@@ -22,8 +22,10 @@ def a_wrong_clock_empties_no_backup(host: Host) -> None:
     host.run("produce t -d data", LINES)
     host.run(backup)
     host.run("offsets trim t:0=3 --execute -d data")
-    for day in WRONG_DAY, WRONG_DAY + 1:
+    for day in WRONG_DAY, WRONG_DAY + 30, WRONG_DAY + 50:
         host.at(day)
+        if day > WRONG_DAY:
+            host.run("backup safe -d data")
         host.run(backup)
         expect_in("the warning", "--prune", host.messages())
     host.at(40)
