@@ -251,7 +251,8 @@ async fn back_up(
     }
     print_report(&report, args.copy.json, output)?;
     if args.keep.is_some() {
-        output.info(format_args!("expired {}", plural(report.expired_records.unwrap_or(0), "record")));
+        let records = plural(report.expired_records.unwrap_or(0), "record");
+        output.info(format_args!("expired {records}{}", if args.follow { " in all" } else { "" }));
     }
     if let Some(embedded) = embedded {
         embedded.stop().await?;
