@@ -430,11 +430,16 @@ impl<'a> Feed<'a> {
             self.check_reader(&input.source)?;
             self.sender.note_idle(input.source.is_terminal);
             let idle_in = idle_at.map(|at| at.saturating_sub(clock.elapsed()));
-            let next_timeout =
-                [self.sender.linger_left(), self.sender.due_in(), self.sender.report_in(), idle_in]
-                    .into_iter()
-                    .flatten()
-                    .min();
+            let next_timeout = [
+                self.sender.linger_left(),
+                self.sender.due_in(),
+                self.sender.report_in(),
+                self.sender.renewal_check_in(),
+                idle_in,
+            ]
+            .into_iter()
+            .flatten()
+            .min();
             let began = Moment::now(&**clock);
             let wake = input.source.wait(waker, next_timeout)?;
             waited += Moment::now(&**clock).since(began);
@@ -450,6 +455,7 @@ impl<'a> Feed<'a> {
                     }
                     self.sender.keep_up()?;
                     self.commit_if_due()?;
+                    self.sender.renew_while_idle();
                     self.sender.report_deliveries()?;
                     self.sender.output().flush_all()?;
                 }

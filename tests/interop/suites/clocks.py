@@ -79,6 +79,30 @@ def a_plain_produce_leaves_expired_ids_to_a_pipe_that_still_runs(host: Host) -> 
         expect(f"the transactional IDs on day {day}", len(host.objects("transactions list -d data")), ids)
 
 
+def a_fenced_producer_stays_fenced_through_quiet_weeks(host: Host) -> None:
+    broker = host.serve("data", "--topic", "t")
+    to = f"-b {broker.bootstrap}"
+
+    def started(line: str) -> subprocess.Popen[str]:
+        producer = host.start(f"produce t --transactional-id x --commit-every 1 {to}")
+        feed(producer, [line])
+        wait_until("its first line", lambda: line in kcat(broker, "t"))
+        return producer
+
+    def pass_time(day: int) -> None:
+        before = host.objects(f"transactions describe x {to}")[0]["producer_epoch"]
+        host.at(day)
+        wait_until("a renewal", lambda: host.objects(f"transactions describe x {to}")[0]["producer_epoch"] > before)
+
+    older, newer = started("older"), started("newer")
+    for day in 5, 10:
+        pass_time(day)
+    older.communicate("fenced\n", timeout=60)
+    newer.communicate("last\n", timeout=60)
+    expect("the exit codes", (older.returncode, newer.returncode), (1, 0))
+    expect("the topic", kcat(broker, "t"), ["older", "newer", "last"])
+
+
 def a_record_from_the_future_is_named(host: Host) -> None:
     host.run("topics create t --config retention.ms=7d --config segment.ms=1d -d data")
     host.at(WRONG_DAY)
@@ -156,6 +180,7 @@ CASES: list[Callable[[Host], None]] = [
     a_suspended_pipe_repeats_nothing,
     a_suspended_pipe_of_the_consumer_protocol_repeats_nothing,
     a_plain_produce_leaves_expired_ids_to_a_pipe_that_still_runs,
+    a_fenced_producer_stays_fenced_through_quiet_weeks,
     a_record_from_the_future_is_named,
     a_clock_that_is_set_back_costs_no_line,
     the_panic_of_a_quiet_program_is_recent,

@@ -19,6 +19,8 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 
 const COORDINATOR: &str = "the transaction coordinator";
 
+const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The value of `--commit-every`: `1000` records, or `10s`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::produce) enum CommitInterval {
@@ -286,6 +288,20 @@ impl<'a> Transaction<'a> {
                 SendError::of_request(error, cluster.options(), "write", &resource)
             }
             error => SendError::Transaction(error),
+        }
+    }
+}
+
+impl super::Sender<'_> {
+    /// When to call [`Self::renew_while_idle`], which goes by the wall clock.
+    pub(in crate::produce) fn renewal_check_in(&self) -> Option<Duration> {
+        let is_empty = self.transaction.as_ref().is_some_and(|it| it.is_open && it.since.is_none());
+        is_empty.then_some(RENEWAL_CHECK_INTERVAL)
+    }
+
+    pub(in crate::produce) fn renew_while_idle(&mut self) {
+        if self.renewal_check_in().is_some() {
+            self.session.runtime.block_on(self.producer.renew_while_idle());
         }
     }
 }

@@ -52,6 +52,9 @@ const INIT_KNOWN_FROM: i16 = 3;
 /// After this long without a transaction, the coordinator may have forgotten the transactional id. Clients need not be
 /// authorized to read `transactional.id.expiration.ms`, so this is below any practical value of it.
 const RENEW_AFTER_MS: u64 = 1_000;
+/// How often an idle producer renews its transactional id, and how long that may keep it from its input.
+const IDLE_RENEWAL_INTERVAL_MS: u64 = 3_600_000;
+const IDLE_RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Why a transaction failed.
 #[derive(Debug, Clone, Error)]
@@ -115,6 +118,8 @@ pub(super) struct Transactions {
     offsets: Vec<PendingOffsets>,
     /// When the coordinator last stored the id, by the wall clock, which also runs while the machine is suspended.
     used_ms: i64,
+    /// The last attempt of [`Producer::renew_while_idle`].
+    idle_renewal_ms: i64,
 }
 
 /// Offsets in the current transaction.
@@ -142,6 +147,7 @@ impl Transactions {
             is_stale: false,
             offsets: Vec::new(),
             used_ms: 0,
+            idle_renewal_ms: 0,
         })
     }
 
@@ -493,6 +499,28 @@ impl Producer {
         // missing.
         transactions.is_stale |= !transactions.is_implicit;
         transactions.end(false).await
+    }
+
+    /// Renews the transactional id if that is due. The transaction must be empty. Once an id has expired, a producer that was
+    /// fenced could take it back.
+    pub async fn renew_while_idle(&mut self) {
+        let Some(transactions) = self.transactions.as_mut().filter(|it| it.identity.is_some()) else {
+            return;
+        };
+        let now_ms = transactions.now_ms();
+        if [transactions.used_ms, transactions.idle_renewal_ms]
+            .iter()
+            .any(|ms| now_ms.abs_diff(*ms) < IDLE_RENEWAL_INTERVAL_MS)
+        {
+            return;
+        }
+        transactions.idle_renewal_ms = now_ms;
+        let cluster = self.cluster.clone();
+        // The renewal before the next record reports an error that lasts.
+        tokio::select! {
+        _ = self.begin() => {}
+        () = cluster.clock().wait(IDLE_RENEWAL_TIMEOUT) => {}
+        }
     }
 
     /// Whether [`Producer::begin`] would renew the transactional id. A coordinator forgets an id that is unused for
