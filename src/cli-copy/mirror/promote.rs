@@ -420,7 +420,7 @@ impl<'a> Promotion<'a> {
         Ok(exit)
     }
 
-    /// Gives consumers the whole retention of their offsets to arrive, however long ago the source was lost.
+    /// Gives consumers the whole retention of their offsets to arrive, unless those have expired since the source was lost.
     async fn renew_offsets(&self, output: &mut Output) {
         let Some(mirrors) = mirrors_of(&self.topics) else { return };
         let why = tokio::select! {
