@@ -52,13 +52,14 @@ fn a_shipper_gives_a_line_that_does_not_fit_the_time_of_its_last_run() {
     ];
     std::fs::write(&file, NGINX).unwrap();
     target.run(&ship).succeeded();
-    std::fs::write(&file, format!("{NGINX}one\ntwo\n")).unwrap();
+    // Without a later time, the two lines would get that of the file.
+    std::fs::write(&file, format!("{NGINX}one\ntwo\n{NGINX}")).unwrap();
     let output = target.run(&ship);
     assert!(
         output.code == Some(0) && output.err.contains("access.log:7") && output.err.contains("2 lines"),
         "{output:?}"
     );
-    assert_eq!(target.run(&["consume", "t", "-e", "-f", "%T"]).succeeded(), NGINX_MS.repeat(8));
+    assert_eq!(target.run(&["consume", "t", "-e", "-f", "%T"]).succeeded(), NGINX_MS.repeat(14));
 }
 
 #[test]
