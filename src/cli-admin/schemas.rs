@@ -29,7 +29,9 @@ pub struct Args {
 enum Action {
     List(ListArgs),
     Get(GetArgs),
+    /// Register a schema under a subject, and print its id.
     Register(RegisterArgs),
+    /// Check a schema's compatibility with a subject, without registering it; exit 4 if the check fails.
     Check(RegisterArgs),
     Delete(DeleteArgs),
 }
@@ -86,7 +88,6 @@ struct GetArgs {
     common: RegistryConnection,
 }
 
-/// Register a schema, or check its compatibility; exit 4 if the check fails.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 The schema type is inferred from the file extension: .avsc is Avro, .json is JSON Schema, .proto is Protobuf.

@@ -33,7 +33,8 @@ pub(super) struct Args {
     #[arg(value_name = "FILE|TOPIC[:PARTITIONS][=BROKERS]")]
     sources: Vec<Source>,
 
-    /// Print one JSON object per line: topic, partition, state, replicas, adding, removing, size_bytes, left_bytes, waits_for
+    /// Print one JSON object per line: topic, partition, state, replicas, adding, removing, size_bytes, left_bytes, waits_for,
+    /// needs_help
     #[arg(long)]
     json: bool,
 
