@@ -474,7 +474,8 @@ impl EpochTally {
         self.first_wrong.get_or_insert(wrong);
         self.pending = Some(wrong);
         let is_too_high = due.zip(context.epoch_max).is_some_and(|(due, max)| due <= max && max < found);
-        if is_too_high || (due.is_some() && self.last_right.is_some_and(|right| found < right)) {
+        let is_too_low = due.is_some() && found < self.last_right.unwrap_or(LeaderEpoch::UNKNOWN);
+        if is_too_high || is_too_low {
             self.pending = None;
             self.blamed.push(wrong);
         }

@@ -640,11 +640,13 @@ fn an_epoch_that_the_partition_has_never_had_is_corrected_in_a_last_batch() {
     copy(&testdata("clean"), &root);
     let file = root.join("grouped-0/00000000000000000000.log");
     let intact = fs::read(&file).unwrap();
-    let mut bytes = intact.clone();
-    bytes[13] ^= 8;
-    fs::write(&file, bytes).unwrap();
-    let (_, message) = repair(&root);
-    assert!(fs::read(&file).unwrap() == intact && damage(&check(&root)).is_empty(), "{message}");
+    for (position, bit) in [(13, 8), (12, 128)] {
+        let mut bytes = intact.clone();
+        bytes[position] ^= bit;
+        fs::write(&file, bytes).unwrap();
+        let (_, message) = repair(&root);
+        assert!(fs::read(&file).unwrap() == intact && damage(&check(&root)).is_empty(), "{message}");
+    }
 }
 
 #[test]
