@@ -113,7 +113,7 @@ fn the_hex_view_marks_the_field_with_the_wrong_byte() {
 #[test]
 fn every_json_object_names_a_kind_that_the_manual_lists() {
     let manual =
-        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/shell/inspecting.md")).unwrap();
+        std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/docs/reference/json.md")).unwrap();
     let cwd = WorkingDir::new();
     let mut kinds = std::collections::BTreeSet::new();
     for dir in ["clean", "damaged", "old-magic"] {

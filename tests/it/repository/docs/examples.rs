@@ -31,7 +31,6 @@ macro_rules! pages {
 
 pages! {
     readme: "README.md",
-    avro_and_json_schema: "docs/reference/avro-and-json-schema.md",
     backup: "docs/copies/backup.md",
     broker: "docs/servers/broker.md",
     changing_nodes: "docs/servers/changing-nodes.md",
@@ -55,7 +54,6 @@ pages! {
     program_log: "docs/shell/program-log.md",
     querying: "docs/shell/querying.md",
     queues: "docs/applications/queues.md",
-    reference_kafka: "docs/reference/kafka.md",
     repairing: "docs/copies/repairing.md",
     replacing_secrets: "docs/servers/replacing-secrets.md",
     restore: "docs/copies/restore.md",
