@@ -198,7 +198,8 @@ impl fmt::Display for HeldExpiry {
             Self::SourceHasLost { partition, offset } => write!(
                 f,
                 "the source has lost a segment of {partition} at offset {offset}, so '--keep' expires nothing from there on; \
-                 restore the missing records, or accept the loss in the source with 'klamm offsets trim' or 'klamm verify --repair'"
+                 restore the missing records, or accept the loss in the source with 'klamm offsets trim' or {}",
+                suggest!("verify --repair DIR").without_target()
             ),
             Self::DeletionNotProven { partition, start } => write!(
                 f,
