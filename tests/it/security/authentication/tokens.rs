@@ -95,7 +95,9 @@ async fn whoever_has_a_token_is_its_owner_and_makes_no_other() {
 async fn a_session_ends_with_its_token_and_an_expired_one_is_removed() {
     let times = [
         ("delegation.token.expiry.time.ms", "5400000"),
-        ("delegation.token.expiry.check.interval.ms", "7200000"),
+        ("delegation.token.expiry.check.interval.ms", "86400000"),
+        // The first check comes after this delay, and not only after a whole interval.
+        ("log.initial.task.delay.ms", "7200000"),
         ("connections.max.idle.ms", "-1"),
     ];
     let broker = SaslBroker::with_passwords(&[&times[..], &[KEY, AT_ONCE]].concat()).await;
