@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klamm_cli_base::output::warn_directly;
 use klamm_client::admin::ConfigResource;
 use klamm_client::{Cluster, ClusterMetadata, Committed, Group, IsolationLevel};
-use klamm_types::{TopicPartition, suggest};
+use klamm_types::{TopicPartition, abbreviated_to, suggest};
 
 const RETENTION: &str = "offsets.retention.minutes";
 const DEFAULT_RETENTION_MINUTES: i64 = 7 * 24 * 60;
@@ -100,7 +100,5 @@ async fn expired_until_ms(group: &Group) -> i64 {
 }
 
 pub(crate) fn names<'a>(partitions: impl ExactSizeIterator<Item = &'a TopicPartition>) -> String {
-    let more = partitions.len().saturating_sub(NAMES_MAX);
-    let names = partitions.take(NAMES_MAX).map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    if more == 0 { names } else { format!("{names} and {more} more") }
+    abbreviated_to(NAMES_MAX, partitions)
 }
