@@ -13,7 +13,9 @@ log as it stands in the end. `violations()` says what must not be, a line each, 
     inconsistent-offsets   two readers saw different records at one offset
     nonmonotonic-poll      a reader of its own choice went back, or (`poll-skip`) jumped
     unread-commit          a group committed an offset, and nobody of it had read what is below
-    nonmonotonic-commit    a commit that was acknowledged or seen is gone or smaller at a later look
+    nonmonotonic-commit    a commit that was acknowledged or seen is gone or smaller at a later look. A replaced coordinator
+                           of Apache Kafka answers until it learns that, so with `has_stale_reads`, only the last look must have
+                           all acknowledged commits
     said                   what a client itself says must not happen
 """
 
@@ -33,8 +35,9 @@ def name(record):
 
 
 class History:
-    def __init__(self, strict=()):
+    def __init__(self, strict=(), has_stale_reads: bool = False):
         self.strict = strict
+        self.has_stale_reads = has_stale_reads
         self.sent_again = 0
         self.sent = {}
         self.acknowledged = defaultdict(dict)
@@ -176,10 +179,15 @@ class History:
         """Each look must find at least what was acknowledged, or seen by a look, before it began."""
         events = sorted([(time, 0, partition, offset) for time, partition, offset in self.commits[group]]
                         + [(time, 1, partition, offset) for time, partition, offset in self.looks[group]])
-        known = defaultdict(lambda: -1)
+        known, seen = defaultdict(lambda: -1), defaultdict(lambda: -1)
+        last_looks = {partition: time for time, is_look, partition, _ in events if is_look}
         for time, is_look, partition, offset in events:
-            if is_look and offset < known[partition]:
-                yield f"nonmonotonic-commit: group {group} had {partition}:{known[partition]}, and {offset} was seen at {time:.3f}"
+            if is_look:
+                may_be_stale = self.has_stale_reads and time < last_looks[partition]
+                least = seen[partition] if may_be_stale else known[partition]
+                if offset < least:
+                    yield f"nonmonotonic-commit: group {group} had {partition}:{least}, and {offset} was seen at {time:.3f}"
+                seen[partition] = max(seen[partition], offset)
             known[partition] = max(known[partition], offset)
 
 
@@ -218,9 +226,9 @@ PLANTED = {
 }
 
 
-def planted(log=(), acknowledged=(), reader=None, member=(), watcher=(), strict=()):
+def planted(log=(), acknowledged=(), reader=None, member=(), watcher=(), **options):
     """A sound history of three records of producer 1, and what is planted into it."""
-    history = History(strict)
+    history = History(**options)
     history.producer("producer", ["+ 0 0 1 0\n", "+ 0 1 1 1\n", "+ 0 -1 1 2\n", "= 1 10\n", "+ 0 9"])
     sound = [(0, 0, 0, (7, 0)), (0, 1, 1, (7, 0)), (0, 2, 2, (7, 0))]
     history.whole_log([(partition, offset, (1 << SHIFT) + number, *epoch) for partition, offset, number, *epoch in [*sound, *log]])
@@ -241,6 +249,11 @@ def self_test():
     wrong = [f"in a sound history: {violation}" for violation in [*sound, *planted(log=again, acknowledged=[(1, 0, 3, 2)])]]
     if not planted(log=again, strict={1}):
         wrong.append("a strict producer's duplicate under a new epoch is not found")
+    member = PLANTED["nonmonotonic-commit"]["member"]
+    for offsets, is_stale in (([1, 2], True), ([1, 1], False), ([2, 1, 2], False)):
+        watcher = [f"o {2 + at} 0 {offset}\n" for at, offset in enumerate(offsets)]
+        if bool(planted(member=member, watcher=watcher, has_stale_reads=True)) == is_stale or not planted(member=member, watcher=watcher):
+            wrong.append(f"the looks {offsets} after a commit of 2 are misjudged")
     for rule, plant in PLANTED.items():
         found = {violation.split(":", 1)[0] for violation in planted(**plant)}
         if rule not in found:

@@ -543,7 +543,7 @@ def lag(cluster, group):
 
 
 def judge(cluster, clients):
-    judged = History(strict={KLAMM_PRODUCER})
+    judged = History(strict={KLAMM_PRODUCER}, has_stale_reads=isinstance(cluster, MixedCluster))
     for identity in PYTHON_PRODUCERS:
         judged.producer(f"producer-{identity}", clients.lines(f"producer-{identity}"))
     judged.sent[KLAMM_PRODUCER] = clients.feeder.number
