@@ -17,7 +17,9 @@ use klamm_cli_base::exit::bad_file;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::{Assignment, Fetched, Mark};
-use klamm_storage::disk::{Disk as _, RealDisk, copy_permissions, create_private_file, open_or_create};
+use klamm_storage::disk::{
+    Disk as _, RealDisk, copy_acl, copy_permissions, create_private_file, open_or_create,
+};
 use klamm_types::{TopicPartition, Uuid, plural};
 use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use serde::{Deserialize, Serialize};
@@ -336,6 +338,7 @@ impl CursorFile {
         let mut file = create_private_file(&temporary)?;
         lock(&file)?;
         copy_permissions(&self.file.metadata()?, &file)?;
+        copy_acl(&self.file, &file);
         file.write_all(&text)?;
         file.sync_data()?;
         let renamed = disk.rename(&temporary, &self.path);

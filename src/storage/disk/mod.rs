@@ -56,7 +56,7 @@ pub use open_files::{
     concurrent_syncs_max, descriptor_budget, raise_open_files_limit, restore_open_files_limit,
 };
 use owner::NewEntry;
-pub use owner::{copy_permissions, is_shared_mode};
+pub use owner::{copy_acl, copy_permissions, is_shared_mode};
 pub use region::Region;
 use rustix::fs::{AtFlags, FileType, OFlags, StatxFlags, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};

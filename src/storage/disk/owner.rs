@@ -60,25 +60,17 @@ impl Ownership {
 /// Gives a new file the owner, group and mode of the one that it replaces, as far as the system permits. Fails if more users could
 /// read it.
 pub fn copy_permissions(original: &fs::Metadata, file: &fs::File) -> io::Result<()> {
-    let created = file.metadata()?;
-    if created.gid() != original.gid() {
-        let _ = fchown(file, None, Some(original.gid()));
-    }
-    let [wanted, given] = [original, &created].map(|it| it.mode() & 0o777);
-    if wanted != given
-        && let Err(error) = file.set_permissions(fs::Permissions::from_mode(wanted))
-        && given & !wanted != 0
-    {
-        return Err(error);
-    }
-    if created.uid() != original.uid() {
-        let _ = fchown(file, Some(original.uid()), None);
+    let mode = original.mode() & 0o777;
+    Ownership { uid: original.uid(), gid: original.gid(), mode }.give_to(file);
+    if file.metadata()?.mode() & 0o777 & !mode != 0 {
+        // This repeats the failed call for its error.
+        file.set_permissions(fs::Permissions::from_mode(mode))?;
     }
     Ok(())
 }
 
 /// Copies a POSIX ACL, if there is one. Without it, the mode would give its mask to the group, and nothing to its named users.
-pub(super) fn copy_acl(original: &fs::File, file: &fs::File) {
+pub fn copy_acl(original: &fs::File, file: &fs::File) {
     const NAME: &str = "system.posix_acl_access";
     let mut acl = [0_u8; 4096];
     if let Ok(length) = fgetxattr(original, NAME, &mut acl[..]) {

@@ -141,20 +141,27 @@ def runs_the_examples_of_the_manual(folder: Path) -> None:
     expect("the answers", done.stdout.split(), ["level,ms", "error,900", "info,12", "912", "2"])
 
 
-def a_replaced_checkpoint_keeps_its_acl(folder: Path) -> None:
+def replaced_files_keep_their_acls(folder: Path) -> None:
     klamm_out("produce", "t", "-d", folder, given="1\n2\n")
     checkpoint, attribute = folder / "log-start-offset-checkpoint", "system.posix_acl_access"
+    cursor = folder.with_suffix(".cursor")
+    klamm_out("consume", "t", "-c", "1", "--cursor", cursor, "-d", folder)
     # What `setfacl -m u:1501:r` stores for mode 600: a version, and a tag, permissions and an ID for each entry.
     entries = [(1, 6, -1), (2, 4, 1501), (4, 0, -1), (16, 4, -1), (32, 0, -1)]
     acl = struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
     try:
         os.setxattr(checkpoint, attribute, acl)
+        os.setxattr(cursor, attribute, acl)
     except OSError as error:
         print(f"SKIPPED  ACLs of files: {error}", flush=True)
         return
     klamm_out("offsets", "trim", "t:0=1", "--execute", "-d", folder)
     expect("the checkpoint's entry", checkpoint.read_text().splitlines()[-1], "t 0 1")
     expect("its ACL", os.getxattr(checkpoint, attribute), acl)
+    before = cursor.read_text()
+    klamm_out("consume", "t", "-e", "--cursor", cursor, "-d", folder)
+    expect("the cursor has moved", cursor.read_text() != before, True)
+    expect("its ACL", os.getxattr(cursor, attribute), acl)
 
 
 def cases(world: World, book: Book) -> None:
@@ -177,4 +184,4 @@ def cases(world: World, book: Book) -> None:
     book.case("kafka: a shipper refuses to run without its positions", refuses_without_positions, world.folder / "lost",
               ("-b", kafka.bootstrap))
     kafka.stop()
-    book.case("a replaced checkpoint keeps its ACL", a_replaced_checkpoint_keeps_its_acl, world.folder / "with-acl")
+    book.case("a replaced checkpoint or cursor keeps its ACL", replaced_files_keep_their_acls, world.folder / "with-acl")
