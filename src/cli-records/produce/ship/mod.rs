@@ -38,7 +38,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::shipping::History;
 use klamm_types::shipping::{POSITIONS_TOPIC, TRANSACTIONAL_ID_PREFIX};
 use listing::{Listing, Pattern};
-use look::FamilyLook;
+use position::Family;
 pub(super) use preview::is_needless;
 pub(super) use shipper::run;
 use store::Stored;
@@ -119,8 +119,8 @@ impl Shipping {
 
     /// The name of a log for `--file-header`, also in its rotated files. It is the link that an argument names, if there is one, and
     /// it is relative if that argument is.
-    fn log_name(&self, FamilyLook { root, family, .. }: &FamilyLook) -> String {
-        let path = family.links.first().unwrap_or(root);
+    fn log_name(&self, root: &Path, family: &Family) -> String {
+        let path = family.links.first().map_or(root, |link| link);
         let pattern = self.patterns.iter().find(|pattern| family.patterns.contains(&pattern.absolute));
         if pattern.is_some_and(|pattern| pattern.text.starts_with('/')) {
             path.display().to_string()

@@ -497,7 +497,7 @@ impl<'a> Shipper<'a> {
         let Some(position) = positions.stored.position(root, entry.id) else { return Ok(()) };
         let mut reading = Reading::open(&entry.file, position, ending, self.format)?;
         self.sender.begin_input(&entry.file.path.display().to_string(), position.sent_lines, false);
-        self.sender.set_file_name(&self.shipping.log_name(family));
+        self.sender.set_file_name(&self.shipping.log_name(root, &positions.stored.families[root]));
         if position.sent_bytes == 0 {
             self.sender.separate_file(entry.file.stamp.size);
         }

@@ -165,6 +165,16 @@ fn a_header_names_the_log_of_each_line_also_after_a_rotation() {
 }
 
 #[test]
+fn a_header_names_a_log_as_its_argument_does() {
+    let site = Site::with("one\n");
+    site.write("b.log", "other\n");
+    std::os::unix::fs::symlink("a.log", site.0.path().join("link.log")).unwrap();
+    let absolute = site.0.path().join("b.log").display().to_string();
+    site.run(&format!("produce t --resume link.log {absolute} --file-header file")).succeeded();
+    assert_eq!(site.run("count t --by $headers.file").succeeded(), format!("{absolute}\t1\nlink.log\t1\n"));
+}
+
+#[test]
 fn a_search_that_misses_a_line_inside_a_record_names_the_pattern_that_finds_it() {
     let site = Site::with("ERROR failed\nCaused by: x\n");
     site.run("produce t a.log --record-start ^ERROR").succeeded();
