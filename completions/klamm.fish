@@ -358,7 +358,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand work" -s j -l jobs -d 'Run u
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l batch -d 'The maximum number of records for one run of the command; its exit code applies to all of them. A record on its last delivery is always run alone' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l job-timeout -d 'Terminate a run of the command that takes longer than this, and release its records as for any failure. Its process group gets SIGTERM, and SIGKILL 2 seconds later [default: no limit]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l retry-after -d 'How long to hold a failed record before releasing it; other records are processed in the meantime' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -l dead-letters -d 'Configure the group to copy rejected and archived records to this dead-letter topic, creating it if necessary. The setting persists. By default, brokers require the name to begin with dlq' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l dead-letters -d 'Configure the group to copy rejected and archived records to this dead-letter topic, creating it if necessary. The setting persists. By default, brokers require the name to begin with "dlq."' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s D -l delimiter -d 'The delimiter after each record; may be empty' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s K -l key-delimiter -d 'Pass the key too, with this delimiter between key and value' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s f -l format -d 'Pass records using a format string, as for \'klamm consume -f\'' -r

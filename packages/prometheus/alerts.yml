@@ -39,7 +39,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "The quorum has no leader. Failed brokers are not replaced, and metadata cannot change."
+          summary: "The quorum has no leader. Partitions get no new leaders, and metadata cannot change."
           description: "Bring back a majority of the voters. The nodes log which controllers are unreachable."
       - alert: KlammOfflinePartitions
         expr: kafka_controller_kafkacontroller_offlinepartitionscount > 0 and on (job, namespace, instance) klamm_build_info
@@ -193,7 +193,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "A partition uploads nothing, and its disks grow."
+          summary: "A partition uploads nothing, so its local log grows."
           description: "Read the cause in `klamm topics describe`. Check the store and the credentials."
       - alert: KlammTierHasUnknownFolders
         # A broker reports 0 after its start, until it has listed the tier.

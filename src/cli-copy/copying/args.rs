@@ -8,7 +8,7 @@ use klamm_types::ByteSize;
 /// Declare it after other positional arguments.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct SelectionArgs {
-    /// Topics to copy, in which * matches any text; _schemas is always added [default: all that do not begin with __]
+    /// Topics to copy, in which * matches any text; _schemas is added unless excluded [default: all that do not begin with __]
     #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
     pub topics: Vec<String>,
 

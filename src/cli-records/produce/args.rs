@@ -39,7 +39,7 @@ const LINE_FORMATS: [&str; 4] = ["delimiter", "key_delimiter", "format", "record
 By default each line, even an empty one, is the value of one record.
 Format strings (-f) are the same as for 'klamm consume -f', so the output of one is valid input for the other.
 Timestamps in the input (--json, %T) are milliseconds and are sent unchanged. The record size limit is 1MiB \
-(-X max.request.size); with --json or -f it is the topic's max.message.bytes. Lines wait up to two minutes for a broker \
+(-X max.request.size); --json or -f raises it to the topic's max.message.bytes. Lines wait up to two minutes for a broker \
 (-X delivery.timeout.ms), and those of an open pipe also for disk space. Then they are reported as not sent.
 
 Exit codes: 0 success, 1 failure or a record was not sent, 3 shipped lines were lost, 130 interrupted.

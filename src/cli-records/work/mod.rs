@@ -109,7 +109,7 @@ pub struct Args {
     retry_after: Duration,
 
     /// Configure the group to copy rejected and archived records to this dead-letter topic, creating it if necessary.
-    /// The setting persists. By default, brokers require the name to begin with dlq.
+    /// The setting persists. By default, brokers require the name to begin with "dlq."
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
 
