@@ -42,7 +42,8 @@ impl Slot {
         self.log.log_start_offset().max(self.pending_start)
     }
 
-    /// A restore takes a start that neither the checkpoint nor the last list has for a loss.
+    /// Includes a log start offset that `--keep` has moved and the last run's list lacks. Otherwise, a restore would report the
+    /// expired records as lost.
     fn checkpoint(&self) -> LogCheckpoint {
         let mut point = self.log.checkpoint();
         if self.has_unlisted_start {
