@@ -442,6 +442,7 @@ impl Producer {
             sequence: None,
             attempts: 0,
             maybe_written: false,
+            is_only_redirected: false,
             is_split_from_uncertain: false,
             disconnects: 0,
             last_failure: None,

@@ -12,8 +12,9 @@
 //!   an unknown producer, so a second batch could overtake the first.
 //! - A retried batch is the only one in flight. It may already be in the log, and a broker remembers only a producer's
 //!   last five batches, so newer ones could evict it from duplicate detection.
-//! - A batch gets a new producer id only if it is certain that no attempt was appended: the broker reported the
-//!   sequence of the first batch as out of order.
+//! - A batch gets a new producer id only if it is certain that no attempt was appended. An out-of-order error alone does
+//!   not prove that: a broker that has loaded a producer snapshot recognizes only the last batch. So the later batches that
+//!   may be in the log are retried first. If the broker accepts one, it also has those before it.
 //! - With retries but without idempotence, only one batch is in flight.
 //! - When a batch loses invalid records, the batches after it are renumbered, but only if none of them may be in the log.
 
@@ -62,6 +63,8 @@ pub(super) struct Batch {
     pub(super) attempts: u32,
     /// Whether an attempt may have been appended.
     pub(super) maybe_written: bool,
+    /// Whether NOT_LEADER_OR_FOLLOWER is the only reason for `maybe_written`.
+    pub(super) is_only_redirected: bool,
     /// A part of a batch that may have been appended. The broker would not recognize it as a duplicate.
     pub(super) is_split_from_uncertain: bool,
     /// How many attempts ended with a closed connection.
@@ -84,6 +87,12 @@ pub(super) enum Content {
 }
 
 impl Batch {
+    /// A leader that is replaced while it waits for its followers answers NOT_LEADER_OR_FOLLOWER, but has appended the batch.
+    pub(super) fn note_redirect(&mut self) {
+        self.is_only_redirected |= !self.maybe_written;
+        self.maybe_written = true;
+    }
+
     /// The bytes as last sent; empty if the batch was never built.
     pub(super) fn bytes(&self) -> Bytes {
         match &self.content {
@@ -139,6 +148,11 @@ enum State {
 pub(super) struct Queue {
     waiting: VecDeque<Batch>,
     in_flight: VecDeque<InFlightBatch>,
+    /// Batches that the broker has called out of order, but that may be in the log. They precede all others, and wait for the
+    /// response to the next one.
+    unconfirmed: Vec<Batch>,
+    /// The highest id of a batch that is or may be in the log, and that cannot be retried as it was sent.
+    written_id_max: u64,
     identity: Option<ProducerIdAndEpoch>,
     /// The queue has no valid producer id.
     needs_producer_id: bool,
@@ -157,6 +171,8 @@ impl Queue {
         Self {
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
+            unconfirmed: Vec::new(),
+            written_id_max: 0,
             identity: None,
             needs_producer_id: true,
             next_sequence: 0,
@@ -287,9 +303,11 @@ impl Queue {
         else {
             unreachable!("each attempt completes once");
         };
+        self.note_unwritten(index, &outcome);
         let verdict = match outcome {
             Outcome::Written => {
                 self.is_established = true;
+                self.written_id_max = self.written_id_max.max(id);
                 self.failures = 0;
                 self.complete(index)
             }
@@ -300,11 +318,15 @@ impl Queue {
                 let batch = &mut self.in_flight[index].batch;
                 batch.attempts -= 1;
                 batch.is_split_from_uncertain |= is_shorter && batch.maybe_written;
+                if batch.is_split_from_uncertain {
+                    self.written_id_max = self.written_id_max.max(id);
+                }
                 self.fail(index, if is_shorter { State::Shortened } else { State::Failed })
             }
             Outcome::Retry { maybe_written, why } => {
                 let batch = &mut self.in_flight[index].batch;
                 batch.maybe_written |= maybe_written;
+                batch.is_only_redirected &= !maybe_written;
                 batch.last_failure = Some(why);
                 if batch.attempts > rules.retries {
                     self.complete(index)
@@ -313,33 +335,86 @@ impl Queue {
                     self.fail(index, State::Failed)
                 }
             }
-            // The original batch may be in the log, so a new producer id could duplicate its records.
-            Outcome::WrongSequence { why }
-                if index == 0 && self.in_flight[0].batch.is_split_from_uncertain =>
-            {
-                self.in_flight[0].batch.last_failure = Some(why);
-                self.complete(index)
-            }
             Outcome::WrongSequence { why } => {
-                // This is expected after a failed batch. For the first batch it means that the sequence numbers are
-                // wrong, and confirms that the batch is not in the log.
-                let batch = &mut self.in_flight[index].batch;
-                batch.attempts -= u32::from(index > 0);
-                batch.last_failure = Some(why);
-                if index == 0 {
-                    batch.maybe_written = false;
-                    self.needs_producer_id = true;
-                    self.failures += 1;
+                self.in_flight[index].batch.last_failure = Some(why);
+                if self.can_next_batch_confirm() {
+                    self.unconfirmed.extend(self.in_flight.pop_front().map(|it| it.batch));
+                    return Verdict::Kept;
                 }
-                if batch.attempts > rules.retries {
-                    self.complete(index)
-                } else {
-                    self.fail(index, State::Failed)
-                }
+                self.on_wrong_sequence(index, rules)
             }
         };
         self.requeue_failed(rules, now);
+        self.requeue_unconfirmed();
         verdict
+    }
+
+    /// Clears `maybe_written` where `outcome` shows that no earlier attempt of this batch, and so of no later one, was appended.
+    fn note_unwritten(&mut self, index: usize, outcome: &Outcome) {
+        let batch = &mut self.in_flight[index].batch;
+        let is_unwritten = match outcome {
+            // After the original batch, this part would have been out of order.
+            Outcome::Written => batch.is_split_from_uncertain,
+            // The former leader would have rejected it too, and has answered otherwise.
+            Outcome::TooLarge | Outcome::Revised { is_shorter: true } => batch.is_only_redirected,
+            _ => false,
+        };
+        if is_unwritten && batch.sequence.is_some() {
+            for batch in std::iter::once(batch).chain(&mut self.waiting) {
+                batch.maybe_written = false;
+                batch.is_split_from_uncertain = false;
+            }
+        }
+    }
+
+    fn on_wrong_sequence(&mut self, index: usize, rules: &Rules) -> Verdict {
+        // A new producer id could duplicate its records.
+        if index == 0 && self.stays_uncertain(&self.in_flight[0].batch) {
+            return self.complete(index);
+        }
+        let batch = &mut self.in_flight[index].batch;
+        if index == 0 {
+            // The broker's last batch is none of those that were retried, so the log has none of them.
+            batch.maybe_written = false;
+            self.unconfirmed.iter_mut().for_each(|earlier| earlier.maybe_written = false);
+            self.needs_producer_id = true;
+            self.failures += 1;
+        } else {
+            // This is expected after a failed batch.
+            batch.attempts -= 1;
+        }
+        if batch.attempts > rules.retries { self.complete(index) } else { self.fail(index, State::Failed) }
+    }
+
+    /// Whether the broker's last batch may be one that cannot be retried: the original of `batch`, or a later one.
+    fn stays_uncertain(&self, batch: &Batch) -> bool {
+        batch.is_split_from_uncertain || (batch.maybe_written && batch.id < self.written_id_max)
+    }
+
+    /// Whether the response to the next batch will tell if the one in flight is in the log.
+    fn can_next_batch_confirm(&self) -> bool {
+        let batch = &self.in_flight[0].batch;
+        let follows = batch.sequence.map(|sequence| advance_sequence(sequence, batch.records));
+        self.in_flight.len() == 1
+            && batch.maybe_written
+            && !self.stays_uncertain(batch)
+            && follows.is_some()
+            && self.waiting.front().is_some_and(|next| next.maybe_written && next.sequence == follows)
+    }
+
+    pub(super) fn unconfirmed_records(&self) -> i64 {
+        self.unconfirmed.iter().map(|batch| i64::from(batch.records)).sum()
+    }
+
+    /// Removes the batches that an acknowledgement of the one in flight confirms. Call it before [`Self::on_response`].
+    pub(super) fn take_unconfirmed(&mut self) -> Vec<Batch> {
+        std::mem::take(&mut self.unconfirmed)
+    }
+
+    fn requeue_unconfirmed(&mut self) {
+        while let Some(batch) = self.unconfirmed.pop() {
+            self.waiting.push_front(batch);
+        }
     }
 
     /// Removes the first batch if it has timed out. Only the first can expire, which preserves order.
@@ -347,6 +422,7 @@ impl Queue {
         if self.expires_at(timeout)? > now {
             return None;
         }
+        self.requeue_unconfirmed();
         let batch = self.waiting.pop_front()?;
         if !batch.maybe_written {
             self.reclaim_sequence(&batch);
@@ -373,14 +449,18 @@ impl Queue {
 
     /// Removes all waiting batches, so that they can be failed.
     pub(super) fn take_all_waiting(&mut self) -> impl Iterator<Item = Batch> + '_ {
+        self.requeue_unconfirmed();
+        let uncertain = self.waiting.iter().filter(|batch| batch.maybe_written);
+        self.written_id_max = uncertain.map(|batch| batch.id).fold(self.written_id_max, u64::max);
         self.waiting.drain(..)
     }
 
     fn complete(&mut self, index: usize) -> Verdict {
-        match self.in_flight.remove(index) {
-            Some(in_flight_batch) => Verdict::Completed(in_flight_batch.batch),
-            None => Verdict::Kept,
+        let Some(InFlightBatch { batch, .. }) = self.in_flight.remove(index) else { return Verdict::Kept };
+        if batch.maybe_written {
+            self.written_id_max = self.written_id_max.max(batch.id);
         }
+        Verdict::Completed(batch)
     }
 
     fn complete_unwritten(&mut self, index: usize) -> Verdict {
@@ -492,6 +572,7 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
         sequence,
         attempts: 0,
         maybe_written: batch.maybe_written,
+        is_only_redirected: batch.is_only_redirected,
         is_split_from_uncertain: batch.maybe_written,
         disconnects: batch.disconnects,
         last_failure: None,

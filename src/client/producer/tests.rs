@@ -37,6 +37,13 @@ struct Log {
 }
 
 impl Log {
+    /// A producer snapshot has only the last batch of each producer.
+    fn load_snapshot(&mut self) {
+        for known in self.producers.values_mut() {
+            known.drain(..known.len().saturating_sub(1));
+        }
+    }
+
     /// Kafka's sequence check, then the append.
     fn append(&mut self, bytes: &[u8]) -> (ErrorCode, i64) {
         let batch = BatchRef::first(bytes).unwrap();
@@ -94,6 +101,10 @@ struct Model {
     acks: Vec<i16>,
     /// Loses the next response, and if it is true, also the state of the producers.
     outage: Option<bool>,
+    /// Loses its leadership after appending, and restarts from producer snapshots.
+    restarts: bool,
+    /// The numbers of the Produce requests that get NOT_LEADER_OR_FOLLOWER.
+    redirected: std::ops::Range<usize>,
 }
 
 impl Model {
@@ -110,6 +121,8 @@ impl Model {
             throttle_time_ms: 0,
             acks: Vec::new(),
             outage: None,
+            restarts: false,
+            redirected: 0..0,
         }))
     }
 
@@ -171,6 +184,7 @@ impl Model {
             for partition in &topic.partition_data {
                 let Some(Records::Inline(bytes)) = &partition.records else { panic!("no records") };
                 let code = match fault {
+                    _ if self.redirected.contains(&self.acks.len()) => Some(ErrorCode::NotLeaderOrFollower),
                     1 => Some(ErrorCode::NotLeaderOrFollower),
                     2 => Some(ErrorCode::NotEnoughReplicas),
                     3 => Some(ErrorCode::InvalidRecord),
@@ -179,9 +193,13 @@ impl Model {
                 };
                 let log = self.logs.get_mut(&partition.index).unwrap();
                 let (code, base_offset) = code.map_or_else(|| log.append(bytes), |code| (code, -1));
-                // The batch is appended, but the response is a timeout.
-                let code =
-                    if fault == 4 && code == ErrorCode::None { ErrorCode::RequestTimedOut } else { code };
+                // The batch is appended, but the response is an error.
+                let late_error =
+                    if self.restarts { ErrorCode::NotLeaderOrFollower } else { ErrorCode::RequestTimedOut };
+                let code = if fault == 4 && code == ErrorCode::None { late_error } else { code };
+                if self.restarts {
+                    log.load_snapshot();
+                }
                 outcomes.push(PartitionProduceResponse {
                     index: partition.index,
                     error_code: code.code(),
@@ -301,6 +319,7 @@ fn check(
     for (tag, (partition, end)) in reported {
         let log = &model.logs[partition].tags;
         match end {
+            Ok(None) if model.restarts => assert!(log.contains(tag), "seed {seed}: lost-write"),
             Ok(offset) => {
                 let offset = usize::try_from(offset.unwrap()).unwrap();
                 assert_eq!(log.get(offset), Some(tag), "seed {seed}: lost-write or inconsistent-offsets");
@@ -319,6 +338,72 @@ async fn jepsen_an_idempotent_producer_loses_doubles_and_reorders_nothing_whatev
         let model = Model::new(seed, 10 * (seed % 20), 3);
         let reported = produce(&model, options(), 2_000).await;
         check(seed, &model.lock(), &reported, 2_000);
+    }
+}
+
+#[tokio::test]
+async fn nothing_is_doubled_if_the_broker_remembers_only_the_last_batch() {
+    for seed in 1..=40 {
+        let model = Model::new(seed, 20 * seed.min(30), 1);
+        model.lock().restarts = true;
+        let reported = produce(&model, options(), 1_000).await;
+        check(seed, &model.lock(), &reported, 1_000);
+    }
+}
+
+#[tokio::test]
+async fn skipped_records_leave_no_gap_in_the_sequence_after_a_change_of_leader() {
+    let model = Model::new(1, 0, 1);
+    model.lock().redirected = 2..7;
+    let options = ProducerOptions { batch_bytes: Some(1), ..options() };
+    let (mut producer, _deliveries) = Producer::start(connect(&model).await, options).unwrap();
+    producer.handle_invalid_records(InvalidRecords { skips_too_large: true, ..Default::default() });
+    let topic = producer.open_topic("t").await.unwrap();
+    for tag in 0..7_u64 {
+        let value = tag.to_le_bytes().repeat(if tag % 2 == 1 { 2_000 } else { 1 });
+        let record = NewRecord { partition: Some(0), timestamp_ms: 1_000, key: None, value: Some(&value) };
+        producer.append(topic, record, &[], tag).unwrap();
+    }
+    producer.flush().await;
+    let model = model.lock();
+    assert_eq!(model.logs[&0].tags, [0, 2, 4, 6]);
+    assert_eq!(model.logs[&0].producers.len(), 1);
+}
+
+#[tokio::test]
+async fn batches_whose_responses_a_restart_has_lost_are_acknowledged_once() {
+    for keeps_them in [true, false] {
+        let model = Model::new(1, 0, 1);
+        let broker = Arc::clone(&model);
+        let bootstrap = Fake::bootstrap(move |request| {
+            let mut model = broker.lock();
+            let is_produce = request.key() == ApiKey::Produce;
+            let response = model.respond(request);
+            match model.acks.len() {
+                3 | 4 if is_produce => MockResponse::Nothing,
+                5 if is_produce => {
+                    let log = model.logs.get_mut(&0).unwrap();
+                    if !keeps_them {
+                        // A power failure also takes the second batch, which was acknowledged.
+                        let known = log.producers.values_mut().next().unwrap();
+                        log.tags.truncate(known[1].2 as usize);
+                        known.truncate(1);
+                    }
+                    log.load_snapshot();
+                    MockResponse::Close
+                }
+                _ => response,
+            }
+        });
+        let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
+        let reported = produce_to(cluster, ProducerOptions { batch_bytes: Some(1), ..options() }, 10).await;
+        let model = model.lock();
+        assert!(reported.values().all(|(_, end)| end.is_ok()), "{reported:?}");
+        if keeps_them {
+            check(1, &model, &reported, 10);
+        } else {
+            assert_eq!(model.logs[&0].tags, [0, 2, 3, 4, 5, 6, 7, 8, 9]);
+        }
     }
 }
 

@@ -548,8 +548,10 @@ def judge(cluster, clients):
         judged.producer(f"producer-{identity}", clients.lines(f"producer-{identity}"))
     judged.sent[KLAMM_PRODUCER] = clients.feeder.number
     # Its reports do not name the records; batches may be reported in another order than they were sent in.
-    for number, offset in enumerate(sorted(int(line.split()[2]) for line in clients.lines("producer-klamm") if line.endswith("\n"))):
-        judged.acknowledge(KLAMM_PRODUCER, 0, offset, number)
+    reported = [int(line.split()[2]) for line in clients.lines("producer-klamm") if line.endswith("\n")]
+    known = iter(sorted(offset for offset in reported if offset >= 0))
+    for number, offset in enumerate(reported):
+        judged.acknowledge(KLAMM_PRODUCER, 0, next(known) if offset >= 0 else offset, number)
     judged.reader("reader", clients.lines("reader"), is_to_the_end="reader" not in clients.locked_up)
     for title in clients.titles:
         if title.startswith(("group-", "own-")):

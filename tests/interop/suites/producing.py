@@ -1,10 +1,16 @@
-"""`produce` against Apache Kafka and against klamm: under a quota, after its transactional id has expired, and with input
-that others compressed."""
+"""`produce` against Apache Kafka and against klamm: under a quota, after its transactional id has expired, with input that
+others compressed, and through a restart that loses responses."""
 
+import contextlib
 import gzip
 import json
+import select
+import socket
+import socketserver
+import threading
+from typing import Any
 
-from harness import Book, World, expect, expect_in, klamm_out, run_klamm, wait_until
+from harness import Book, World, expect, expect_in, free_ports, klamm_out, run_klamm, wait_until
 from suites.transactions import ended, give, read, running
 
 SETTINGS = ("--set", "quota.window.num=2", "--set", "transactional.id.expiration.ms=2000",
@@ -57,9 +63,61 @@ def takes_fields_from_compressed_lines(topic: str, to: tuple[str, ...]) -> None:
     wait_until("keys and times", lambda: sorted(klamm_out("consume", topic, "-e", "-f", r"%k %T\n", *to).decode().splitlines()) == expected)
 
 
+class LossyProxy(socketserver.ThreadingTCPServer):
+    """Forwards connections to a port of this machine, and can drop the responses."""
+
+    daemon_threads = True
+    drops_responses = False
+
+    def __init__(self, port: int) -> None:
+        super().__init__(("127.0.0.1", 0), socketserver.BaseRequestHandler)
+        self.port = port
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def finish_request(self, request: Any, _address: Any) -> None:
+        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", self.port)) as broker:
+            while True:
+                source = select.select([request, broker], [], [])[0][0]
+                if not (data := source.recv(1 << 16)):
+                    return
+                if source is request:
+                    broker.sendall(data)
+                elif not self.drops_responses:
+                    request.sendall(data)
+
+    def server_close(self) -> None:
+        self.shutdown()
+        super().server_close()
+
+
+def stores_lines_once_through_a_restart(world: World, kind: str) -> None:
+    """After a clean restart, Kafka recognizes only the last of the batches that a producer repeats."""
+    port, lines = free_ports(2), ["a", "b", "c", "d"]
+    with LossyProxy(port) as proxy:
+        address = f"127.0.0.1:{proxy.server_address[1]}"
+        to, args = ("-b", address), ("--set", f"advertised.listeners=PLAINTEXT://{address}")
+        broker = world.broker(kind, f"restarted-{kind}", args, port)
+        klamm_out("topics", "create", "t", *to)
+        with running("produce", "t", "--report", "-X", "batch.size=1", *to) as producer:
+            give(producer, b"a\n")
+            assert producer.stdout and producer.stdout.readline()
+            proxy.drops_responses = True
+            give(producer, b"b\nc\nd\n")
+            wait_until("three unacknowledged batches", lambda: klamm_out("consume", broker.log_dir / "t-0", "-e").decode().split() == lines)
+            broker.stop()
+            proxy.drops_responses = False
+            broker = world.broker(kind, f"restarted-{kind}", args, port)
+            reports, messages = producer.communicate(timeout=60)
+            expect(f"exit code: {messages!r}", producer.returncode, 0)
+        expect("lines", read("t", to), lines)
+        expect("reported offsets", [int(line.split()[2]) for line in reports.splitlines()], [1, 2, 3])
+        broker.stop()
+
+
 def cases(world: World, book: Book) -> None:
     for kind in dict.fromkeys(("kafka", world.target)):
         broker = world.broker(kind, args=SETTINGS)
         for call in (slows_down_under_a_quota, goes_on_after_its_id_has_expired, takes_fields_from_compressed_lines):
             book.case(f"against {kind}: {call.__name__.replace('_', ' ')}", call, call.__name__.replace("_", "-"), ("-b", broker.bootstrap))
         broker.stop()
+        book.case(f"against {kind}: stores lines once through a restart", stores_lines_once_through_a_restart, world, kind)

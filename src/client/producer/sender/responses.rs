@@ -130,6 +130,12 @@ impl Sender {
         {
             return self.retry(queue, id, Outcome::Retry { maybe_written: false, why });
         }
+        if code == ErrorCode::NotLeaderOrFollower
+            && self.options.acks == Acks::All
+            && let Some(batch) = self.routes[queue].queue.in_flight_batch(id)
+        {
+            batch.note_redirect();
+        }
         if is_stale_metadata(code) {
             self.routes[queue].leader = None;
             self.forget(&[(queue, id)]);
@@ -148,6 +154,7 @@ impl Sender {
                     log_append_time_ms: (response.log_append_time_ms >= 0)
                         .then_some(response.log_append_time_ms),
                 };
+                self.confirm_earlier(queue, delivered.base_offset);
                 self.finish_attempt(queue, id, Outcome::Written, Ok(delivered));
             }
             outcome @ (Outcome::Rejected | Outcome::TooLarge) => {
@@ -166,6 +173,23 @@ impl Sender {
                 }
             }
             outcome => self.retry(queue, id, outcome),
+        }
+    }
+
+    /// Reports the unconfirmed batches before the one that is acknowledged at `base_offset`. Their offsets are known only if no
+    /// other producer has written between them.
+    fn confirm_earlier(&mut self, queue: usize, base_offset: Option<i64>) {
+        let route = &mut self.routes[queue];
+        let end_min = route.next_offset_min.saturating_add(route.queue.unconfirmed_records());
+        // A broker that has forgotten the producer accepts any sequence number.
+        if base_offset.is_some_and(|offset| offset < end_min) {
+            return;
+        }
+        let mut next_offset = (base_offset == Some(end_min)).then_some(route.next_offset_min);
+        for batch in route.queue.take_unconfirmed() {
+            let delivered = Delivered { base_offset: next_offset, log_append_time_ms: None };
+            next_offset = next_offset.map(|offset| offset + i64::from(batch.records));
+            self.report_delivery(queue, batch, Ok(delivered));
         }
     }
 
