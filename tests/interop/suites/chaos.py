@@ -34,7 +34,7 @@ import history
 import long_faults
 import transacted
 from convergence import Convergence
-from harness import HERE, PEERS_HOME, Mismatch, klamm, run_klamm, shorten, tail, wait_until
+from harness import HERE, PEERS_HOME, Mismatch, expect, klamm, klamm_out, run_klamm, shorten, tail, wait_until
 from history import History, value
 from mixed import Kafka, Klamm, Layout, MixedCluster
 from nodes import CLIENTS, PATIENCE, Cluster
@@ -54,6 +54,8 @@ SEED = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
 ROUNDS = int(os.environ.get("CHAOS_ROUNDS", "1"))
 RECORDS = int(os.environ.get("CHAOS_RECORDS", "0"))
 RATE = os.environ.get("CHAOS_RATE", "500")
+# Keys and values by offset.
+Records = dict[int, tuple[bytes, bytes]]
 
 
 class Clients:
@@ -592,7 +594,8 @@ def transaction_violations(cluster, clients, titles):
 
 
 def replicas(cluster):
-    """After a stop in order every directory is sound, and the logs of a partition are the same bytes."""
+    """After a stop in order every directory is sound, and the logs of a partition are the same bytes. Each node trims and
+    compacts internal topics by itself, so those need only have the same records."""
     found = []
     assigned = {f"{topic}-{number}": part["replicas"] for (topic, number), part in (cluster.partitions() or {}).items()}
     for node, code in cluster.stop_all().items():
@@ -607,15 +610,30 @@ def replicas(cluster):
         held = {number: cluster.nodes[number].log_bytes(partition) for number in numbers}
         if None in held.values():
             found.append(f"replicas of {partition}: nothing on nodes {[number for number, log in held.items() if log is None]}")
-        elif not equal(list(held.values()), partition.startswith("__")):
-            found.append(f"replicas of {partition} differ: {differences(held)}")
+        elif len(set(held.values())) > 1:
+            if not partition.startswith("_"):
+                found.append(f"replicas of {partition} differ: {differences(held)}")
+                continue
+            logs = [committed_records(cluster.nodes[number].directory / partition) for number in numbers]
+            if offsets := differing_offsets(logs, is_compacted=not partition.startswith("__share_group_state")):
+                found.append(f"replicas of {partition} differ at {len(offsets)} offsets from {offsets[0]}: {differences(held)}")
     return found
 
 
-def equal(logs, may_be_shorter):
-    """Who is stopped last may have written to an internal topic alone."""
-    length = min(map(len, logs)) if may_be_shorter else None
-    return len({log[:length] for log in logs}) == 1
+def committed_records(folder: Path) -> Records:
+    lines = klamm_out("consume", folder, "-e", "-f", "%o %k{hex} %s{hex}\\n", seconds=PATIENCE).splitlines()
+    return {int(offset): (key, held) for offset, key, held in (line.split(b" ") for line in lines)}
+
+
+def differing_offsets(logs: list[Records], is_compacted: bool) -> list[int]:
+    """Where the logs of an internal topic differ, but not by trimming or compaction. The last node to stop may have written alone."""
+    start = 0 if is_compacted else max(min(log, default=0) for log in logs)
+    end = min(max(log, default=-1) for log in logs)
+    records = {offset: record for log in logs for offset, record in log.items()}
+    needed = {key: offset for offset, (key, _) in sorted(records.items())}.values() if is_compacted else records
+    missing = {offset for offset in needed if start <= offset <= end and any(offset not in log for log in logs)}
+    changed = {offset for log in logs for offset, record in log.items() if record != records[offset]}
+    return sorted(missing | changed)
 
 
 def differences(held):
@@ -655,6 +673,11 @@ def sound_checker():
     wrong = history.self_test() + transacted.self_test()
     if wrong:
         raise Mismatch("; ".join(wrong))
+    log = {0: (b"a", b"1"), 1: (b"b", b"1"), 2: (b"b", b"2"), 3: (b"c", b"1")}
+    for is_compacted, needed in ((True, [0, 2]), (False, [1, 2])):
+        shortened = [{offset: record for offset, record in log.items() if offset != lost} for lost in log]
+        expect("missing records", [at for other in shortened for at in differing_offsets([log, other], is_compacted)], needed)
+        expect("changed records", differing_offsets([log, log | {1: (b"b", b"x")}], is_compacted), [1])
 
 
 def cases(world, book):

@@ -178,7 +178,7 @@ def lost_cluster_is_rebuilt(world: World, store: Store) -> None:
 class TieredNode(Node):
     def log_bytes(self, partition: str) -> Any:
         """Replicas keep different parts of a tiered partition, so this reads both tiers."""
-        if partition.startswith("__"):
+        if partition.startswith("_"):
             return super().log_bytes(partition)
         return klamm_out("consume", self.directory / partition, "-e", "--uncommitted", "-f", "%o %T %s\n", env=self.cluster.env, seconds=PATIENCE)
 
