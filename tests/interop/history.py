@@ -20,6 +20,8 @@ log as it stands in the end. `violations()` says what must not be, a line each, 
 """
 
 from collections import defaultdict
+from collections.abc import Container
+from typing import Any
 
 SHIFT = 40
 SHOWN = 5
@@ -35,21 +37,21 @@ def name(record):
 
 
 class History:
-    def __init__(self, strict=(), has_stale_reads: bool = False):
+    def __init__(self, strict: Container[int] = (), has_stale_reads: bool = False) -> None:
         self.strict = strict
         self.has_stale_reads = has_stale_reads
         self.sent_again = 0
-        self.sent = {}
-        self.acknowledged = defaultdict(dict)
+        self.sent: dict[int, int] = {}
+        self.acknowledged: dict[int, dict[int, int]] = defaultdict(dict)
         self.given_up = 0
-        self.ended = []
-        self.log = defaultdict(list)
-        self.epochs = defaultdict(dict)
-        self.readers = []
-        self.groups = defaultdict(list)
-        self.commits = defaultdict(list)
-        self.looks = defaultdict(list)
-        self.found = []
+        self.ended: list[str] = []
+        self.log: dict[int, list[int]] = defaultdict(list)
+        self.epochs: dict[int, dict[int, tuple[int, int]]] = defaultdict(dict)
+        self.readers: list[tuple[str, Any, bool]] = []
+        self.groups: dict[str, list[Any]] = defaultdict(list)
+        self.commits: dict[str, list[tuple[float, int, int]]] = defaultdict(list)
+        self.looks: dict[str, list[tuple[float, int, int]]] = defaultdict(list)
+        self.found: list[str] = []
 
     def producer(self, title, lines):
         """What one producer printed; a line that was cut by its end does not count."""
