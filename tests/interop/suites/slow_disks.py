@@ -48,7 +48,8 @@ def idle_files(world: World) -> None:
     expect("the idle topic has most of the files", open_files(broker, "idle") > 100, True)
     wait_until("it has closed them", lambda: open_files(broker, "idle") < 64, 60)
     klamm_out("produce", "busy", *target, given="line\n")
-    expect("open files of the busy topic", open_files(broker, "busy"), 3)
+    # The new directory is open too, until it has been synced in the background.
+    wait_until("the busy topic has its segment's three files open", lambda: open_files(broker, "busy") == 3, 10)
     expect("an index was rebuilt", "rebuilding the index" in log_of(broker), False)
 
 
