@@ -520,7 +520,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand mirror; and not __fish_seen_
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and not __fish_seen_subcommand_from run status promote" -f -a "promote" -d 'Make mirrors ordinary topics that accept producers'
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l exclude -d 'Leave out these topics, in which * matches any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l interval -d 'How often topics, settings, group offsets, ACLs and quotas are copied' -r
-complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s r -l replication-factor -d 'The replication factor of new topics [default: the source\'s, or the number of brokers if that is lower]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -s r -l replication-factor -d 'Replicas of new topics [default: the source\'s or the target\'s default, whichever is more]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l save-to -d 'Where records are saved before they are cut, and group offsets before they are failed back' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l metrics -d 'Serve Prometheus metrics at this address, as in :9309' -r
 complete -c klamm -n "__fish_klamm_using_subcommand mirror; and __fish_seen_subcommand_from run" -l throttle -d 'Copy at most this many bytes a second, as in 20MiB' -r

@@ -59,7 +59,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, conflicts_with = "once")]
     interval: Duration,
 
-    /// The replication factor of new topics [default: the source's, or the number of brokers if that is lower]
+    /// Replicas of new topics [default: the source's or the target's default, whichever is more]
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
 
