@@ -18,7 +18,11 @@ fn twenty_writers_at_once_all_arrive_in_a_new_directory() {
             let dir = &dir;
             scope.spawn(move || {
                 let output = dir.run("produce t --timeout 60s", &lines([number]));
-                assert_eq!((output.code, output.err.as_str()), (Some(0), ""));
+                assert_eq!(output.code, Some(0), "{}", output.err);
+                // On a busy machine, a writer can wait long enough to say so.
+                let is_notice =
+                    |line: &str| line.contains("waiting for") || line.contains("continuing after");
+                assert!(output.err.lines().all(is_notice), "{}", output.err);
             });
         }
     });
