@@ -34,18 +34,19 @@ def fill(folder: Path, bootstrap: str, topic: str, arguments: list[str]) -> None
     subprocess.run(["kcat", "-P", "-b", bootstrap, "-t", topic, *arguments, "-l", folder / "lines"], check=True)
 
 
-def copies(world: World, folder: Path, source: str, topic: str, partitions: int) -> dict[str, tuple[float, float]]:
+def copies(world: World, folder: Path, source: str, topic: str, has_peers: bool) -> dict[str, tuple[float, float]]:
     """One turn of each way to copy `topic`, into a new directory or broker."""
     shutil.rmtree(folder / "backup", ignore_errors=True)
     (folder / "file").unlink(missing_ok=True)
     target = world.broker("klamm")
-    klamm_out("topics", "create", "piped", "-p", partitions, "-b", target.bootstrap, seconds=300)
     commands = {
         "backup": f"klamm backup -b {source} backup {topic}",
-        "consume": f"klamm consume {topic} -b {source} -e > file && sync file",
         "mirror": f"klamm mirror run --from {source} -b {target.bootstrap} {topic} --once",
-        "kcat": f"kcat -C -q -e -b {source} -t {topic} | kcat -P -b {target.bootstrap} -t piped",
     }
+    if has_peers:
+        klamm_out("topics", "create", "piped", "-p", PARTITIONS, "-b", target.bootstrap)
+        commands["consume"] = f"klamm consume {topic} -b {source} -e > file && sync file"
+        commands["kcat"] = f"kcat -C -q -e -b {source} -t {topic} | kcat -P -b {target.bootstrap} -t piped"
     found = {name: shell(command, folder) for name, command in commands.items()}
     for other in (folder / "backup", target.bootstrap):
         klamm_out("verify", "-b", source, "--against", other, topic, seconds=300)
@@ -68,8 +69,8 @@ def rows(world: World, runs: int) -> Iterator[str]:
         klamm_out("topics", "create", topic, "-p", PARTITIONS, "-b", source)
         fill(folder, source, topic, arguments)
         # The first turn fills the caches.
-        turns = [copies(world, folder, source, topic, PARTITIONS) for _ in range(runs + 1)][1:]
-        backup, consume, mirror, kcat = (statistics.median(turn[name][0] for turn in turns) for name in turns[0])
+        turns = [copies(world, folder, source, topic, has_peers=True) for _ in range(runs + 1)][1:]
+        backup, mirror, consume, kcat = (statistics.median(turn[name][0] for turn in turns) for name in turns[0])
         yield f"| {topic} | {backup:.2f} s | {consume:.2f} s | {consume / backup:.2f} | {mirror:.2f} s | {kcat:.2f} s | {kcat / mirror:.1f} |"
     yield f"\n| {MANY_PARTITIONS:,} partitions | `backup` | Its memory | `mirror run` | Its memory |\n|---|---|---|---|---|"
     klamm_out("topics", "create", "many", "-p", MANY_PARTITIONS, "-b", source, seconds=300)
@@ -77,6 +78,8 @@ def rows(world: World, runs: int) -> Iterator[str]:
     for times in (1, 8):
         for _ in range(times - filled):
             fill(folder, source, "many", ["-X", "sticky.partitioning.linger.ms=0", "-X", "linger.ms=100"])
-        filled, found = times, copies(world, folder, source, "many", MANY_PARTITIONS)
-        cells = " | ".join(f"{found[name][0]:.1f} s | {found[name][1]:.0f} MiB" for name in ("backup", "mirror"))
+        filled = times
+        turns = [copies(world, folder, source, "many", has_peers=False) for _ in range(runs)]
+        medians = (map(statistics.median, zip(*(turn[name] for turn in turns))) for name in turns[0])
+        cells = " | ".join(f"{seconds:.1f} s | {mebibytes:.0f} MiB" for seconds, mebibytes in medians)
         yield f"| {megabytes * times:,.0f} MB | {cells} |"

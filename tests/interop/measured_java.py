@@ -11,6 +11,8 @@ from harness import KAFKA, World, klamm_out
 from measured_cluster import cpu_seconds
 
 RECORDS, RECORD_BYTES = 3_000_000, 100
+# Kafka's CPU time falls while its JVM compiles.
+WARM_UP_TURNS = 3
 
 
 def run(broker: Any, topic: str) -> tuple[float, float]:
@@ -30,7 +32,8 @@ def run(broker: Any, topic: str) -> tuple[float, float]:
 
 def rows(world: World, runs: int, args: list[str]) -> Iterator[str]:
     brokers = [world.broker(kind, args=args) for kind in ("klamm", "kafka")]
-    run(brokers[1], "warm-up")
+    for turn in range(WARM_UP_TURNS):
+        run(brokers[1], f"warm-up-{turn}")
     results: list[list[tuple[float, float]]] = [[], []]
     for turn in range(runs):
         for broker, result in zip(brokers, results):
