@@ -127,6 +127,25 @@ async fn a_marker_goes_to_the_next_leader_when_the_silent_one_is_fenced() {
     assert_eq!(nodes.output_of(&["consume", "t", "-e"], ""), "kept\n");
 }
 
+#[tokio::test]
+async fn kafka_20734_a_marker_waits_for_a_partition_without_a_leader() {
+    let mut nodes = start();
+    let coordinator = coordinator(&nodes, 0).await;
+    let producer = producer(&nodes, coordinator).await;
+    let leader = (coordinator + 1) % 3;
+    let only_replica = nodes.nodes[leader].id.to_string();
+    nodes.output_of(&["topics", "create", "t", "--replica-assignment", &only_replica], "");
+    nodes.all_in_sync("t", 1).await;
+    assert_eq!(write(&nodes, leader, producer).await, "NONE");
+    nodes.stop(leader);
+    nodes.partitions(coordinator, "t", "it has no leader", |it| it.leader_id < 0).await;
+    commit(&nodes, coordinator, producer).await;
+    nodes.start_one(leader);
+    // The next producer gets the id when every partition has its marker.
+    self::producer(&nodes, self::coordinator(&nodes, coordinator).await).await;
+    assert_eq!(nodes.output_of(&["consume", "t", "-e"], ""), "kept\n");
+}
+
 /// One of those that copy `given` to `copied` in transactions.
 fn start_copier(nodes: &Nodes) -> Process {
     let words =
