@@ -124,21 +124,30 @@ def requests(bench: Bench) -> Iterator[str]:
         bench.purge(topic)
 
 
+def memory_turn(bench: Bench) -> list[tuple[float, float]]:
+    """The seconds and mebibytes of each command."""
+    url, target = bench.store.url("many"), bench.world.broker("klamm")
+    commands = [bench.backup("many"), f"klamm consume many -e -d {url} > /dev/null", f"klamm verify {url}",
+                f"klamm restore {url} -d restored --execute", f"klamm restore {url} -b {target.bootstrap} --execute --timeout 60s"]
+    found = [bench.shell(line) for line in commands]
+    target.kill()
+    for directory in (target.directory, bench.folder / "restored"):
+        shutil.rmtree(directory)
+    bench.purge("many")
+    return found
+
+
 def memory(bench: Bench) -> Iterator[str]:
     yield f"\n| {MANY_PARTITIONS:,} partitions | `backup` | `consume` | `verify` | `restore -d` | `restore -b` |\n|---|---|---|---|---|---|"
     bench.create("many", MANY_PARTITIONS)
-    url, filled = bench.store.url("many"), 0
+    filled = 0
     for times in (1, 10):
         bench.fill("many", times - filled, "-X", "sticky.partitioning.linger.ms=0", "-X", "linger.ms=100")
-        filled, target = times, bench.world.broker("klamm")
-        commands = [bench.backup("many"), f"klamm consume many -e -d {url} > /dev/null", f"klamm verify {url}",
-                    f"klamm restore {url} -d restored --execute", f"klamm restore {url} -b {target.bootstrap} --execute --timeout 60s"]
-        cells = (f"{mebibytes:.0f} MiB, {seconds:.1f} s" for seconds, mebibytes in map(bench.shell, commands))
-        yield f"| {bench.megabytes * times:,.0f} MB | {' | '.join(cells)} |"
-        target.kill()
-        for directory in (target.directory, bench.folder / "restored"):
-            shutil.rmtree(directory)
-        bench.purge("many")
+        filled = times
+        turns = [memory_turn(bench) for _ in range(bench.runs)]
+        medians = (map(statistics.median, zip(*of_command)) for of_command in zip(*turns))
+        cells = " | ".join(f"{mebibytes:.0f} MiB, {seconds:.1f} s" for seconds, mebibytes in medians)
+        yield f"| {bench.megabytes * times:,.0f} MB | {cells} |"
 
 
 def with_tier(bench: Bench, directory: Path) -> KlammBroker:
