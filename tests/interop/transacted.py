@@ -63,6 +63,17 @@ class Transacted:
         for partition, offset, record in reads:
             self.log[partition][offset] = record
 
+    def excuse_skipped_marker(self, client: str, partition: int) -> None:
+        """Without its marker, a transaction ends in this partition as the client's next one does. Excuses one such transaction."""
+        places = {(number, record): offset for number, log in self.log.items() for offset, record in log.items()}
+        for one in self.transactions:
+            if one.client != client or not any(ending_violations(one, places)):
+                continue
+            elsewhere = [sent for sent in one.sent if sent[0] != partition]
+            if elsewhere != one.sent:
+                one.sent = elsewhere
+                return
+
     def count(self, end: str) -> int:
         return sum(one.end == end for one in self.transactions)
 
@@ -178,4 +189,9 @@ def self_test() -> list[str]:
         found = [violation.split(":", 1)[0] for violation in planted(*plant).violations()]
         if found != [rule]:
             wrong.append(f"{rule} is planted, and found is {found}")
+    for client, partition, left in (("three", 0, 1), ("three", 1, 2), ("two", 0, 2)):
+        lost_twice = planted(["b\n", "s 0 3 0\n", "e committed\n", "b\n", "s 0 3 1\n", "e committed\n"], [])
+        lost_twice.excuse_skipped_marker(client, partition)
+        if len(lost_twice.violations()) != left:
+            wrong.append(f"a skipped marker of {client} in partition {partition} leaves {lost_twice.violations()}")
     return wrong

@@ -24,6 +24,7 @@ import contextlib
 import functools
 import os
 import random
+import re
 import shutil
 import subprocess
 import threading
@@ -585,12 +586,24 @@ def transaction_violations(cluster, clients, titles):
     lines = cluster.must("consume", TRANSACTED, "-e", "-f", "%p %o %s\\n", seconds=PATIENCE).splitlines()
     reads = (tuple(map(int, line.split(b" ", 4)[:4])) for line in lines)
     judged.committed_log((partition, offset, (identity << history.SHIFT) + number) for partition, offset, identity, number in reads)
+    for client, partition in markers_skipped_by_kafka(node.out for node in cluster.nodes.values()):
+        print(f"        Apache Kafka skipped a marker of {client} in partition {partition} (KAFKA-20734)", flush=True)
+        judged.excuse_skipped_marker(client, partition)
     violations = judged.violations()
     print(f"        transactions: {', '.join(f'{judged.count(end):,} {end}' for end in transacted.ENDS)}; "
           f"{judged.interleaved():,} with others' records between their own; {len(violations)} violations", flush=True)
     if not judged.count(transacted.COMMITTED):
         violations.append("no transaction was committed")
     return violations
+
+
+def markers_skipped_by_kafka(logs):
+    """Kafka 4.4 takes a partition without a leader for deleted, and logs that. Yields transactional IDs and partitions."""
+    skipped = re.compile(r"find leader endpoint for partitions (.*) while trying to send transaction markers for (\S+),")
+    for log in logs:
+        for partitions, client in skipped.findall(log.read_text(errors="replace")):
+            for partition in re.findall(rf"{TRANSACTED}-(\d+)", partitions):
+                yield client, int(partition)
 
 
 def replicas(cluster):
