@@ -181,7 +181,8 @@ impl World {
         }
         self.shell.must(&format!("klamm consume lines -e {RECORDS} {LIVE} {TIMEOUT} > all"))?;
         let is_complete = "! grep -qvxFf followed all";
-        let has_warned = "grep -q offset follower.log";
+        // A follower that starts during a shipper's transaction says so, and prints those records after the commit.
+        let has_warned = r#"grep offset follower.log | grep -qv "open transaction""#;
         self.shell.run(&format!("await $follower '{is_complete} || {has_warned}'"))?;
         let stderr = self.shell.read("follower.log");
         if self.shell.query(has_warned)?.code == 0 && self.is_follower_stale {
