@@ -462,7 +462,8 @@ impl World {
     }
 
     fn elect_preferred(&mut self) {
-        let request = ElectLeadersRequest { election_type: 0, ..ElectLeadersRequest::default() };
+        // `None` is every partition. The default is an empty list.
+        let request = ElectLeadersRequest { election_type: 0, topic_partitions: None, ..Default::default() };
         self.administrate(&ControllerOperation::ElectLeaders(request));
     }
 

@@ -219,10 +219,8 @@ fn detect(flaw: Flaw, invariant: &str) {
         flaw,
         Flaw::AsksOnce | Flaw::IgnoresBrokerEpochs | Flaw::MarksFailedStarts | Flaw::MixesReplicaStates
     );
-    // It takes three changes of the leader within one fetch.
-    let steps = if matches!(flaw, Flaw::AsksOnce) { 10_000 } else { STEPS_TO_FIND };
     let how = Run {
-        steps: number("KLAMM_STEPS", steps),
+        steps: number("KLAMM_STEPS", STEPS_TO_FIND),
         flaw: Some(flaw),
         is_pursued,
         kinds: &[],
@@ -279,6 +277,7 @@ macro_rules! found {
 found! {
     detect:
     kafka_1211_kip_101_truncation_to_the_high_watermark_is_found: Flaw::TruncatesToHighWatermark, "were committed";
+    kafka_6361_kip_279_a_single_look_for_the_divergence_is_found: Flaw::AsksOnce, "were committed";
     kip_320_a_leader_that_serves_other_epochs_is_found: Flaw::IgnoresLeaderEpochs, "were committed";
     kafka_19522_a_fenced_last_known_leader_is_found: Flaw::ElectsFenced, "the leader is fenced";
     kafka_9835_a_read_above_the_high_watermark_is_found: Flaw::ReadsToTheEnd, "were committed";
@@ -293,8 +292,6 @@ found! {
 // `cargo test --release --test it simulation::cluster -- --ignored --nocapture` says how many seeds each takes.
 found! {
     detect:
-    #[ignore = "takes many seeds: .ci/run --whole runs it"]
-    kafka_6361_kip_279_a_single_look_for_the_divergence_is_found: Flaw::AsksOnce, "were committed";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
     kafka_7415_a_leader_without_an_epochs_start_is_found: Flaw::NotesNoEpochStart, "do not come together";
     #[ignore = "takes many seeds: .ci/run --whole runs it"]
