@@ -4,10 +4,13 @@ use klamm_controller::ControllerOperation;
 
 use super::queue::Event;
 use super::replica::Role;
+use super::tier::Tiering;
 use super::world::{TOPIC, World};
 
 /// Within so many events after all faults everything must be well.
 const RECOVERY_STEPS: u64 = 60_000;
+/// A tier may also have to upload all that was written during the faults, and uploads are not much faster than the producers.
+const TIERED_RECOVERY_STEPS: u64 = 200_000;
 
 impl World {
     /// Lets `steps` events happen, and then waits until all is well.
@@ -16,7 +19,8 @@ impl World {
             self.step();
         }
         self.calm_down();
-        let last = self.steps + RECOVERY_STEPS;
+        let allowed = if self.tiering == Tiering::Off { RECOVERY_STEPS } else { TIERED_RECOVERY_STEPS };
+        let last = self.steps + allowed;
         while !(self.is_excused
             || self.steps.is_multiple_of(64) && self.is_healthy() && self.is_tier_healthy())
         {
