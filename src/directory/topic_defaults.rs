@@ -5,7 +5,7 @@ use std::path::Path;
 use klamm_bucket::Location;
 use klamm_config::{BrokerConfig, CLEANUP_POLICY, CleanupPolicy, RecordedDefaults, TOPIC_DEFAULTS_FILE};
 use klamm_metadata::{ConfigResource, Image};
-use klamm_storage::backup::MARKER_FILE;
+use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties};
 use klamm_storage::disk::{Disk, read_small};
 
@@ -25,7 +25,7 @@ pub fn broker_config(disk: &dyn Disk, dir: &Path, image: &Image, broker: Option<
 pub(crate) fn broker_config_for_copy(location: &Location, image: &Image) -> BrokerConfig {
     let (disk, dir) = (&*location.disk(), location.path());
     let (node, recorded) = recorded(disk, dir, image, None);
-    if location.is_bucket() || (recorded.is_none() && location.join(MARKER_FILE).exists()) {
+    if location.is_bucket() || (recorded.is_none() && Marker::exists(disk, dir)) {
         return broker_config(disk, dir, image, None);
     }
     let mut recorded = recorded.unwrap_or_default();

@@ -25,7 +25,7 @@ use klamm_directory::paths::split;
 use klamm_directory::require_log_directory;
 use klamm_log_reader::backup::{Backup, Catalog};
 use klamm_storage::RealDisk;
-use klamm_storage::backup::{Marker, Stage};
+use klamm_storage::backup::Marker;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{TargetFlags, plural};
 
@@ -175,9 +175,7 @@ fn check_source(source: &Path, backup: &Path) -> anyhow::Result<()> {
 
 /// Whether `dir` is a backup that has not been served, released or written to.
 pub(crate) fn is_unused_backup(dir: &Path) -> anyhow::Result<bool> {
-    Ok(dir.is_dir()
-        && Marker::read(&*RealDisk::new(), dir)?
-            .is_some_and(|marker| marker.stage == Stage::Backup && !marker.is_released))
+    Ok(dir.is_dir() && Marker::read(&*RealDisk::new(), dir)?.is_some_and(|marker| marker.is_unused()))
 }
 
 /// Fails if `target`, which need not exist, is the log directory `source` or lies in it.

@@ -68,7 +68,7 @@ fn renew_offsets(dir: &Path, marker: &Marker) -> anyhow::Result<()> {
     if marker.is_released || backup.last_run()?.is_none_or(|run| run.groups.is_empty()) {
         return Ok(());
     }
-    if marker.stage != Stage::Backup {
+    if !marker.is_unopened() {
         return renew_in_broker(dir);
     }
     let now_ms = SystemClock::new().now_ms();

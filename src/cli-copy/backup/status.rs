@@ -13,7 +13,7 @@ use klamm_copier::directory_target::is_in_future;
 use klamm_copier::losses;
 use klamm_log_reader::backup::{Backup, ClockJump, Run, StoppedPartition};
 use klamm_log_reader::{CleanupPolicy, LogReader};
-use klamm_storage::backup::{MARKER_FILE, Stage};
+use klamm_storage::backup::MARKER_FILE;
 use klamm_types::{
     Clock as _, Offset, SystemClock, TopicName, TopicPartition, duration_of_ms, print_duration,
 };
@@ -76,7 +76,7 @@ pub(super) fn run(
     } else {
         status.print(output)?;
     }
-    if backup.marker.stage != Stage::Backup {
+    if !backup.marker.is_unopened() {
         output.warn(format_args!("a broker or a command has run on {} since its last run", dir.display()));
     }
     if let Some(time_ms) = status.keep_suspended_ms {

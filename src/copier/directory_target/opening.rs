@@ -36,7 +36,7 @@ pub(super) fn check(shared: &Arc<dyn Disk>, path: &Path) -> Result<Option<Marker
     };
     let is_continuable = match marker.stage {
         Stage::Backup => !metadata::has_log(disk, path)?,
-        _ => !marker.has_listened && !marker.is_released && unchanged::is_unchanged(shared, path)?,
+        _ => marker.is_unserved() && marker.holds_records() && unchanged::is_unchanged(shared, path)?,
     };
     if !is_continuable {
         return Err(CopyError::BackupChanged(path.to_owned()));
@@ -108,7 +108,7 @@ impl Store {
 
 /// Makes a directory a backup again after commands that changed nothing. The marker comes last, so a crash repeats this.
 fn take_back(disk: &Arc<dyn Disk>, path: &Path, cluster_id: &str) -> Result<(), CopyError> {
-    if Marker::read(&**disk, path)?.is_none_or(|marker| marker.stage == Stage::Backup) {
+    if Marker::read(&**disk, path)?.is_none_or(|marker| marker.is_unopened()) {
         return Ok(());
     }
     let _lock = disk.lock(&path.join(LOCK_FILE))?;
@@ -125,7 +125,7 @@ fn claim(directory: &LogDirectory, cluster_id: &str) -> Result<Marker, CopyError
     let found = check(&directory.context().disk, path)?;
     let mut marker = found.clone().unwrap_or_else(|| Marker::new(cluster_id.to_owned()));
     check_source(&marker, path, cluster_id)?;
-    if marker.stage != Stage::Backup {
+    if !marker.is_unopened() {
         return Err(CopyError::BackupJustUsed(path.to_owned()));
     }
     marker.is_released = false;

@@ -12,7 +12,6 @@ use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::{Acl, Group, GroupOffset, Quota, ReadError, Selection, whole_topic_hint};
 use klamm_log_reader::backup::{Backup, Run};
 use klamm_storage::StorageError;
-use klamm_storage::backup::Stage;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, TopicName, Uuid, plural, suggest};
 use serde::Serialize;
@@ -119,7 +118,7 @@ pub fn read(directory: Directory, choice: Choice<'_>) -> anyhow::Result<Contents
     }
     let mut contents = match (Backup::open(location.disk(), location.path())?, choice.run) {
         // The lists of a backup do not cover what a broker has written to it since.
-        (Some(backup), run) if run.is_some() || backup.marker.stage == Stage::Backup => {
+        (Some(backup), run) if run.is_some() || backup.marker.is_unopened() => {
             backup::read(&directory, &backup, choice)?
         }
         (_, None) if choice.takes_earlier_offsets => {

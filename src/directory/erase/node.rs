@@ -108,7 +108,7 @@ impl Node {
              here and copy it again"
         );
         // A backup has the setting of its source, and all the records unless a tier is beside it.
-        let is_backup = Marker::read(&*self.disk, self.first.path())?.is_some_and(|it| !it.has_listened);
+        let is_backup = Marker::read(&*self.disk, self.first.path())?.is_some_and(|it| it.is_unserved());
         ensure!(
             self.first.tiered_topic(name).is_none() && (is_backup || !image.is_tiered(name.as_str())),
             "topic {name} is tiered, so its records are also in a bucket; {}",

@@ -40,7 +40,7 @@ use klamm_client::admin::{
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration};
-use klamm_storage::backup::MARKER_FILE;
+use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
 use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir, StorageError};
 use klamm_types::{
@@ -342,7 +342,7 @@ impl Directory {
         let never_had_transactions = !self.is_metadata_damaged
             && self.image.as_ref().is_some_and(|image| image.topic(TRANSACTION_STATE_TOPIC).is_none())
             // A backup has the transactions of its source, without their coordinator.
-            && !self.location.join(MARKER_FILE).exists()
+            && !Marker::exists(&*self.location.disk(), self.location.path())
             && self.prefix_tier.is_none();
         // A salvage continues after an open transaction.
         if never_had_transactions || self.salvage.is_some() {

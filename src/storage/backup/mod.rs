@@ -89,6 +89,36 @@ impl Marker {
         }
     }
 
+    /// Whether the directory is or once was a backup, also if its marker is damaged. True if that cannot be read.
+    pub fn exists(disk: &dyn Disk, dir: &Path) -> bool {
+        !matches!(disk.stat(&dir.join(MARKER_FILE)), Ok(None))
+    }
+
+    /// Whether no broker has opened the backup, not even the one inside a command. Its lists then describe all its logs.
+    pub fn is_unopened(&self) -> bool {
+        self.stage == Stage::Backup
+    }
+
+    /// Whether the directory has a marker that can be read, and that [is unopened](Self::is_unopened).
+    pub fn is_unopened_in(disk: &dyn Disk, dir: &Path) -> bool {
+        matches!(Self::read(disk, dir), Ok(Some(marker)) if marker.is_unopened())
+    }
+
+    /// Whether `klamm serve` has never run on the backup. A command may have written to it.
+    pub fn is_unserved(&self) -> bool {
+        !self.has_listened
+    }
+
+    /// Whether retention, compaction and the expiration of offsets are suspended.
+    pub fn holds_records(&self) -> bool {
+        !self.is_released
+    }
+
+    /// Whether the backup was neither opened nor released, so that its user still means it to be one.
+    pub fn is_unused(&self) -> bool {
+        self.is_unopened() && self.holds_records()
+    }
+
     /// `None` if the directory is not a backup.
     pub fn read(disk: &dyn Disk, dir: &Path) -> Result<Option<Self>, StorageError> {
         let path = dir.join(MARKER_FILE);
