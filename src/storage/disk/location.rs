@@ -312,6 +312,15 @@ impl<'a> Location<'a> {
         }
     }
 
+    /// Creates a directory that is private until it has `ownership`. Fails if it exists.
+    pub(super) fn create_dir_for(&self, ownership: Ownership) -> io::Result<()> {
+        self.resolve(LastLink::Itself, |entry| {
+            mkdirat(entry.parent, entry.name, Mode::RWXU)?;
+            ownership.give_to(&entry.open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?.into());
+            Ok(())
+        })
+    }
+
     pub(super) fn set_dir_mode(&self, mode: u32) -> io::Result<()> {
         self.resolve(LastLink::Target, |entry| {
             Ok(fchmod(entry.open(OFlags::DIRECTORY, 0)?, Mode::from_raw_mode(mode))?)

@@ -62,8 +62,8 @@ use rustix::fs::{AtFlags, FileType, OFlags, StatxFlags, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 pub use stats::{DiskStats, FileKind, KindStats};
 pub use whole_file::{
-    create_dir_with_mode, create_private_file, create_secret_file, make_dir_private, open_or_create,
-    open_private_log, replace_with_mode,
+    create_dir_like, create_dir_with_mode, create_private_file, create_secret_file, make_dir_private,
+    open_or_create, open_private_log, replace_with_mode,
 };
 
 /// How a file is opened. Every mode allows reading.

@@ -12,6 +12,7 @@ use rustix::io::Errno;
 use super::links::is_root;
 use super::location::Location;
 use super::owner::{NewEntry, Ownership};
+use super::templates::identifying_file;
 use super::{absent_is_fine, ignoring};
 
 /// The answers of a file system that has no modes, or no hard links.
@@ -89,6 +90,21 @@ pub fn open_private_log(path: &Path) -> io::Result<fs::File> {
 /// Creates a directory with `mode`, less the umask, and its missing parents. Succeeds if it exists.
 pub fn create_dir_with_mode(path: &Path, mode: u32) -> io::Result<()> {
     Location::to_create(path).create_dir(mode)
+}
+
+/// Creates a directory with the owner, group and mode of the log directory `model`, as far as the system permits. Other users
+/// get at most `mode_max`. A directory that exists stays as it is.
+pub fn create_dir_like(path: &Path, model: &Path, mode_max: u32) -> io::Result<()> {
+    let found = Location::to_read(model).stat()?.ok_or(io::ErrorKind::NotFound)?;
+    // The model may be read-only.
+    let mut ownership = Ownership { mode: (found.st_mode & mode_max) | 0o700, ..Ownership::of(&found) };
+    // A mount point is often root's, although a service writes it.
+    if ownership.uid == 0
+        && let Some(file) = identifying_file(|name| Location::to_read(&model.join(name)).stat_itself())
+    {
+        ownership.uid = file.st_uid;
+    }
+    ignoring(&[Errno::EXIST], Location::to_create(path).create_dir_for(ownership))
 }
 
 /// Opens a file for reading and appending. One that root creates in another user's directory becomes that user's.
