@@ -6,7 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klamm_storage::PartitionDir;
-use klamm_storage::disk::{Disk, ReadFile};
+use klamm_storage::disk::{Access, Disk, ReadFile};
+use klamm_storage::listing::Listing;
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::scan::{SCAN_WINDOW, Scanner};
 use klamm_types::Offset;
@@ -44,14 +45,14 @@ pub fn is_preallocated(
 /// Whether the files next to a segment show offsets from `next` on; `None` if it does not have its original name.
 fn is_continued(disk: &dyn Disk, path: &Path, next: Offset) -> Option<bool> {
     let (base, _) = parse_file_name(path.file_name()?.to_str()?)?;
-    let mut files =
-        disk.list(path.parent()?).ok()?.into_iter().filter_map(|entry| parse_file_name(&entry.name));
-    let is_followed = files.any(|(other, suffix)| match suffix {
+    let listing = Listing::read(disk, path.parent()?).ok()?;
+    let is_followed = listing.files().any(|(other, suffix)| match suffix {
         Suffix::Snapshot => other > next,
         Suffix::TimeRanges => false,
         _ => other > base,
     });
-    let index = OffsetIndexFile::read(disk, &path.with_extension("index"), base).ok();
+    let index = disk.open(&path.with_extension("index"), Access::Read);
+    let index = index.and_then(|file| OffsetIndexFile::read(&*file, base)).ok();
     let indexed = index.and_then(|index| index.entries.last().copied()).filter(|entry| entry.position > 0);
     Some(is_followed || indexed.is_some_and(|entry| entry.offset >= next))
 }

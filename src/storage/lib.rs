@@ -27,6 +27,7 @@ mod index_file;
 pub mod kept;
 pub mod last_command;
 mod leader_epochs;
+pub mod listing;
 mod log;
 pub mod log_files;
 mod mirror_checkpoint;

@@ -57,6 +57,11 @@ pub fn file_name(offset: Offset, suffix: Suffix) -> String {
     format!("{:020}{}", offset.0, suffix.as_str())
 }
 
+/// The name of a cleaned file before it is renamed to [`file_name`].
+pub fn swap_name(offset: Offset, suffix: Suffix) -> String {
+    file_name(offset, suffix) + SWAP_SUFFIX
+}
+
 /// The inverse of [`file_name`]; `None` for any other name.
 pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
     let (digits, _) = name.split_at_checked(20)?;

@@ -11,7 +11,8 @@ use klamm_types::Offset;
 
 use crate::disk::{Access, Disk, ReadFile, read_small};
 use crate::error::StorageError;
-use crate::log_files::{LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name};
+use crate::listing::{Listing, Role};
+use crate::log_files::{LogLocation, Suffix, file_name, parse_file_name, swap_name};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SegmentFile {
@@ -27,7 +28,8 @@ pub trait SegmentSource: fmt::Debug + Send + Sync {
     fn location(&self) -> &Path;
     /// Names a file in messages.
     fn path(&self, base: Offset, suffix: Suffix) -> PathBuf;
-    /// The names that the log's files have in a partition directory, unordered.
+    /// The names that the log's files have in a partition directory, unordered. A `.swap` file that belongs to the
+    /// log appears under its regular name too.
     fn file_names(&self) -> Result<Vec<String>, StorageError>;
     /// The segments, oldest first.
     fn segments(&self) -> Result<Vec<SegmentFile>, StorageError>;
@@ -81,11 +83,12 @@ impl PartitionFiles {
         &self.disk
     }
 
-    fn bases(&self) -> Result<BTreeSet<Offset>, StorageError> {
-        let names = self.file_names()?;
-        let files =
-            names.iter().filter_map(|name| parse_file_name(name.strip_suffix(SWAP_SUFFIX).unwrap_or(name)));
-        Ok(files.filter_map(|(base, suffix)| (suffix == Suffix::Log).then_some(base)).collect())
+    fn listing(&self) -> Result<Listing, StorageError> {
+        Listing::read(&*self.disk, &self.dir).map_err(StorageError::io("read", &self.dir))
+    }
+
+    fn list_once(&self) -> Result<Listing, StorageError> {
+        Listing::read_once(&*self.disk, &self.dir).map_err(StorageError::io("read", &self.dir))
     }
 
     fn segment(&self, base: Offset) -> Result<Option<SegmentFile>, StorageError> {
@@ -97,10 +100,25 @@ impl PartitionFiles {
         Ok(None)
     }
 
-    /// A file's regular path, and its `.swap` path during compaction.
-    fn paths(&self, base: Offset, suffix: Suffix) -> [PathBuf; 2] {
-        let name = file_name(base, suffix);
-        [self.dir.join(&name), self.dir.join(format!("{name}{SWAP_SUFFIX}"))]
+    /// The paths to try for a file, by the rules of [`Listing`]. The regular one is last, because a swap may end between two tries.
+    fn paths(&self, base: Offset, suffix: Suffix) -> Vec<PathBuf> {
+        let regular = self.path(base, suffix);
+        let swap = self.dir.join(swap_name(base, suffix));
+        match suffix {
+            Suffix::Log => vec![regular.clone(), swap, regular],
+            Suffix::TimeRanges | Suffix::Snapshot => vec![regular],
+            _ if self.exists(&swap) && !self.has_old_and_new_log(base) => vec![swap, regular],
+            _ => vec![regular],
+        }
+    }
+
+    fn has_old_and_new_log(&self, base: Offset) -> bool {
+        self.exists(&self.path(base, Suffix::Log))
+            && self.exists(&self.dir.join(swap_name(base, Suffix::Log)))
+    }
+
+    fn exists(&self, path: &Path) -> bool {
+        matches!(self.disk.stat(path), Ok(Some(_)))
     }
 }
 
@@ -118,18 +136,34 @@ impl SegmentSource for PartitionFiles {
     }
 
     fn file_names(&self) -> Result<Vec<String>, StorageError> {
-        let entries = self.disk.list(&self.dir).map_err(StorageError::io("read", &self.dir))?;
-        Ok(entries.into_iter().map(|entry| entry.name).collect())
+        let mut names = Vec::new();
+        for entry in self.list_once()?.entries {
+            names.extend(entry.swapped().map(|(base, suffix)| file_name(base, suffix)));
+            if entry.role != Role::Replaced {
+                names.push(entry.name);
+            }
+        }
+        Ok(names)
     }
 
     fn segments(&self) -> Result<Vec<SegmentFile>, StorageError> {
         // A segment may be deleted after the listing.
-        self.bases()?.into_iter().filter_map(|base| self.segment(base).transpose()).collect()
+        self.listing()?
+            .bases(Suffix::Log)
+            .into_iter()
+            .filter_map(|base| self.segment(base).transpose())
+            .collect()
     }
 
     /// Asks only for the sizes of those segments.
     fn segments_from(&self, offset: Offset, count: usize) -> Result<Vec<SegmentFile>, StorageError> {
-        let bases = self.bases()?;
+        let mut bases = self.list_once()?.bases(Suffix::Log);
+        // A gap counts only if a second listing shows it. The cleaner never renames the last segment.
+        let is_in_last = bases.last().is_some_and(|last| *last <= offset);
+        let is_found = count == 1 && bases.contains(&offset);
+        if !is_in_last && !is_found {
+            bases.extend(self.list_once()?.bases(Suffix::Log));
+        }
         let first = bases.range(..=offset).next_back().copied().unwrap_or(offset);
         let found = bases.range(first..).take(count).map(|base| self.segment(*base));
         match found.collect::<Result<_, _>>()? {
@@ -154,8 +188,16 @@ impl SegmentSource for PartitionFiles {
     }
 
     fn read(&self, name: &str) -> Result<Option<Vec<u8>>, StorageError> {
-        let path = self.dir.join(name);
-        read_small(&*self.disk, &path).map_err(StorageError::io("read", &path))
+        let paths = match parse_file_name(name) {
+            Some((base, suffix)) => self.paths(base, suffix),
+            None => vec![self.dir.join(name)],
+        };
+        for path in paths {
+            if let Some(bytes) = read_small(&*self.disk, &path).map_err(StorageError::io("read", &path))? {
+                return Ok(Some(bytes));
+            }
+        }
+        Ok(None)
     }
 
     fn origin_of(&self, _: Offset) -> Option<&dyn SegmentSource> {

@@ -10,6 +10,7 @@ use klamm_log_reader::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unread
 use klamm_record::{BatchError, BatchHeader, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
 use klamm_storage::DamageKind;
 use klamm_storage::disk::ReadFile;
+use klamm_storage::log_files::Suffix;
 use klamm_types::Offset;
 
 use crate::dump_segment::coverage::{Coverage, LogSummary};
@@ -81,7 +82,8 @@ fn first_position(dump: &Dump<'_>, target: &Target, file: &dyn ReadFile) -> u64 
     let find = || {
         let base = target.segment()?;
         let first = dump.range.first_offset()?;
-        let index = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok()?;
+        let index = target.open_sibling(&*dump.disk, base, Suffix::OffsetIndex).ok()?;
+        let index = OffsetIndexFile::read(&*index, base).ok()?;
         let position = index.position_before(first);
         match LogWalk::new(file, position, u64::MAX).ok()?.next().ok()?? {
             Step::Entry { raw, is_intact: true } if raw.frame().ok()?.base_offset <= first => Some(position),

@@ -9,19 +9,20 @@ use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
 use klamm_log_reader::inspect::{Content, OffsetIndexFile, Runs, first_intact};
-use klamm_log_reader::verify::{DirectoryInfo, KnownMetadata, Severity, compaction_state, is_log_directory};
+use klamm_log_reader::verify::{Severity, compaction_state};
 use klamm_log_reader::{
     CleanupPolicy, DirectoryReader, GapCause, GapDetector, GapVerdict, LogReader, PartitionFiles,
     SegmentFile, State, state_of,
 };
 use klamm_record::BatchHeader;
 use klamm_storage::disk::{Access, Disk};
-use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::listing::{Listing, Role};
+use klamm_storage::log_files::{SWAP_SUFFIX, Suffix, file_name};
 use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicPartition};
 
+use crate::dump_segment::folder::{LogDirectories, LogDirectory};
 use crate::dump_segment::lines::Target;
-use crate::verify::metadata;
 
 const RESTORE: &str = "restore them from a backup or another replica";
 
@@ -65,18 +66,15 @@ pub(super) struct SegmentDirectory {
 }
 
 impl SegmentDirectory {
-    fn list(disk: &dyn Disk, path: &Path) -> Self {
+    fn new(path: &Path, listing: &Listing) -> Self {
         let mut dir = Self::default();
-        let entries = disk.list(if path.as_os_str().is_empty() { Path::new(".") } else { path });
-        for entry in entries.unwrap_or_default().into_iter().filter(|entry| !entry.is_dir) {
-            match Content::of(&entry.name) {
-                Some(Content::Log(base)) => _ = dir.logs.insert(base),
-                Some(Content::OffsetIndex(base) | Content::TimeIndex(base)) => {
-                    _ = dir.indexes.insert(base);
-                }
-                None if !Content::is_set_aside(&entry.name) => {
-                    _ = dir.others.insert(path.join(entry.name));
-                }
+        for entry in listing.entries.iter().filter(|entry| !entry.is_dir) {
+            let name = &entry.name;
+            match entry.role {
+                Role::Current(base, Suffix::Log) => _ = dir.logs.insert(base),
+                Role::Current(base, Suffix::OffsetIndex | Suffix::TimeIndex) => _ = dir.indexes.insert(base),
+                Role::Other if Content::is_set_aside(name) || name.ends_with(SWAP_SUFFIX) => {}
+                Role::Other if Content::of(name).is_none() => _ = dir.others.insert(path.join(name)),
                 _ => {}
             }
         }
@@ -103,8 +101,15 @@ impl Coverage {
     pub(super) fn new(disk: Arc<dyn Disk>, listed: &[PathBuf], targets: &[Target]) -> Self {
         let of_segments = targets.iter().filter(|target| target.segment().is_some()).map(Target::dir);
         let mut dirs = BTreeMap::new();
+        for target in targets {
+            if let Some(folder) = &target.folder {
+                let path = target.dir();
+                dirs.entry(path.to_owned()).or_insert_with(|| SegmentDirectory::new(path, &folder.listing));
+            }
+        }
         for path in listed.iter().map(PathBuf::as_path).chain(of_segments) {
-            dirs.entry(path.to_owned()).or_insert_with(|| SegmentDirectory::list(&*disk, path));
+            let list = || Listing::read(&*disk, &path.join(".")).unwrap_or_default();
+            dirs.entry(path.to_owned()).or_insert_with(|| SegmentDirectory::new(path, &list()));
         }
         for target in targets {
             dirs.get_mut(target.dir()).map(|dir| dir.others.remove(&target.path));
@@ -165,8 +170,8 @@ impl Coverage {
         let mut state = None;
         move |gap| {
             let state = *state.get_or_insert_with(|| {
-                let directory = Directory::read(&self.disk, &target.dir().join(".."));
-                let known = directory.as_ref().and_then(Directory::known);
+                let directory = LogDirectory::read(&self.disk, &target.dir().join(".."));
+                let known = directory.as_ref().and_then(LogDirectory::known);
                 compaction_state(target.partition.as_ref(), directory.as_ref().map(|it| &it.facts), known)
             });
             if target.segment().is_none() {
@@ -189,18 +194,15 @@ impl Coverage {
 
     /// Reports missing offsets among those `requested` of each directory. Returns true if that is damage.
     pub(super) fn report(&self, requested: impl Fn(&Path) -> Range<Offset>, output: &mut Output) -> bool {
-        let mut directories: BTreeMap<PathBuf, Option<Directory>> = BTreeMap::new();
+        let mut directories = LogDirectories::default();
         let mut findings = Vec::new();
         for (path, dir) in &self.dirs {
-            findings.extend(Directory::read(&self.disk, path).iter().flat_map(Directory::missing_partitions));
+            if let Some(directory) = LogDirectory::read(&self.disk, path) {
+                findings.extend(missing_partitions(&*self.disk, &directory));
+            }
             let named =
                 klamm_bucket::absolute(&path.join(".")).ok().and_then(|path| PartitionDir::parse(&path));
-            let directory = named.as_ref().and_then(|named| named.path.parent()).and_then(|parent| {
-                directories
-                    .entry(parent.to_owned())
-                    .or_insert_with(|| Directory::read(&self.disk, parent))
-                    .as_ref()
-            });
+            let directory = named.as_ref().and_then(|named| directories.around(&self.disk, &named.path));
             let partition = named.filter(|named| named.kind == DirKind::Current).map(|named| named.partition);
             findings.extend(
                 Check {
@@ -227,40 +229,20 @@ impl Coverage {
 
 type Finding = (Severity, String);
 
-struct Directory {
-    disk: Arc<dyn Disk>,
-    facts: DirectoryInfo,
-    /// The metadata log, read only if something appears to be missing.
-    known: OnceCell<Option<KnownMetadata>>,
-}
-
-impl Directory {
-    fn read(disk: &Arc<dyn Disk>, path: &Path) -> Option<Self> {
-        is_log_directory(&**disk, path).ok().filter(|is_one| *is_one)?;
-        let facts = DirectoryInfo::read(&**disk, path, None).ok()?;
-        Some(Self { disk: Arc::clone(disk), facts, known: OnceCell::new() })
-    }
-
-    fn known(&self) -> Option<&KnownMetadata> {
-        let read = || metadata::read(&self.disk, self.facts.path()).map(|(known, _)| known);
-        self.known.get_or_init(read).as_ref().filter(|known| !known.is_unreadable)
-    }
-
-    fn missing_partitions(&self) -> Vec<Finding> {
-        let finding = |partition: &TopicPartition| {
-            let path = self.facts.path().join(partition.to_string());
-            let is_gone = matches!(self.disk.stat(&path), Ok(None));
-            let is_due = || match self.facts.state() {
-                State::Clean => true,
-                State::Running => false,
-                _ => self.known().is_some_and(|known| self.facts.is_home_of(partition, known)),
-            };
-            let what =
-                format!("{}: the partition directory and its records are missing: {RESTORE}", path.display());
-            (is_gone && is_due()).then_some((Severity::Damage, what))
+fn missing_partitions(disk: &dyn Disk, directory: &LogDirectory) -> Vec<Finding> {
+    let finding = |partition: &TopicPartition| {
+        let path = directory.facts.path().join(partition.to_string());
+        let is_gone = matches!(disk.stat(&path), Ok(None));
+        let is_due = || match directory.facts.state() {
+            State::Clean => true,
+            State::Running => false,
+            _ => directory.known().is_some_and(|known| directory.facts.is_home_of(partition, known)),
         };
-        self.facts.partitions().filter_map(finding).collect()
-    }
+        let what =
+            format!("{}: the partition directory and its records are missing: {RESTORE}", path.display());
+        (is_gone && is_due()).then_some((Severity::Damage, what))
+    };
+    directory.facts.partitions().filter_map(finding).collect()
 }
 
 /// Checks one directory of segments for missing offsets.
@@ -269,7 +251,7 @@ struct Check<'a> {
     path: &'a Path,
     log: LogReader,
     dir: &'a SegmentDirectory,
-    directory: Option<&'a Directory>,
+    directory: Option<&'a LogDirectory>,
     partition: Option<TopicPartition>,
     requested: &'a Range<Offset>,
 }
@@ -334,7 +316,7 @@ impl Check<'_> {
         if gaps.is_empty() {
             return Ok(Vec::new());
         }
-        let known = self.directory.and_then(Directory::known);
+        let known = self.directory.and_then(LogDirectory::known);
         let state = compaction_state(self.partition.as_ref(), self.directory.map(|it| &it.facts), known);
         // Files that were picked from an unknown log need not be consecutive.
         if state.policy == CleanupPolicy::Unknown
@@ -382,9 +364,8 @@ impl Check<'_> {
         {
             let path = self.path.display();
             let first = remote.offsets.end;
-            let what = format!(
-                "{path}: records before offset {first} are in remote storage, which klamm does not read"
-            );
+            let what =
+                format!("{path}: records before offset {first} are in remote storage, and are not dumped");
             findings.push((Severity::Note, what));
         }
         let found = at_start.into_iter().chain(log.damage_at_end().ok().flatten());
@@ -400,7 +381,8 @@ impl Check<'_> {
     /// Detects an index entry beyond the end of the last segment. A power failure can persist one without the other.
     fn indexed_end(&self) -> Option<Finding> {
         let (&base, _) = self.dir.dumped.last_key_value().filter(|(_, seen)| !seen.is_damaged)?;
-        let index = OffsetIndexFile::read(&**self.disk, &self.file(base, Suffix::OffsetIndex), base).ok()?;
+        let index = self.disk.open(&self.file(base, Suffix::OffsetIndex), Access::Read).ok()?;
+        let index = OffsetIndexFile::read(&*index, base).ok()?;
         let last = index.entries.last().filter(|last| last.position > 0)?.offset;
         let end = self.dir.offsets.end().unwrap_or(base).max(base);
         let log = self.file(base, Suffix::Log);

@@ -21,7 +21,7 @@ use klamm_types::Offset;
 use crate::dump_segment::KafkaOptions;
 use crate::dump_segment::coverage::Coverage;
 use crate::dump_segment::json::JsonLines;
-use crate::dump_segment::lines::{Field, Lines, Target};
+use crate::dump_segment::lines::{Field, Lines, Target, WAS_DELETED};
 use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::Range;
 use crate::dump_segment::restore::Restore;
@@ -132,7 +132,7 @@ impl<'o> Dump<'o> {
     }
 
     pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
-        let mut found = Discovered::at(&*self.disk, paths, self.only_batches, self.output);
+        let mut found = Discovered::at(&self.disk, paths, self.only_batches, self.output);
         if self.rejects_other_files {
             found.keep_logs(self.output);
         }
@@ -166,6 +166,9 @@ impl<'o> Dump<'o> {
             match dumped {
                 Err(DumpError::Output(error)) => return Err(error.into()),
                 Err(DumpError::Condition(error)) => return Err(error),
+                Err(DumpError::File(error)) if target.was_deleted(&*self.disk, &error) => {
+                    self.output.warn(format_args!("{target}: {WAS_DELETED}"));
+                }
                 Err(DumpError::File(error)) => self.failed(format_args!("{target}: {error}")),
                 Ok(()) => {}
             }
@@ -194,7 +197,7 @@ impl<'o> Dump<'o> {
     }
 
     fn transaction_index(&mut self, target: &Target, base: Offset) -> Result<(), DumpError> {
-        let index = TransactionIndexFile::read(&*self.disk, &target.path, base)?;
+        let index = TransactionIndexFile::read(&*target.open(&*self.disk)?, base)?;
         for entry in &index.entries {
             self.print(
                 target,

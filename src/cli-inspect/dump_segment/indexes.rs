@@ -5,7 +5,7 @@ use std::sync::Arc;
 use klamm_cli_base::output::takes_hints;
 use klamm_log_reader::inspect::{OFFSET_ENTRY_SIZE, OffsetIndexFile, TIME_ENTRY_SIZE, TimeIndexFile};
 use klamm_record::{BatchError, BatchRef, LegacyMessage, NO_TIMESTAMP, Scratch};
-use klamm_storage::disk::{Access, ReadFile};
+use klamm_storage::disk::ReadFile;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{LOOKUP_WINDOW, Scanner};
 use klamm_storage::source::PartitionFiles;
@@ -20,7 +20,7 @@ const PASSED: &str = "passed sanity check";
 
 /// An `.index`: each entry must name the last offset of the batch at its position, or be as older brokers wrote it.
 pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
-    let index = OffsetIndexFile::read(&*dump.disk, &target.path, base)?;
+    let index = OffsetIndexFile::read(&*target.open(&*dump.disk)?, base)?;
     if index.is_empty() {
         return dump.lines.remark(dump.output, target, "is empty").map_err(DumpError::Output);
     }
@@ -68,11 +68,12 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
 /// A `.timeindex`: each entry must name the last offset of a batch whose largest timestamp is the entry's. Older brokers
 /// also named the record that has this timestamp.
 pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
-    let times = TimeIndexFile::read(&*dump.disk, &target.path, base)?;
+    let times = TimeIndexFile::read(&*target.open(&*dump.disk)?, base)?;
     if dump.index_sanity_check {
         return sanity(dump, target, times.sanity_error());
     }
-    let offsets = OffsetIndexFile::read(&*dump.disk, &target.path.with_extension("index"), base).ok();
+    let offsets = target.open_sibling(&*dump.disk, base, Suffix::OffsetIndex);
+    let offsets = offsets.and_then(|file| OffsetIndexFile::read(&*file, base)).ok();
     let file = open_log(dump, target, base);
     let mut log = file.as_deref().map(scanner_of).transpose()?;
     let mut findings = Findings::default();
@@ -147,7 +148,7 @@ fn sanity(dump: &mut Dump<'_>, target: &Target, error: Option<String>) -> Result
 /// Opens the log of an index. Without it, the index is printed but not checked.
 fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<Arc<dyn ReadFile>> {
     let path = target.path.with_file_name(file_name(base, Suffix::Log));
-    match dump.disk.open(&path, Access::Read) {
+    match target.open_sibling(&*dump.disk, base, Suffix::Log) {
         Ok(file) => Some(file),
         Err(error) => {
             dump.output.warn(format_args!(

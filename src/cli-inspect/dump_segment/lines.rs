@@ -12,9 +12,15 @@ use klamm_log_reader::inspect::{Content, Unreadable};
 use klamm_log_reader::is_preallocated;
 use klamm_record::{BatchRef, LegacyMessage, RecordRef};
 use klamm_storage::disk::{Access, Disk, ReadFile};
+use klamm_storage::listing::Listing;
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::decode::RecordDecoder;
+use crate::dump_segment::folder::Folder;
+
+/// What is said of a file for which [`Target::was_deleted`] holds.
+pub(super) const WAS_DELETED: &str = "it was deleted during the dump";
 
 /// The file that is being dumped.
 #[derive(Debug, Clone)]
@@ -26,20 +32,48 @@ pub(super) struct Target {
     pub(super) partition: Option<TopicPartition>,
     /// The file does not have Kafka's name for its content, so neighboring files may be unrelated.
     pub(super) is_renamed: bool,
-    /// For a pipe, a temporary copy of its data.
+    /// The file if it is open already; for a pipe, a temporary copy of its data.
     pub(super) copy: Option<Arc<dyn ReadFile>>,
+    /// The directory in which it was found, unless the user named the file.
+    pub(super) folder: Option<Arc<Folder>>,
 }
 
 impl Target {
     /// A file that has its original name.
     pub(super) fn new(path: PathBuf, content: Content, partition: Option<TopicPartition>) -> Self {
-        Self { path, content, partition, is_renamed: false, copy: None }
+        Self { path, content, partition, is_renamed: false, copy: None, folder: None }
     }
 
     pub(super) fn open(&self, disk: &dyn Disk) -> io::Result<Arc<dyn ReadFile>> {
         match &self.copy {
             Some(copy) => Ok(Arc::clone(copy)),
             None => Ok(disk.open(&self.path, Access::Read)?),
+        }
+    }
+
+    /// Opens another file of its log.
+    pub(super) fn open_sibling(
+        &self,
+        disk: &dyn Disk,
+        base: Offset,
+        suffix: Suffix,
+    ) -> io::Result<Arc<dyn ReadFile>> {
+        match self.folder.as_ref().and_then(|folder| folder.file(base, suffix)) {
+            Some(file) => Ok(file),
+            None => Ok(disk.open(&self.dir().join(file_name(base, suffix)), Access::Read)?),
+        }
+    }
+
+    /// Whether `error` only means that the file has left its log since the listing. A segment does so only at the log's start;
+    /// elsewhere its records may be in another file now.
+    pub(super) fn was_deleted(&self, disk: &dyn Disk, error: &io::Error) -> bool {
+        if self.folder.is_none() || error.kind() != io::ErrorKind::NotFound {
+            return false;
+        }
+        let Ok(now) = Listing::read(disk, self.dir()) else { return false };
+        match self.content {
+            Content::Log(base) => now.bases(Suffix::Log).first() > Some(&base),
+            _ => !now.entries.iter().any(|entry| self.path.ends_with(&entry.name)),
         }
     }
 

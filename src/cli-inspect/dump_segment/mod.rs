@@ -7,6 +7,7 @@ mod batches;
 mod coverage;
 mod decode;
 mod files;
+mod folder;
 mod format;
 mod hex;
 mod indexes;

@@ -20,7 +20,7 @@ use serde_json::json;
 
 use crate::dump_segment::coverage::{Coverage, LogSummary};
 use crate::dump_segment::files::progress;
-use crate::dump_segment::lines::Target;
+use crate::dump_segment::lines::{Target, WAS_DELETED};
 use crate::dump_segment::range::Range;
 use crate::dump_segment::targets::Discovered;
 
@@ -144,7 +144,7 @@ pub(super) fn run(
 ) -> anyhow::Result<Exit> {
     let disk: Arc<dyn Disk> = RegularFiles::on(disk);
     let Discovered { targets: mut logs, dirs, mut has_failed, .. } =
-        Discovered::at(&*disk, paths, true, output);
+        Discovered::at(&disk, paths, true, output);
     logs.retain(|target| target.content.holds_batches());
     let mut coverage = Coverage::new(Arc::clone(&disk), &dirs, &logs);
     let progress = progress(&*disk, &logs, output);
@@ -155,6 +155,10 @@ pub(super) fn run(
         let segment =
             match read(&disk, log, &mut coverage, |bytes| progress.iter().for_each(|bar| bar.inc(bytes))) {
                 Ok(segment) => segment,
+                Err(error) if log.was_deleted(&*disk, &error) => {
+                    output.warn(format_args!("{log}: {WAS_DELETED}"));
+                    continue;
+                }
                 Err(error) => {
                     has_failed = true;
                     output.error(format_args!("{log}: {error}"));

@@ -10,9 +10,12 @@ use klamm_directory::copy_of_stream;
 use klamm_log_reader::inspect::{Content, first_intact};
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::disk::{Access, Disk, ReadFile};
+use klamm_storage::listing::Role;
+use klamm_storage::log_files::file_name;
 use klamm_storage::{checkpoint, producer_snapshot};
 use klamm_types::{Offset, Order as _, TopicPartition};
 
+use crate::dump_segment::folder::{Folder, LogDirectories};
 use crate::dump_segment::lines::Target;
 
 /// A larger file is not tested for being a checkpoint or snapshot.
@@ -37,11 +40,17 @@ pub(super) struct Discovered {
     pub(super) ignored: Vec<PathBuf>,
     /// Whether an error was reported for some path.
     pub(super) has_failed: bool,
+    log_directories: LogDirectories,
 }
 
 impl Discovered {
     /// Expands `paths`. With `only_batches`, directories are expanded to their logs only.
-    pub(super) fn at(disk: &dyn Disk, paths: &[PathBuf], only_batches: bool, output: &mut Output) -> Self {
+    pub(super) fn at(
+        disk: &Arc<dyn Disk>,
+        paths: &[PathBuf],
+        only_batches: bool,
+        output: &mut Output,
+    ) -> Self {
         let mut found = Self::default();
         for path in paths {
             let before = found.targets.len();
@@ -52,7 +61,7 @@ impl Discovered {
             if is_dir {
                 found.dir(disk, path, output);
             } else {
-                match named(disk, path) {
+                match named(&**disk, path) {
                     Ok(target) => found.targets.push(target),
                     Err(why) => found.fail(why, output),
                 }
@@ -84,24 +93,42 @@ impl Discovered {
         self.dirs.retain(|dir| partition_of(dir).as_ref().is_none_or(&is_kept));
     }
 
-    fn dir(&mut self, disk: &dyn Disk, dir: &Path, output: &mut Output) {
-        let mut entries = match disk.list(dir) {
-            Ok(entries) => entries,
+    fn dir(&mut self, disk: &Arc<dyn Disk>, dir: &Path, output: &mut Output) {
+        let partition = partition_of(dir);
+        let may_be_cleaned = || match (&partition, self.log_directories.around(disk, dir)) {
+            (Some(partition), Some(directory)) => directory.may_clean(partition),
+            _ => false,
+        };
+        let folder = match Folder::read(&**disk, dir, may_be_cleaned) {
+            Ok(folder) => Arc::new(folder),
             Err(error) => return self.fail(format!("{}: {error}", dir.display()), output),
         };
+        let mut entries = folder.listing.entries.clone();
         entries.order_by(|a, b| a.name.cmp(&b.name));
         self.dirs.push(dir.to_owned());
-        let partition = partition_of(dir);
         let mut files = Vec::new();
         let mut dirs = Vec::new();
         for entry in entries {
             let path = dir.join(&entry.name);
-            match Content::of(&entry.name) {
+            let (content, copy) = match entry.role {
+                Role::Current(base, suffix) => {
+                    (Content::of(&file_name(base, suffix)), folder.file(base, suffix))
+                }
+                Role::Other => (Content::of(&entry.name), None),
+                Role::Replaced => {
+                    output.info(format_args!("Ignoring {}, which compaction has replaced", path.display()));
+                    continue;
+                }
+            };
+            match content {
                 Some(Content::Lock) => {}
                 Some(_) if disk.is_special(&path).unwrap_or(false) => {
                     self.fail(format!("{}: not a regular file", path.display()), output);
                 }
-                Some(content) => files.push(Target::new(path, content, partition.clone())),
+                Some(content) => {
+                    let folder = Some(Arc::clone(&folder));
+                    files.push(Target { copy, folder, ..Target::new(path, content, partition.clone()) });
+                }
                 None if entry.is_dir => dirs.push(path),
                 None if Content::is_socket(&entry.name) || Content::is_for_next_start(&entry.name) => {}
                 None => self.ignored.push(path),

@@ -33,9 +33,13 @@ impl Outcomes {
     ) -> Self {
         let mut outcomes = Self::default();
         outcomes.add(disk, log);
+        let mut listed = following.iter().take_while(|next| next.dir() == log.dir());
         for base in later {
             let path = log.path.with_file_name(file_name(base, Suffix::Log));
-            outcomes.add(disk, &Target::new(path, Content::Log(base), None));
+            // A segment that was found with `log` may be open already, or have the name `.swap`.
+            let found =
+                if log.folder.is_some() { listed.find(|next| next.segment() == Some(base)) } else { None };
+            outcomes.add(disk, found.unwrap_or(&Target::new(path, Content::Log(base), None)));
         }
         for next in following.iter().filter(|next| next.content.holds_batches()) {
             if outcomes.paths.contains(&next.path) {

@@ -3,9 +3,8 @@
 //! An active index is preallocated with up to 10 MiB of zeros, so files are read in chunks and only up to the zeros.
 
 use std::io;
-use std::path::Path;
 
-use klamm_storage::disk::{Access, Disk, ReadFile};
+use klamm_storage::disk::ReadFile;
 use klamm_storage::transaction_index::{self, AbortedTransaction};
 use klamm_types::Offset;
 
@@ -61,13 +60,13 @@ pub struct TransactionIndexFile {
 }
 
 impl OffsetIndexFile {
-    pub fn read(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Self> {
+    pub fn read(file: &dyn ReadFile, base: Offset) -> io::Result<Self> {
         let parse = |bytes: &[u8; OFFSET_ENTRY_SIZE]| {
             let [a, b, c, d, position @ ..] = *bytes;
             let offset = base + i64::from(i32::from_be_bytes([a, b, c, d]));
             OffsetEntry { offset, position: i32::from_be_bytes(position) }
         };
-        let read = read_entries(disk, path, parse, |entry| entry.offset == base)?;
+        let read = read_entries(file, parse, |entry| entry.offset == base)?;
         Ok(Self { base, size_bytes: read.size_bytes, entries: read.entries, last: read.last })
     }
 
@@ -96,7 +95,7 @@ impl OffsetIndexFile {
 }
 
 impl TimeIndexFile {
-    pub fn read(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Self> {
+    pub fn read(file: &dyn ReadFile, base: Offset) -> io::Result<Self> {
         let parse = |bytes: &[u8; TIME_ENTRY_SIZE]| {
             let [a, b, c, d, e, f, g, h, relative @ ..] = *bytes;
             TimeEntry {
@@ -104,7 +103,7 @@ impl TimeIndexFile {
                 offset: base + i64::from(i32::from_be_bytes(relative)),
             }
         };
-        let read = read_entries(disk, path, parse, |entry| entry.offset == base)?;
+        let read = read_entries(file, parse, |entry| entry.offset == base)?;
         Ok(Self { base, size_bytes: read.size_bytes, entries: read.entries, last: read.last })
     }
 
@@ -128,8 +127,7 @@ impl TimeIndexFile {
 
 impl TransactionIndexFile {
     /// Fails if the file is implausibly large.
-    pub fn read(disk: &dyn Disk, path: &Path, base: Offset) -> io::Result<Self> {
-        let file = disk.open(path, Access::Read)?;
+    pub fn read(file: &dyn ReadFile, base: Offset) -> io::Result<Self> {
         let size = file.len()?;
         if size > TRANSACTION_INDEX_SIZE_MAX {
             return Err(io::Error::other(format!("{size} bytes are too many for a transaction index")));
@@ -158,12 +156,10 @@ struct Entries<T> {
 /// Reads entries of `N` bytes up to the zero tail, which starts at any entry but the first that points at the base
 /// offset.
 fn read_entries<T: Copy, const N: usize>(
-    disk: &dyn Disk,
-    path: &Path,
+    file: &dyn ReadFile,
     parse: impl Fn(&[u8; N]) -> T,
     points_at_base: impl Fn(&T) -> bool,
 ) -> io::Result<Entries<T>> {
-    let file = disk.open(path, Access::Read)?;
     let size_bytes = file.len()?;
     let mut entries: Vec<T> = Vec::new();
     let mut piece = vec![0; PIECE_SIZE.min(usize::try_from(size_bytes).unwrap_or(PIECE_SIZE))];
@@ -183,7 +179,7 @@ fn read_entries<T: Copy, const N: usize>(
         }
         position += (chunks.len() * N) as u64;
     }
-    let last = last_entry(&*file, size_bytes)?.map(|bytes| parse(&bytes));
+    let last = last_entry(file, size_bytes)?.map(|bytes| parse(&bytes));
     Ok(Entries { size_bytes, entries, last })
 }
 
@@ -197,17 +193,12 @@ fn last_entry<const N: usize>(file: &dyn ReadFile, size_bytes: u64) -> io::Resul
 
 #[cfg(test)]
 mod tests {
-    use std::io::IoSlice;
+    use klamm_storage::source::InMemory;
 
     use super::*;
-    use klamm_storage::disk::RealDisk;
 
-    fn written(bytes: &[u8], see: impl FnOnce(&dyn Disk, &Path)) {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("index");
-        let disk = RealDisk::new();
-        disk.open(&path, Access::Create).unwrap().write_at(&mut [IoSlice::new(bytes)], 0).unwrap();
-        see(&*disk, &path);
+    fn written(bytes: &[u8], check: impl FnOnce(&dyn ReadFile)) {
+        check(&InMemory(bytes.to_vec().into()));
     }
 
     #[test]
@@ -215,8 +206,8 @@ mod tests {
         let mut bytes: Vec<u8> =
             [[5i32, 100], [9, 200]].iter().flatten().flat_map(|n| n.to_be_bytes()).collect();
         bytes.resize(10 << 20, 0);
-        written(&bytes, |disk, path| {
-            let index = OffsetIndexFile::read(disk, path, Offset(1_000)).unwrap();
+        written(&bytes, |file| {
+            let index = OffsetIndexFile::read(file, Offset(1_000)).unwrap();
             let entries: Vec<_> =
                 index.entries.iter().map(|entry| (entry.offset.0, entry.position)).collect();
             assert_eq!(entries, [(1_005, 100), (1_009, 200)]);
@@ -229,19 +220,19 @@ mod tests {
 
     #[test]
     fn sanity_check_failures_are_reported() {
-        written(&[0xff; 12], |disk, path| {
-            let offsets = OffsetIndexFile::read(disk, path, Offset(7)).unwrap();
+        written(&[0xff; 12], |file| {
+            let offsets = OffsetIndexFile::read(file, Offset(7)).unwrap();
             assert!(offsets.sanity_error().unwrap().contains("before the segment's base"));
-            let times = TimeIndexFile::read(disk, path, Offset(7)).unwrap();
+            let times = TimeIndexFile::read(file, Offset(7)).unwrap();
             assert!(times.sanity_error().unwrap().contains("before the segment's base"));
         });
-        written(&[0, 0, 0, 1, 0, 0, 0, 0, 0], |disk, path| {
-            let index = OffsetIndexFile::read(disk, path, Offset(7)).unwrap();
+        written(&[0, 0, 0, 1, 0, 0, 0, 0, 0], |file| {
+            let index = OffsetIndexFile::read(file, Offset(7)).unwrap();
             assert!(index.sanity_error().unwrap().contains("not a multiple of 8"));
         });
-        written(&[], |disk, path| {
-            assert!(OffsetIndexFile::read(disk, path, Offset(7)).unwrap().is_empty());
-            assert_eq!(TimeIndexFile::read(disk, path, Offset(7)).unwrap().sanity_error(), None);
+        written(&[], |file| {
+            assert!(OffsetIndexFile::read(file, Offset(7)).unwrap().is_empty());
+            assert_eq!(TimeIndexFile::read(file, Offset(7)).unwrap().sanity_error(), None);
         });
     }
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use klamm_storage::disk::Disk;
-use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::log_files::{Suffix, file_name, swap_name};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition};
 
 use super::finding::Severity;
@@ -21,6 +21,8 @@ pub(super) struct Context {
     pub(super) state: State,
     /// Sorted by base offset.
     pub(super) segments: Vec<SegmentFile>,
+    /// The files that are sought under their `.swap` names.
+    pub(super) swapped: BTreeSet<(Offset, Suffix)>,
     /// The offsets of the producer snapshots, sorted.
     pub(super) snapshots: Vec<Offset>,
     /// The base offsets of the time range indexes.
@@ -46,7 +48,8 @@ pub(super) struct Context {
 
 impl Context {
     pub(super) fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
-        self.dir.join(file_name(base, suffix))
+        let is_swapped = self.swapped.contains(&(base, suffix));
+        self.dir.join(if is_swapped { swap_name(base, suffix) } else { file_name(base, suffix) })
     }
 
     pub(super) fn is_metadata_log(&self) -> bool {

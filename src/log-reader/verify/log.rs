@@ -10,12 +10,9 @@ use std::sync::Arc;
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::{Access, Disk};
-use klamm_storage::kept::KEPT_SUFFIX;
-use klamm_storage::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
-};
-use klamm_storage::{DamageKind, DirKind, MIRROR_FILE, producer_snapshot};
-use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition, Uuid};
+use klamm_storage::log_files::Suffix;
+use klamm_storage::{DamageKind, DirKind, producer_snapshot};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::context::Context;
@@ -23,11 +20,11 @@ use super::entries::OffsetEntries;
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded};
 use super::merge::Merger;
+use super::names::Names;
 use super::quorum::{self, MetadataSnapshots};
 use super::text::{self, ParsedFile};
 use super::time_ranges;
 use super::unit::{Counts, ScanBuffers, Unit, UnitReport, read_unit};
-use crate::inspect::Content;
 use crate::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, State};
 use klamm_storage::gaps::{has_time_entries, missing_at_start};
 
@@ -119,18 +116,6 @@ impl LogOutcome {
     }
 }
 
-/// The files of a partition, by kind.
-#[derive(Default)]
-struct Names {
-    segments: Vec<SegmentFile>,
-    indexes: Vec<(Offset, Suffix)>,
-    snapshots: Vec<Offset>,
-    time_ranges: BTreeSet<Offset>,
-    metadata_snapshots: Vec<(Offset, i32, PathBuf)>,
-    has_cleaned: bool,
-    files: u64,
-}
-
 impl LogCheck {
     /// Checks the file names and small files, and plans the units.
     pub fn plan(
@@ -168,6 +153,7 @@ impl LogCheck {
             dir: dir.to_owned(),
             state,
             segments: names.segments.clone(),
+            swapped: names.swapped.clone(),
             snapshots: names.snapshots.clone(),
             time_ranges: names.time_ranges.clone(),
             epochs: None,
@@ -276,93 +262,6 @@ impl LogCheck {
             kind,
             files,
             findings,
-        }
-    }
-}
-
-impl Names {
-    fn list(disk: &dyn Disk, dir: &Path, state: State, findings: &mut Findings) -> io::Result<Self> {
-        let mut names = Self::default();
-        for entry in disk.list(dir)? {
-            let path = dir.join(&entry.name);
-            names.files += u64::from(!entry.is_dir);
-            if Content::of(&entry.name).is_some() && disk.is_special(&path)? {
-                findings.push(Finding::no_file(path, entry.is_dir));
-            } else if entry.is_dir {
-                let what = "an unexpected folder";
-                findings.push(Finding::damage(path, what, Remedy::Nothing).with_severity(Severity::Note));
-            } else if let Some((base, suffix)) = parse_file_name(&entry.name) {
-                match suffix {
-                    Suffix::Log => match disk.stat(&path)? {
-                        Some(stat) => names.segments.push(SegmentFile { base, bytes: stat.len }),
-                        None if state != State::Running && path.is_symlink() => {
-                            findings.push(Finding::damage(
-                                path,
-                                "a symbolic link to nothing",
-                                Remedy::BrokenLink,
-                            ));
-                        }
-                        // A running broker deleted it.
-                        None => {}
-                    },
-                    Suffix::TimeRanges => _ = names.time_ranges.insert(base),
-                    Suffix::Snapshot => names.snapshots.push(base),
-                    _ => names.indexes.push((base, suffix)),
-                }
-            } else {
-                names.classify_other(&entry.name, path, state, findings);
-            }
-        }
-        names.segments.order_by_key(|segment| segment.base);
-        names.snapshots.order();
-        Ok(names)
-    }
-
-    /// Reports the segments that compaction has replaced, and leaves them out of all further checks.
-    fn remove_leftovers(&mut self, log: &LogReader, findings: &mut Findings) {
-        const WHY: &str = "it is left over, as in a copy that rsync has updated without --delete";
-        // Reading the segments reports any error.
-        for (base, merged) in log.leftovers(&self.segments).unwrap_or_default() {
-            self.segments.retain(|segment| segment.base != base);
-            let indexes = self.indexes.extract_if(.., |(own, _)| *own == base).map(|(_, suffix)| suffix);
-            for suffix in std::iter::once(Suffix::Log).chain(indexes) {
-                let what =
-                    format!("compaction has merged this segment into {}", file_name(merged, Suffix::Log));
-                findings.push(Finding::damage(
-                    log.dir().join(file_name(base, suffix)),
-                    what,
-                    Remedy::RenameToKept(WHY),
-                ));
-            }
-        }
-    }
-
-    fn classify_other(&mut self, name: &str, path: PathBuf, state: State, findings: &mut Findings) {
-        let note =
-            |what: &str, remedy| Finding::damage(path.clone(), what, remedy).with_severity(Severity::Note);
-        if let Some(Content::MetadataSnapshot(offset, epoch)) = Content::of(name) {
-            self.metadata_snapshots.push((offset, epoch, path));
-        } else if matches!(
-            name,
-            LEADER_EPOCH_FILE | PARTITION_METADATA_FILE | MIRROR_FILE | quorum::STATE_FILE
-        ) {
-            // These are checked separately.
-        } else if name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX) {
-            self.has_cleaned = true;
-            if state != State::Running {
-                findings.push(note("left over from a cleaning", Remedy::FixedAtStartup));
-            }
-        } else if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") || name.ends_with(".part") {
-            if state != State::Running {
-                findings.push(note("left over from a deletion", Remedy::FixedAtStartup));
-            }
-        } else if name.ends_with(KEPT_SUFFIX) {
-            findings.push(note("kept by a repair", Remedy::Kept));
-        } else {
-            self.files -= 1;
-            if state != State::Running {
-                findings.push(note("not a file of Kafka's", Remedy::Nothing));
-            }
         }
     }
 }

@@ -23,6 +23,7 @@ mod index_check;
 mod info;
 mod log;
 mod merge;
+mod names;
 mod order;
 mod producers;
 mod quorum;

@@ -240,9 +240,9 @@ fn swap_in(
                 }
             }
         }
-        for name in names {
-            let Some((base, suffix)) = parse_swap(name) else { continue };
-            let from = location.named(name);
+        // The log is first, as in the cleaner's own swap: readers tell old indexes from new ones by that.
+        for (base, suffix) in BTreeSet::from_iter(names.iter().filter_map(|name| parse_swap(name))) {
+            let from = location.swap().file(base, suffix);
             let to = location.file(base, suffix);
             location.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
             files.of(suffix).insert(base);

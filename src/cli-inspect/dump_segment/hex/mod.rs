@@ -29,7 +29,7 @@ pub(super) fn run(
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let disk: Arc<dyn Disk> = RegularFiles::on(disk);
-    let mut found = Discovered::at(&*disk, paths, true, output);
+    let mut found = Discovered::at(&disk, paths, true, output);
     found.keep_logs(output);
     if found.has_failed {
         return Ok(Exit::Failed);
