@@ -12,7 +12,7 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::disk::{Access, Disk, DiskFile, DiskSpace, read_small};
 use klamm_storage::gaps::State;
-use klamm_storage::{PartitionDir, StorageError};
+use klamm_storage::{OffsetCheckpoints, PartitionDir, StorageError};
 use klamm_types::{Offset, Order as _, TopicPartition};
 use parking_lot::Mutex;
 
@@ -134,6 +134,12 @@ impl DirectoryReader {
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(!self.is_clean()?),
             is_locked => is_locked.map_err(StorageError::io("read", &path)),
         }
+    }
+
+    /// See [`OffsetCheckpoints::are_missing`]. False while the directory is in use.
+    pub fn lacks_checkpoints(&self) -> bool {
+        OffsetCheckpoints::are_missing(&*self.disk, &self.path).unwrap_or(false)
+            && !self.is_in_use().unwrap_or(true)
     }
 
     pub(crate) fn state(&self) -> Result<State, StorageError> {

@@ -5,6 +5,7 @@
 //! truncation are then ignored ([`Generation`]).
 
 use std::collections::BTreeMap;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,9 +13,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use klamm_types::{Offset, Order as _, TopicPartition};
 use parking_lot::Mutex;
 
+use super::backup::MARKER_FILE;
 use super::checkpoint::{
-    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE, parse_offsets,
-    render_offsets,
+    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, META_PROPERTIES_FILE,
+    RECOVERY_POINT_FILE, parse_offsets, render_offsets,
 };
 use super::disk::{Disk, read_small, rename_into_place};
 use super::error::StorageError;
@@ -111,6 +113,18 @@ pub struct OffsetCheckpoints {
 }
 
 impl OffsetCheckpoints {
+    /// Whether a broker's log directory has neither of the checkpoints that list every log. A broker writes one before its first
+    /// partition, so this shows an incomplete copy, in which a crash does not explain a missing partition. A backup writes its
+    /// checkpoints last, and is exempt.
+    pub fn are_missing(disk: &dyn Disk, directory: &Path) -> io::Result<bool> {
+        for name in [HIGH_WATERMARK_FILE, RECOVERY_POINT_FILE, MARKER_FILE] {
+            if disk.stat(&directory.join(name))?.is_some() {
+                return Ok(false);
+            }
+        }
+        Ok(disk.stat(&directory.join(META_PROPERTIES_FILE))?.is_some())
+    }
+
     pub(super) fn read(disk: &dyn Disk, directory: &Path) -> Result<Self, StorageError> {
         let mut written = BTreeMap::new();
         for kind in Checkpoint::ALL {

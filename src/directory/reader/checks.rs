@@ -9,7 +9,7 @@ use klamm_bucket::Location;
 use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
-use klamm_storage::{Damage, DamageKind, PartitionDir};
+use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir};
 use klamm_types::{
     Offset, Order as _, TRANSACTION_STATE_TOPIC, TopicName, TopicPartition, Uuid, plural, suggest,
 };
@@ -215,7 +215,8 @@ impl Directory {
             self.current_partition_dirs().map(|partition_dir| partition_dir.partition.clone()).collect();
         for topic in self.image.iter().flat_map(|image| image.topics().iter()) {
             let all = topic.partitions.keys().map(|number| TopicPartition::new(topic.name.clone(), *number));
-            own.extend(all.filter(|partition| self.absence_reason(partition) == AbsenceReason::Lost));
+            let absent = all.filter(|partition| !self.location.at(&self.path_of(partition)).exists());
+            own.extend(absent.filter(|partition| self.absence_reason(partition) == AbsenceReason::Lost));
         }
         own.retain(|partition| is_selected(partition.topic.as_str()));
         own.order();
@@ -305,17 +306,44 @@ impl Directory {
             return AbsenceReason::NotCreated;
         };
         let assigned = registered.directory_of(node.0);
-        let had_records =
-            self.reader_of(partition).recovery_point(partition).is_some_and(|point| point > Offset::ZERO);
         if !registered.replicas.contains(&node.0) {
             AbsenceReason::OtherBrokers
         } else if !assigned.is_reserved() && !self.directory_ids.contains(&assigned) {
             AbsenceReason::OtherDirectory
-        } else if had_records && !self.reader.is_in_use().unwrap_or(true) {
+        } else if self.may_have_had_records(partition, assigned) && !self.reader.is_in_use().unwrap_or(true) {
             AbsenceReason::Lost
         } else {
             AbsenceReason::NotCreated
         }
+    }
+
+    /// Whether the log directory with the ID `assigned` may have had records of a partition whose folder is missing.
+    fn may_have_had_records(&self, partition: &TopicPartition, assigned: Uuid) -> bool {
+        let is_assigned = |reader: &&DirectoryReader| matches!(reader.meta_properties(), Ok(Some(meta)) if meta.directory_id == Some(assigned));
+        let home = self.readers().find(is_assigned);
+        if home.is_some_and(DirectoryReader::lacks_checkpoints) {
+            return true;
+        }
+        let reader = home.unwrap_or_else(|| self.reader_of(partition));
+        let high_watermark = reader.checkpoint_entry(HIGH_WATERMARK_FILE, partition).unwrap_or_default();
+        let checkpointed = reader.recovery_point(partition).max(high_watermark);
+        if reader.is_clean().unwrap_or(false) {
+            return checkpointed > Some(Offset::ZERO);
+        }
+        // After a crash the checkpoints lag, and may still list a deleted topic of the same name.
+        checkpointed.is_some() && !self.has_deleted_namesake(partition)
+    }
+
+    fn has_deleted_namesake(&self, partition: &TopicPartition) -> bool {
+        let topic_id =
+            self.image().and_then(|image| image.topic(partition.topic.as_str())).map(|topic| topic.id);
+        let mut deleted = self
+            .partition_dirs
+            .iter()
+            .filter(|dir| dir.kind == DirKind::Deleted && dir.partition == *partition);
+        deleted.any(|dir| {
+            LogReader::in_dir(self.location.disk(), &dir.path).topic_id().is_ok_and(|id| id != topic_id)
+        })
     }
 
     pub(super) fn missing_metadata_message(&self) -> String {

@@ -17,7 +17,7 @@ use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, Scanner};
 use klamm_storage::source::SegmentFile;
 use klamm_storage::{Damage, DamageKind, StorageError};
-use klamm_types::{LeaderEpoch, Offset, plural};
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, plural};
 
 use super::LogReader;
 use crate::directory::DirectoryReader;
@@ -148,6 +148,14 @@ impl LogReader {
     /// Checks that the log has not lost its end, and does not end with a partial batch that no broker is still writing.
     pub fn damage_at_end(&self) -> Result<Option<Damage>, StorageError> {
         let end = self.end()?;
+        if end.is_none()
+            && let Some((directory, partition)) = &self.log_dir
+            && partition.topic.as_str() != METADATA_TOPIC
+            && directory.lacks_checkpoints()
+        {
+            let why = "the segments are missing, and so are the checkpoints, as in an incomplete copy";
+            return Ok(Some(self.damage(DamageKind::Missing, self.start..self.start, why)));
+        }
         let damage = match self.early_end(end.as_ref())? {
             Some(damage) if damage.kind != DamageKind::Possible => Some(damage),
             possible => self.lost_last_segment(end.as_ref())?.or(possible),

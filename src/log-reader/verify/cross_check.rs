@@ -9,9 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use klamm_storage::checkpoint::{META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
+use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
-use klamm_storage::{DirKind, PartitionDir};
+use klamm_storage::log_files::{Suffix, parse_file_name};
+use klamm_storage::{DirKind, OffsetCheckpoints, PartitionDir};
 use klamm_types::{METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid, abbreviated_to};
 
 use super::finding::{Finding, Remedy, Severity};
@@ -21,6 +22,8 @@ use crate::State;
 
 const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id and node.id: write what is right by \
                            hand; other nodes' meta.properties have the cluster's id too";
+const COPY_AGAIN: &str =
+    "the checkpoints are missing too, as in an incomplete copy: copy the log directory again";
 const UNIQUE_ID: &str =
     "each directory has an id of its own: write by hand the one that its broker is registered with";
 
@@ -31,6 +34,11 @@ pub struct DirectoryListing {
     dirs: Vec<PartitionDir>,
     /// The topic ids in the `-delete` directories.
     topic_ids: BTreeMap<PathBuf, Uuid>,
+    /// See [`OffsetCheckpoints::are_missing`].
+    lacks_checkpoints: bool,
+    has_lock_file: bool,
+    /// The partition directories without a segment, if it lacks the checkpoints.
+    emptied: BTreeSet<PathBuf>,
 }
 
 /// The log directories of one node that were passed to `verify`.
@@ -58,7 +66,13 @@ impl DirectoryListing {
                 topic_ids.insert(dir.path.clone(), id);
             }
         }
-        Ok(Self { info, dirs, topic_ids })
+        let lacks_checkpoints = info.state() != State::Running && OffsetCheckpoints::are_missing(disk, path)?;
+        let has_lock_file = disk.stat(&path.join(LOCK_FILE))?.is_some();
+        let mut emptied = BTreeSet::new();
+        if lacks_checkpoints {
+            emptied.extend(dirs.iter().map(|dir| dir.path.clone()).filter(|dir| lacks_segments(disk, dir)));
+        }
+        Ok(Self { info, dirs, topic_ids, lacks_checkpoints, has_lock_file, emptied })
     }
 
     pub fn path(&self) -> &Path {
@@ -101,9 +115,30 @@ impl DirectoryListing {
         files.into_iter().flatten().any(|offsets| offsets.contains_key(partition))
     }
 
+    /// Whether a stop during the creation of the partition cannot explain that it is missing.
+    fn has_had(&self, missing: &Missing) -> bool {
+        let partition = &missing.partition;
+        if self.lacks_checkpoints {
+            return true;
+        }
+        if self.info.state() == State::Clean {
+            return missing.has_changed || self.lists(partition);
+        }
+        // After a crash the checkpoints may still list a deleted topic of the same name.
+        let was_deleted =
+            self.dirs.iter().any(|dir| dir.kind == DirKind::Deleted && dir.partition == *partition);
+        self.lists(partition) && !was_deleted
+    }
+
     fn properties(&self) -> PathBuf {
         self.path().join(META_PROPERTIES_FILE)
     }
+}
+
+/// An unreadable directory is reported with its log.
+fn lacks_segments(disk: &dyn Disk, dir: &Path) -> bool {
+    let Ok(entries) = disk.list(dir) else { return false };
+    !entries.iter().any(|entry| matches!(parse_file_name(&entry.name), Some((_, Suffix::Log))))
 }
 
 impl Node {
@@ -164,9 +199,10 @@ impl Node {
             let (Some(one), None) = (ours.next(), ours.next()) else { continue };
             let Ok(topic) = TopicName::new(topic) else { continue };
             let partition = TopicPartition::new(topic, number);
-            let is_kept = |kind| matches!(kind, DirKind::Current | DirKind::Future);
-            let is_here =
-                locations.get(&partition).is_some_and(|all| all.iter().any(|(_, one)| is_kept(one.kind)));
+            let is_kept = |(home, dir): &(&DirectoryListing, &PartitionDir)| {
+                matches!(dir.kind, DirKind::Current | DirKind::Future) && !home.emptied.contains(&dir.path)
+            };
+            let is_here = locations.get(&partition).is_some_and(|all| all.iter().any(is_kept));
             if is_here || registered.adding.contains(&node_id) || one.info.state() == State::Running {
                 continue;
             }
@@ -206,6 +242,7 @@ impl Node {
         check.assigned();
         check.absent_directories();
         check.metadata();
+        check.copied_folders();
         check.findings
     }
 }
@@ -387,14 +424,17 @@ impl<'a> CrossCheck<'a> {
                 let others: Vec<String> = missing.others.iter().map(i32::to_string).collect();
                 format!("broker {} has a replica", others.join(", "))
             };
-            let what = format!(
-                "the metadata log assigns the partition here, but its folder is in none of the given directories: \
-                {elsewhere}"
-            );
-            let was_made = one.lists(partition) || (missing.has_changed && one.info.state() == State::Clean);
+            let path = one.path().join(partition.to_string());
+            let state = if one.emptied.contains(&path) {
+                "has no segment"
+            } else {
+                "is in none of the given directories"
+            };
+            let what =
+                format!("the metadata log assigns the partition here, but its folder {state}: {elsewhere}");
+            let was_made = one.has_had(&missing);
             let severity = if was_made { Severity::Damage } else { Severity::Note };
             let remedy = Remedy::Manual(if is_alone { LOST } else { COPY });
-            let path = one.path().join(partition.to_string());
             self.push(one, Finding::damage(path, what, remedy).with_severity(severity));
         }
     }
@@ -438,8 +478,27 @@ impl<'a> CrossCheck<'a> {
             }
             let what = "the given directories have no metadata log: missing and misplaced partitions cannot be found";
             let path = one.path().join(format!("{METADATA_TOPIC}-0"));
-            let finding = Finding::damage(path, what, Remedy::Manual(ADVICE)).with_severity(Severity::Note);
+            let finding = if one.lacks_checkpoints && !one.has_lock_file {
+                Finding::damage(path, what, Remedy::Manual(COPY_AGAIN))
+            } else {
+                Finding::damage(path, what, Remedy::Manual(ADVICE)).with_severity(Severity::Note)
+            };
             self.push(one, finding);
+        }
+    }
+
+    /// Reports the partitions that a copy of a standalone node lacks, if no `meta.properties` says which are its own.
+    fn copied_folders(&mut self) {
+        let (Some(known), [one]) = (self.known, self.node.members.as_slice()) else { return };
+        let has_one_directory = known.brokers.values().all(|broker| broker.directories.len() == 1);
+        if one.info.state() != State::Copy || !known.is_standalone() || !has_one_directory {
+            return;
+        }
+        let copied: BTreeSet<String> = one.current().map(|dir| dir.partition.to_string()).collect();
+        let all = known.partitions().map(|(topic, number, _)| format!("{topic}-{number}"));
+        for name in all.filter(|name| !copied.contains(name)) {
+            let what = "the metadata log has this partition, but its folder is missing";
+            self.push(one, Finding::damage(one.path().join(name), what, Remedy::Manual(COPY_AGAIN)));
         }
     }
 }

@@ -92,6 +92,13 @@ pub enum Incomplete {
         paths(checkpoints)
     )]
     PartitionsLost { dirs: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
+    /// Partition directories are missing, and so are the files that would show whether they had records.
+    #[error(
+        "{} is missing, and so are the checkpoints, as in an incomplete copy. Copy the log directory again. To continue \
+        with empty partitions, whose offsets begin at 0 again, create an empty directory for each",
+        paths(dirs)
+    )]
+    PartitionsNotCopied { dirs: Vec<PathBuf> },
 }
 
 fn paths(paths: &[PathBuf]) -> String {

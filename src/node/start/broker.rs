@@ -6,6 +6,7 @@ use klamm_metadata::Image;
 use klamm_net::listener::Listener;
 use klamm_net::quotas::ConnectionLimits;
 use klamm_server::{BrokerOptions, RunningBroker, crash_detector, leaderless, observer};
+use klamm_storage::{Checkpoint, LogDirectories, OffsetCheckpoints};
 use tokio::sync::watch;
 
 use super::metadata::{Opened, registration};
@@ -25,6 +26,7 @@ pub(super) async fn start(
     parts: Parts,
 ) -> Result<(RunningBroker, Option<Registration>), StartError> {
     let Parts { listeners, connection_limits, awaits_schemas } = parts;
+    write_first_checkpoints(&opened.directories);
     let registration = register(&opened).await?;
     if let Some(backup) = &opened.backup {
         backup.keep_source_defaults(&opened.controller).await?;
@@ -87,6 +89,17 @@ pub(super) async fn start(
         listed.map_err(|_| StartError::Internal("the controller thread has stopped".to_owned()))?;
     }
     Ok((broker, registration))
+}
+
+/// Gives each new log directory a checkpoint before it gets a partition; see [`OffsetCheckpoints::are_missing`]. The metadata log must exist,
+/// because a checkpoint without it counts as its loss.
+fn write_first_checkpoints(directories: &LogDirectories) {
+    for directory in directories.log_dirs() {
+        if OffsetCheckpoints::are_missing(&*directory.context().disk, directory.path()).unwrap_or(false) {
+            // An I/O error takes the directory offline.
+            let _ = directory.write_checkpoint(Checkpoint::HighWatermark, &[]);
+        }
+    }
 }
 
 /// A broker of a cluster waits until its registration is committed: only then does the image say which logs are its own.

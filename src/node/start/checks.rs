@@ -43,6 +43,7 @@ impl StandaloneChecks<'_> {
         }
         let removed = self.found.removed_topics(self.identity)?;
         let lost_topic_ids = self.check_owners(unclaimed, &removed)?;
+        self.check_copies(&missing, &emptied)?;
         let absent = self.check_missing(missing, &emptied, &removed)?;
         Ok(Findings { absent, lost_topic_ids })
     }
@@ -173,6 +174,23 @@ impl StandaloneChecks<'_> {
             }
         }
         missing
+    }
+
+    /// Allows no partition to be created in an incomplete copy, where nothing shows whether it had records.
+    fn check_copies(
+        &self,
+        missing: &[(TopicPartition, Uuid)],
+        emptied: &HashSet<&TopicPartition>,
+    ) -> Result<(), Incomplete> {
+        let mut dirs = Vec::new();
+        for scan in self.scans.iter().filter(|scan| scan.is_incomplete_copy(self.disk())) {
+            for (partition, directory) in missing {
+                if scan.id() == Some(*directory) && !emptied.contains(partition) {
+                    dirs.push(scan.path.join(partition.to_string()));
+                }
+            }
+        }
+        if dirs.is_empty() { Ok(()) } else { Err(Incomplete::PartitionsNotCopied { dirs }) }
     }
 
     /// Allows a partition to be created only if it never had a record. Returns the missing directories that hold the

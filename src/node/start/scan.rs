@@ -4,12 +4,13 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use klamm_storage::checkpoint::{
-    CLEAN_SHUTDOWN_FILE, HIGH_WATERMARK_FILE, META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE,
-    RECOVERY_POINT_FILE, parse_clean_shutdown, parse_offsets, parse_partition_metadata,
+    CLEAN_SHUTDOWN_FILE, HIGH_WATERMARK_FILE, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
+    PARTITION_METADATA_FILE, RECOVERY_POINT_FILE, parse_clean_shutdown, parse_offsets,
+    parse_partition_metadata,
 };
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, parse_file_name};
-use klamm_storage::{DirKind, DirectoryError, Disk, PartitionDir, StorageError};
+use klamm_storage::{DirKind, DirectoryError, Disk, OffsetCheckpoints, PartitionDir, StorageError};
 use klamm_types::{METADATA_TOPIC, Offset, Order as _, TopicPartition, Uuid};
 
 /// The checkpoints that list every log of a directory.
@@ -75,6 +76,13 @@ impl DirectoryScan {
     /// Whether a node has served from it. An interrupted start, or formatting, leaves only `meta.properties`.
     pub(super) fn was_served(&self) -> bool {
         self.clean_epoch.is_some() || self.meta.is_some() && self.has_checkpoints
+    }
+
+    /// Whether it lacks files that no crash takes. The checkpoints alone do not show that: an operator removes them to accept a
+    /// loss, and before version 0.6.0 a broker wrote the first one only after some seconds.
+    pub(super) fn is_incomplete_copy(&self, disk: &dyn Disk) -> bool {
+        let lacks_lock_file = matches!(disk.stat(&self.path.join(LOCK_FILE)), Ok(None));
+        lacks_lock_file && OffsetCheckpoints::are_missing(disk, &self.path).unwrap_or(false)
     }
 
     pub(super) fn has_records(&self, disk: &dyn Disk) -> bool {

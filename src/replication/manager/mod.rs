@@ -25,7 +25,7 @@ use tokio::sync::watch;
 use tracing::{error, info, warn};
 
 use self::removal::{Removal, rename_as_stray};
-use super::absent_logs::{is_given_up, may_be_in_offline_dir};
+use super::absent_logs::{is_given_up, log_created, log_emptied, may_be_in_offline_dir};
 use super::partition::Partition;
 use super::partition::context::ReplicaContext;
 use super::recoveries::Recoveries;
@@ -121,6 +121,8 @@ impl Partitions {
         for topic in image.topics().iter() {
             partitions.put(partitions.load_topic(&config, &settings, topic, &found));
         }
+        let online = partitions.all().into_iter().map(|partition| partition.id().clone());
+        log_created(&image, online.filter(|id| !found.contains_key(id)));
         moving.into_iter().for_each(|planned| partitions.resume_move(&config, planned));
         partitions.finish(image, config);
         Ok(partitions)
@@ -629,6 +631,9 @@ fn settings_differ(before: &Image, after: &Image, topic: &TopicName) -> bool {
 }
 
 fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
+    if recovered.had_no_segment {
+        log_emptied(id);
+    }
     if let Some(error) = &recovered.error {
         info!(partition = %id, bytes = recovered.bytes_truncated, "recovered; truncated after the last valid batch: {error}");
     }

@@ -79,6 +79,8 @@ pub struct Recovered {
     pub bytes_truncated: u64,
     /// Segments dropped because they followed the truncation point.
     pub segments_dropped: usize,
+    /// The folder had no segment, and got an empty one.
+    pub had_no_segment: bool,
     /// Why the log was truncated.
     pub error: Option<String>,
 }
@@ -128,7 +130,8 @@ pub(super) fn load(
     let (epochs, is_readable) =
         if files.has_epochs { LeaderEpochs::load(location)? } else { (LeaderEpochs::default(), true) };
     let log_start_offset = start_of(&segments, options, hints);
-    if segments.is_empty() {
+    let had_no_segment = segments.is_empty();
+    if had_no_segment {
         segments.push(Segment::create(location, log_start_offset, 0, None, now_ms)?);
     }
     // After a clean shutdown, every log with a batch has a leader epoch.
@@ -144,7 +147,7 @@ pub(super) fn load(
         epochs: epochs.clone(),
         unsynced_snapshots: Vec::new(),
         unsynced_indexes: Vec::new(),
-        recovered: Recovered::default(),
+        recovered: Recovered { had_no_segment, ..Recovered::default() },
         mirror: files.has_mirror.then(|| MirrorCheckpoint::load(location)).transpose()?,
         losses: KnownLosses::default(),
         lost_aborts: Vec::new(),
