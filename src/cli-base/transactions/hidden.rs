@@ -60,5 +60,5 @@ async fn end_offsets(
 }
 
 pub fn warning(partition: &TopicPartition, offset: i64) -> String {
-    format!("{partition}: {}", open_transaction(offset, &TargetFlags::of_process()))
+    format!("{partition}: {}", open_transaction(partition, offset, &TargetFlags::of_process()))
 }

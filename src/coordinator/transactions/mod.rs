@@ -26,12 +26,14 @@
 //! | `transaction`, `state` | the state of one transactional id; of all, with timeouts and pending markers |
 //! | `init_producer_id`, `add_partitions`, `listing` | the requests of these names |
 //! | `end_txn`, `markers` | commit and abort: the prepare phase, and the markers that complete it |
+//! | `history` | the outcome of a transaction whose marker a partition has lost |
 //! | `records`, `log` | the record format; batching and replay |
 
 mod add_partitions;
 mod api;
 mod end_txn;
 mod errors;
+mod history;
 mod init_producer_id;
 mod invariants;
 mod listing;
@@ -51,6 +53,7 @@ pub use api::{
     StepContext,
 };
 pub use errors::append_error;
+pub use history::{TransactionHistory, Verdict};
 pub use klamm_config::TransactionSettings;
 pub use log::{batches_of, replay};
 pub use records::{RecordError, TransactionRecord};

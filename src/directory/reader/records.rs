@@ -419,7 +419,9 @@ impl PartitionReader {
         let now_ms = SystemClock::new().now_ms();
         let is_futile = || self.assignment.end.is_some() || !self.log.is_in_use().unwrap_or(true);
         if self.transaction_wait.is_due(offset.0, now_ms, is_futile) {
-            let text = open_transaction_in(&self.directory.location, offset.0);
+            let partition = &self.assignment.partition;
+            let text =
+                open_transaction_in(&self.directory.location, self.directory.image(), partition, offset.0);
             self.notices.push_back(Finding::new(Severity::Warning, text));
         }
     }

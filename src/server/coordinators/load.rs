@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use klamm_coordinator::LogError;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Partition, PartitionError};
@@ -23,7 +24,7 @@ const READ_BYTES: usize = 1 << 20;
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Error)]
-enum LoadError {
+pub(crate) enum LoadError {
     #[error(transparent)]
     Partition(#[from] PartitionError),
     #[error(transparent)]
@@ -132,6 +133,16 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
 /// Replays the whole log. Fails if the leader epoch changes meanwhile.
 fn read<S: Shard>(partition: &Partition, epoch: LeaderEpoch) -> Result<(S, Offset), LoadError> {
     let mut shard = S::default();
+    let end = replay_log(partition, epoch, |bytes, from| shard.replay(bytes, from))?;
+    Ok((shard, end))
+}
+
+/// Passes the whole log to `replay`, which works as [`Shard::replay`]. Returns the log's end.
+pub(crate) fn replay_log(
+    partition: &Partition,
+    epoch: LeaderEpoch,
+    mut replay: impl FnMut(&Bytes, Offset) -> Result<Offset, LogError>,
+) -> Result<Offset, LoadError> {
     let mut next = partition.with_log(epoch.0, |log| Ok(log.log_start_offset()))?;
     loop {
         let (slice, end) = partition.with_log(epoch.0, |log| {
@@ -139,12 +150,12 @@ fn read<S: Shard>(partition: &Partition, epoch: LeaderEpoch) -> Result<(S, Offse
             Ok((log.read(next, end, READ_BYTES, true)?, end))
         })?;
         if slice.region.is_empty() {
-            return Ok((shard, end.max(next)));
+            return Ok(end.max(next));
         }
         let bytes = slice.region.read()?;
-        let after = shard.replay(&bytes, next)?;
+        let after = replay(&bytes, next)?;
         if after == next {
-            return if next < end { Err(LoadError::Torn(next)) } else { Ok((shard, next)) };
+            return if next < end { Err(LoadError::Torn(next)) } else { Ok(next) };
         }
         next = after;
     }

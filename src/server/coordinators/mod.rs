@@ -28,6 +28,7 @@ use klamm_protocol::ErrorCode;
 use klamm_record::{Codec, Compression};
 use klamm_types::{LeaderEpoch, duration_of_ms};
 use klamm_workers::DiskMutex;
+pub(crate) use load::replay_log;
 use parking_lot::RwLock;
 pub use shard::{Effects, Shard, ShardContext, ShardRequest, Step};
 pub use slot::{Slot, code_of as code_for_clients};

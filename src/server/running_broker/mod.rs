@@ -40,6 +40,7 @@ use crate::schema_check::SchemaValidator;
 use crate::tasks::flusher::Flusher;
 use crate::tasks::replica_directories::{self, PendingAssignments};
 use crate::tasks::{cleaner, full_disks, housekeeping, isr, mover, tier};
+use crate::transactions::lost_markers;
 use crate::transactions::verifier::VerifyTransactions;
 
 /// Logs closed concurrently per processor: closing waits for the disk, not for the CPU.
@@ -138,6 +139,9 @@ impl RunningBroker {
         if is_standalone {
             // The local controller responds immediately.
             assignments.report(&core).await;
+            let core = Arc::clone(&core);
+            spawn_blocking(move || klamm_observe::with_all_distinct_lines(|| lost_markers::restore(&core)))
+                .await?;
         }
         running.spawn_background_tasks(quotas, assignments);
         if is_standalone {

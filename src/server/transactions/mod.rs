@@ -8,6 +8,7 @@
 //!
 //! An abort takes the same path. `klamm_coordinator::transactions` holds the state machine.
 
+pub(crate) mod lost_markers;
 mod marker_sender;
 pub(crate) mod marker_writer;
 mod producer_ids;
