@@ -134,6 +134,13 @@ impl SourceLog {
         if let (Some(_), Ok(Some(id))) = (directory.intact_image(), reader.topic_id()) {
             directory.check_topic_id(partition, id)?;
         }
+        // Nothing shows which offsets such a folder has lost, so they cannot become a gap.
+        if directory.reader_of(partition).lacks_checkpoints()
+            && reader.segments()?.is_empty()
+            && let Some(damage) = reader.damage_at_end()?
+        {
+            anyhow::bail!("{damage}");
+        }
         let file_end = directory.end_offset(partition, &reader)?;
         let offsets = directory.copied_offsets(partition, &reader)?;
         let remote = reader.remote_offsets()?;
