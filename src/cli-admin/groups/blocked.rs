@@ -9,6 +9,7 @@ use klamm_client::admin::{LATEST, TransactionFilter};
 use klamm_types::{Offset, TopicName, TopicPartition, duration_of_ms, print_duration, suggest};
 
 use super::source::Source as Groups;
+use crate::transactions::hanging::is_tracked;
 use crate::transactions::requests::{ActiveProducer, TransactionDescription};
 use crate::transactions::source::Source;
 
@@ -48,15 +49,25 @@ pub(super) async fn name_transactions(
             one.group
         );
         messages.push(match &known {
-            Some(known) => format!(
+            Some(known) if is_tracked(&first, Some(known)) => format!(
                 "{at} of {}, open for {open_for}; {} aborts it",
                 known.id,
                 suggest!("transactions terminate {} --execute", known.id)
             ),
+            Some(known) => format!(
+                "{at} of {}, which its coordinator no longer tracks; {} ends it",
+                known.id,
+                suggest!(
+                    "transactions abort {}:{}={} --execute",
+                    first.topic,
+                    first.partition,
+                    first.start_offset.unwrap_or(stable)
+                )
+            ),
             None => format!(
                 "{at} of producer {}, idle for {open_for} and unknown to all coordinators; see {}",
                 first.producer_id,
-                suggest!("transactions find-hanging")
+                suggest!("transactions find-hanging --longer-than 1ms")
             ),
         });
         one.transaction = Some(known.map_or_else(|| first.producer_id.to_string(), |known| known.id));

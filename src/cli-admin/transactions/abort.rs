@@ -1,12 +1,15 @@
 //! `transactions terminate` and `transactions abort`: abort transactions that their producers have left open.
 
+use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::bail;
 use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
-use klamm_types::{TopicName, TopicPartition, suggest};
+use klamm_directory::transactions::producers;
+use klamm_directory::{Directory, Findings, Severity};
+use klamm_types::{Offset, TopicName, TopicPartition, suggest};
 
 use super::hanging::{is_tracked, known};
 use super::requests::ActiveProducer;
@@ -54,6 +57,13 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
                     output.error(no_such_id(id));
                 }
             }
+        }
+        for one in selected.iter().filter(|one| one.partitions.is_empty()) {
+            output.info(format_args!(
+                "{} has no open transaction; {} finds those that no coordinator tracks",
+                one.id,
+                suggest!("transactions find-hanging --longer-than 1ms")
+            ));
         }
         if let Some(cluster) = source.cluster().filter(|_| args.execute) {
             for one in &mut selected {
@@ -133,10 +143,20 @@ impl FromStr for TransactionStart {
 }
 
 pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exit> {
+    // The start of a directory's broker ends the transactions whose outcomes are proven.
+    let were_open =
+        args.connection.dir.as_deref().map(|dir| open_in_files(dir, &args.transactions)).unwrap_or_default();
     with_source(&args.connection, args.execute, output, async |source, output| {
         let mut selected = Vec::new();
         let mut failed = false;
         for start in &args.transactions {
+            if were_open.contains(&start) && has_ended(&source, start).await? {
+                output.info(format_args!(
+                    "{}: the transaction from offset {} needs no abort: it ends as the transaction log says",
+                    start.partition, start.start_offset
+                ));
+                continue;
+            }
             match find(args, &source, start).await {
                 Ok(active) => selected.push((start, active)),
                 Err(error) => {
@@ -164,6 +184,25 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
         }
         Ok(Exit::failed_if(failed))
     })
+}
+
+/// Those of `starts` that are open in the files of `dir`. Its broker reports what cannot be read.
+fn open_in_files<'a>(dir: &Path, starts: &'a [TransactionStart]) -> Vec<&'a TransactionStart> {
+    let findings = Findings::ignored();
+    let Ok(directory) = Directory::open(&findings.locate(dir), &findings) else { return Vec::new() };
+    let is_open = |start: &&TransactionStart| {
+        let active = producers(&directory, &start.partition).unwrap_or_default();
+        active.iter().any(|one| one.transaction_first_offset == Some(Offset(start.start_offset)))
+    };
+    let open = starts.iter().filter(is_open).collect();
+    // Recovery also closes a transaction that damage has interrupted, but only a repair ends that.
+    directory.report_damage(&Vec::from_iter(starts.iter().map(|start| start.partition.clone())));
+    if findings.worst() >= Some(Severity::Damage) { Vec::new() } else { open }
+}
+
+async fn has_ended(source: &Source, start: &TransactionStart) -> anyhow::Result<bool> {
+    let (active, errors) = source.producers(std::slice::from_ref(&start.partition), None).await?;
+    Ok(errors.is_empty() && active.iter().all(|one| one.start_offset != Some(start.start_offset)))
 }
 
 /// The producer whose open transaction starts at the given offset.

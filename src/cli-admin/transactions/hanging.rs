@@ -175,7 +175,7 @@ pub(super) async fn known(
 }
 
 /// Whether the coordinator will write a marker to this partition.
-pub(super) fn is_tracked(open: &ActiveProducer, known: Option<&TransactionDescription>) -> bool {
+pub(crate) fn is_tracked(open: &ActiveProducer, known: Option<&TransactionDescription>) -> bool {
     let partitions = known.and_then(|known| known.partitions.get(&open.topic));
     partitions.is_some_and(|partitions| partitions.contains(&open.partition))
 }

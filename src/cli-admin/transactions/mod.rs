@@ -1,7 +1,7 @@
 //! `klamm transactions`: lists and describes transactions and producers, finds hanging transactions, and aborts them.
 
 mod abort;
-mod hanging;
+pub(crate) mod hanging;
 pub mod requests;
 mod show;
 pub(crate) mod source;
