@@ -26,7 +26,7 @@ pub(super) fn first_in(fetched: &Fetched) -> Option<Range<i64>> {
 
 /// Whether a backup says that it lacks records there. With `trusts_batches`, an empty batch is evidence too, except in a compacted
 /// log: its copy has one also where compaction has removed its last records.
-pub(super) async fn is_loss(
+pub(crate) async fn is_loss(
     source: &Source,
     partition: &TopicPartition,
     gap: &Range<i64>,

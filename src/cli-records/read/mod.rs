@@ -26,7 +26,7 @@ pub(crate) mod decoding;
 pub(crate) mod discovery;
 pub(crate) mod flags;
 pub(crate) mod follow;
-mod gaps;
+pub(crate) mod gaps;
 pub(crate) mod held;
 pub(crate) mod interrupt;
 pub(crate) mod merge;

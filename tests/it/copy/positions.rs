@@ -274,3 +274,68 @@ fn a_restore_of_one_topic_names_the_groups_that_it_puts_out_of_step() {
     site.must("klamm topics delete in --execute $A");
     assert!(said("all in").contains("repeat any work that they have done since: idle, piper"));
 }
+
+/// Ships up to line `last` into `a`, and cuts that run off the last segment.
+fn ship_and_cut(last: usize) -> String {
+    format!(
+        "log=$(ls a/t-0/*.log | tail -1); cp $log before; seq $(($(wc -l < app.log) + 1)) {last} >> app.log; \
+         {SHIP} -d a; cp before $log"
+    )
+}
+
+#[test]
+fn lines_that_were_cut_off_a_log_are_sent_again() {
+    let site = Site::with_brokers(0);
+    site.must(&format!("seq 10 > app.log; {SHIP} -d a; {}; cp -a a repaired", ship_and_cut(20)));
+    site.run("klamm verify --repair repaired");
+    site.run("klamm restore a -d restored --execute --partial");
+    for dir in ["a", "repaired", "restored"] {
+        assert!(site.run(&format!("{SHIP} --dry-run -d {dir}")).err.contains("sent again"), "{dir}");
+        let said = site.run(&format!("{SHIP} -d {dir}")).failed(3);
+        assert!(said.contains("app.log") && said.contains("are sent again"), "{dir}: {said}");
+        site.must(&format!("{SHIP} -d {dir}"));
+        assert_eq!(site.run(&format!("klamm consume t -e -d {dir}")).out, site.must("seq 20"), "{dir}");
+    }
+    // The first gap does not take the positions further back.
+    site.must(&ship_and_cut(30));
+    site.run(&format!("{SHIP} -d a")).failed(3);
+    assert_eq!(site.run("klamm consume t -e -d a").out, site.must("seq 30"));
+}
+
+#[test]
+fn erased_and_trimmed_lines_are_not_sent_again() {
+    let site = Site::with_brokers(0);
+    site.must(&format!("seq 2 > app.log; {SHIP} -d a"));
+    for deletion in ["erase t --record 0@1", "erase t --record 0@0", "offsets trim t:0=2"] {
+        site.must(&format!("klamm {deletion} --execute -d a"));
+        let output = site.run(&format!("{SHIP} -d a; klamm consume t -e -d a"));
+        assert!(!output.succeeded().contains('2') && output.err.is_empty(), "{deletion}: {output:?}");
+    }
+}
+
+#[test]
+fn a_file_is_only_named_if_erased_lines_would_return_with_its_lost_ones() {
+    let site = Site::with_brokers(0);
+    let ship = format!("{SHIP} -K : -d a");
+    site.must(&format!("klamm topics create t -p 2 -d a; seq 10 | sed 's/.*/&:&/' > app.log; {ship}"));
+    site.must("klamm erase t --record 0@0 --execute -d a; for log in a/t-1/*.log; do : > $log; done");
+    let kept = site.run("klamm consume t -e -d a").out;
+    let said = site.run(&ship).failed(3);
+    assert!(said.contains("app.log") && said.contains("not sent again"), "{said}");
+    site.must(&ship);
+    assert_eq!(site.run("klamm consume t -e -d a").out, kept);
+}
+
+#[test]
+fn a_copy_that_ends_before_all_uncompacted_positions_is_pointed_out() {
+    let site = Site::with_brokers(0);
+    site.must(&format!("seq 10 > app.log; {SHIP} -d a"));
+    // A mirror that is far behind gets only the records that cover no lines.
+    site.must(
+        r#"klamm consume _klamm_positions -e -f '%k|\n' -d a | grep -e '"file"' -e '"written"' > keys
+           klamm produce _klamm_positions -K '|' -Z -d a < keys"#,
+    );
+    let output = site.run(&format!("{SHIP} -d a"));
+    assert!(output.err.contains("sent twice"), "{output:?}");
+    assert_eq!(site.run(&format!("{SHIP} -d a")).err, "");
+}

@@ -11,14 +11,15 @@ use klamm_client::shipping::{Evidence, History};
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Mark};
 use klamm_record::{BatchRef, batches};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{TopicName, TopicPartition, Uuid, abbreviated_list, plural};
 
-use super::Shipping;
+use super::gaps::{self, Gap};
 use super::listing::{Listed, Listing};
 use super::notice::Notice;
 use super::position::Position;
 use super::records::{self, Key, Subject, Written};
 use super::store::Stored;
+use super::{Shipping, name_of};
 use crate::read::source::Source;
 use crate::read::source::marks::{CAUSES, Mismatch};
 
@@ -69,20 +70,22 @@ impl Destination<'_> {
         let partitions: Vec<_> = self.partitions.iter().map(|number| self.partition(*number)).collect();
         let ends = self.source.log_ends(&partitions).await?;
         let mut notices = Vec::new();
-        if stored.is_empty()
+        if stored.lacks_positions()
             && !shipping.starts_over
             && self.source.has_transaction_before(ends.clone()).await?
         {
             notices.push(Notice::Warning(format!(
                 "topic {} has records from transactions, but no positions; if they were shipped from these files, as \
-                 before a restore without topic {POSITIONS_TOPIC}, they are sent twice",
+                 before a restore without topic {POSITIONS_TOPIC} or the promotion of a mirror that was far behind, they \
+                 are sent twice",
                 self.name
             )));
         }
         let ends: BTreeMap<i32, i64> = ends.into_iter().map(|(it, end)| (it.partition, end)).collect();
         let scope = Scope::of(shipping, id, listing, stored);
         let mut sequels = self.sequels(stored.written(id), &ends).await?;
-        let mut mismatches = self.mismatches(self.last_marks(&scope, stored)).await?;
+        let unmatched = self.unmatched(self.last_marks(&scope, stored), &ends).await?;
+        let mut mismatches = self.mismatches(unmatched.clone()).await?;
         for (number, _) in sequels.iter().filter(|(_, sequel)| sequel.is_aborted) {
             let offset = stored.written(id).map_or(0, |(written, _)| written.ends[number] - 1);
             mismatches.entry(*number).or_insert(Mismatch::Differs { offset });
@@ -94,14 +97,20 @@ impl Destination<'_> {
                 self.name
             )));
         }
+        let lost_from = self.first_mismatches(&scope, &mismatches, history).await?;
         if let Some((number, mismatch)) = mismatches.first_key_value() {
-            let is_exact = self.go_back(&scope, &mismatches, history, stored).await?;
+            stored.go_back(self.before(&scope, &lost_from, history)?, &scope.roots, id);
+            // With that record, the sequels have every line that is sent twice.
+            let is_exact = stored.written(id).is_some();
             let twice = if is_exact { "" } else { ", and some that it has kept may arrive twice" };
             notices.push(Notice::Loss(format!(
                 "{}: {mismatch}, {CAUSES}; the lines that it has lost are sent again from the files that still have \
                  them{twice}",
                 self.partition(*number)
             )));
+        }
+        if !unmatched.is_empty() || !mismatches.is_empty() {
+            notices.extend(self.reconcile_gaps(&scope, &ends, lost_from, history, stored).await?);
             sequels = self.sequels(stored.written(id), &ends).await?;
         }
         for (number, (offset, count)) in sequels.iter().filter_map(|(number, it)| Some((number, it.lines?))) {
@@ -136,6 +145,121 @@ impl Destination<'_> {
         last
     }
 
+    /// The marks whose records are not found.
+    async fn unmatched(
+        &self,
+        mut marks: BTreeMap<i32, Mark>,
+        ends: &BTreeMap<i32, i64>,
+    ) -> anyhow::Result<BTreeMap<i32, Mark>> {
+        let below_end =
+            marks.iter().filter(|(number, mark)| ends.get(number).is_some_and(|end| mark.offset < *end));
+        let below_end = below_end.map(|(number, mark)| (self.partition(*number), *mark)).collect();
+        for partition in self.source.matches(&below_end).await? {
+            marks.remove(&partition.partition);
+        }
+        Ok(marks)
+    }
+
+    /// Sets back the positions whose last lines are in a gap. If deleted lines could return that way, only names their files.
+    /// `lost_from` has the offsets before which they are set back already.
+    async fn reconcile_gaps(
+        &self,
+        scope: &Scope<'_>,
+        ends: &BTreeMap<i32, i64>,
+        mut lost_from: BTreeMap<i32, i64>,
+        history: &History,
+        stored: &mut Stored,
+    ) -> anyhow::Result<Vec<Notice>> {
+        let last_marks = self.last_marks(scope, stored);
+        let mut gap_starts = BTreeMap::new();
+        let mut is_proven = true;
+        for (number, end) in ends {
+            let Some(mark) = last_marks.get(number) else { continue };
+            let Some(gap) = gaps::at(self.source, &self.partition(*number), mark.offset, *end).await? else {
+                continue;
+            };
+            is_proven &= gap == Gap::Lost;
+            let from = self.first_mark_in_gap(scope, history, *number, mark.offset, *end).await?;
+            gap_starts.insert(*number, from);
+        }
+        if gap_starts.is_empty() {
+            return Ok(Vec::new());
+        }
+        lost_from.extend(&gap_starts);
+        let earlier = self.before(scope, &lost_from, history)?;
+        let sends_again = is_proven && !self.would_repeat_deleted(scope, &earlier, &last_marks, ends).await?;
+        let outcome = match (is_proven, sends_again) {
+            (false, _) => "unless compaction has removed them, they are lost, and they are not sent again",
+            (true, false) => {
+                "they are not sent again, because erased or trimmed lines would return with them"
+            }
+            (true, true) if earlier.written(scope.id).is_some() => {
+                "they are sent again if the files still have them"
+            }
+            (true, true) => {
+                "they are sent again if the files still have them, and earlier lines may arrive twice"
+            }
+        };
+        let mut notices = Vec::new();
+        for (number, from) in gap_starts {
+            // Without the marks, the next run does not report the gap again.
+            let files = stored.remove_marks(&scope.roots, number, from);
+            let files = match files.as_slice() {
+                [] => "another shipper".to_owned(),
+                files => abbreviated_list(files.iter().map(|file| name_of(file))),
+            };
+            let text = format!(
+                "{}: the last lines from {files} are missing at offset {}, as after damage; {outcome}",
+                self.partition(number),
+                last_marks[&number].offset
+            );
+            notices.push(if is_proven { Notice::Loss(text) } else { Notice::Warning(text) });
+        }
+        if sends_again {
+            stored.go_back(earlier, &scope.roots, scope.id);
+        }
+        Ok(notices)
+    }
+
+    /// The offset of the first mark in the gap that includes `offset`. The log ends at `end`.
+    async fn first_mark_in_gap(
+        &self,
+        scope: &Scope<'_>,
+        history: &History,
+        number: i32,
+        offset: i64,
+        end: i64,
+    ) -> anyhow::Result<i64> {
+        let mut first = offset;
+        // A bisection could end in an earlier gap, whose lines were sent again long ago.
+        for mark in self.marks_below(scope, history, number, offset)?.iter().rev() {
+            if gaps::at(self.source, &self.partition(number), mark.offset, end).await?.is_none() {
+                break;
+            }
+            first = mark.offset;
+        }
+        Ok(first)
+    }
+
+    /// Whether records between the `earlier` positions and the `last_marks` may have been deleted on purpose.
+    async fn would_repeat_deleted(
+        &self,
+        scope: &Scope<'_>,
+        earlier: &Stored,
+        last_marks: &BTreeMap<i32, Mark>,
+        ends: &BTreeMap<i32, i64>,
+    ) -> anyhow::Result<bool> {
+        let written = earlier.written(scope.id).filter(|(written, _)| written.topic_id == self.id);
+        for (number, end) in ends {
+            let Some(last) = last_marks.get(number) else { continue };
+            let from = written.and_then(|(written, _)| written.ends.get(number)).copied().unwrap_or(0);
+            if gaps::has_deleted(self.source, &self.partition(*number), from..last.offset + 1, *end).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     async fn mismatches(&self, marks: BTreeMap<i32, Mark>) -> anyhow::Result<BTreeMap<i32, Mismatch>> {
         let (present, missing): (Vec<_>, Vec<_>) =
             marks.into_iter().partition(|(it, _)| self.partitions.contains(it));
@@ -152,44 +276,61 @@ impl Destination<'_> {
         Ok(found.chain(missing).collect())
     }
 
-    /// Returns whether [`Self::sequels`] will find any line that is sent twice because of it.
-    async fn go_back(
+    /// The marks that any version of a position has in a partition below `offset`, in order.
+    fn marks_below(
+        &self,
+        scope: &Scope<'_>,
+        history: &History,
+        number: i32,
+        offset: i64,
+    ) -> anyhow::Result<Vec<Mark>> {
+        let versions = records::parse(history.versions(self.name.as_str()))?;
+        let versions =
+            versions.iter().filter(|(key, _)| scope.includes(key)).filter_map(|(_, value)| value.as_ref());
+        let marks = versions.flat_map(|value| self.marks_of(&value.evidence));
+        let below: BTreeSet<Mark> =
+            marks.filter(|(of, mark)| *of == number && mark.offset < offset).map(|(_, mark)| mark).collect();
+        Ok(Vec::from_iter(below))
+    }
+
+    /// For each partition of `mismatches`, the offset of the first mark that does not hold.
+    async fn first_mismatches(
         &self,
         scope: &Scope<'_>,
         mismatches: &BTreeMap<i32, Mismatch>,
         history: &History,
-        stored: &mut Stored,
-    ) -> anyhow::Result<bool> {
-        let topic = self.name.as_str();
-        let versions = records::parse(history.versions(topic))?;
-        let versions =
-            versions.iter().filter(|(key, _)| scope.includes(key)).filter_map(|(_, value)| value.as_ref());
-        let mut marks = BTreeSet::new();
-        marks.extend(versions.flat_map(|value| self.marks_of(&value.evidence)));
+    ) -> anyhow::Result<BTreeMap<i32, i64>> {
         let mut lost_from = BTreeMap::new();
         for (number, Mismatch::Ends { offset, .. } | Mismatch::Differs { offset }) in mismatches {
-            let earlier: Vec<_> =
-                marks.iter().filter(|(of, mark)| of == number && mark.offset < *offset).collect();
+            let earlier = self.marks_below(scope, history, *number, *offset)?;
             let (mut low, mut high) = (0, earlier.len());
             while low < high {
                 let middle = low.midpoint(high);
-                if self.mismatches([*earlier[middle]].into()).await?.is_empty() {
+                if self.mismatches([(*number, earlier[middle])].into()).await?.is_empty() {
                     low = middle + 1;
                 } else {
                     high = middle;
                 }
             }
-            lost_from.insert(*number, earlier.get(low).map_or(*offset, |(_, mark)| mark.offset));
+            lost_from.insert(*number, earlier.get(low).map_or(*offset, |mark| mark.offset));
         }
+        Ok(lost_from)
+    }
+
+    /// The last positions whose marks are all below `lost_from`.
+    fn before(
+        &self,
+        scope: &Scope<'_>,
+        lost_from: &BTreeMap<i32, i64>,
+        history: &History,
+    ) -> anyhow::Result<Stored> {
         let holds = |key: &[u8], evidence: &Evidence| {
             let is_kept =
                 |(number, mark): (i32, Mark)| lost_from.get(&number).is_none_or(|from| mark.offset < *from);
             self.marks_of(evidence).all(is_kept)
                 || !serde_json::from_slice(key).is_ok_and(|key| scope.includes(&key))
         };
-        let earlier = Stored::new(records::parse(history.latest_that(topic, &holds))?, scope.name);
-        stored.go_back(earlier, &scope.roots, scope.id);
-        Ok(stored.written(scope.id).is_some())
+        Ok(Stored::new(records::parse(history.latest_that(self.name.as_str(), &holds))?, scope.name))
     }
 
     async fn sequels(

@@ -9,6 +9,7 @@ mod content;
 mod counter;
 mod dry_run;
 mod ending;
+mod gaps;
 mod held;
 mod line_times;
 mod listing;

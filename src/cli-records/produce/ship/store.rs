@@ -115,9 +115,36 @@ impl Stored {
         !taken.is_empty()
     }
 
-    /// Whether no shipper has had a first run.
-    pub(super) fn is_empty(&self) -> bool {
-        self.families.is_empty() && self.foreign.is_empty() && self.others.is_empty()
+    /// Whether nothing says where the shipped lines end: no shipper has had a first run, or this is a copy that ends before the
+    /// positions that compaction had left in its source.
+    pub(super) fn lacks_positions(&self) -> bool {
+        if self.others.is_empty() {
+            return self.families.is_empty() && self.foreign.is_empty();
+        }
+        let has_written = self.others.keys().any(|subject| matches!(subject, Subject::Written(_)));
+        // Version 0.2.0 has stored neither that record nor evidence.
+        let mut positions = self.families.values().flat_map(|family| family.positions.values());
+        !has_written && positions.all(|it| it.sent_lines == 0 || !it.evidence.is_empty())
+    }
+
+    /// Removes the marks of a partition from offset `from` on, and returns the files whose positions had one.
+    pub(super) fn remove_marks(
+        &mut self,
+        roots: &BTreeSet<PathBuf>,
+        partition: i32,
+        from: i64,
+    ) -> Vec<PathBuf> {
+        let mut files = Vec::new();
+        for (root, family) in self.families.iter_mut().filter(|(root, _)| roots.contains(*root)) {
+            for position in family.positions.values_mut() {
+                if position.evidence.marks.get(&partition).is_some_and(|mark| mark.offset >= from) {
+                    position.evidence.marks.remove(&partition);
+                    files.push(root.with_file_name(&position.name));
+                    self.touched.insert(root.clone());
+                }
+            }
+        }
+        files
     }
 
     pub(super) fn has_pattern(&self, pattern: &str) -> bool {

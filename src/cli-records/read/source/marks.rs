@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -130,15 +131,26 @@ impl Source {
     /// The batches from each offset on, which is below its log's end. A partition is left out if they are gone, damaged, in
     /// a tier that is away, or not for this client to read.
     async fn batches_at(&self, offsets: Offsets) -> anyhow::Result<BTreeMap<TopicPartition, Bytes>> {
-        let assignment = |(partition, start): (TopicPartition, i64)| Assignment {
-            partition,
-            topic_id: Uuid::ZERO,
-            start,
-            start_epoch: None,
-            end: Some(start + 1),
-        };
-        let assignments: Vec<Assignment> =
-            offsets.into_iter().filter(|(_, it)| *it >= 0).map(assignment).collect();
+        let present = offsets.into_iter().filter(|(_, start)| *start >= 0);
+        self.first_batches(
+            present.map(|(partition, start)| assignment(partition, start..start + 1)).collect(),
+        )
+        .await
+    }
+
+    /// The first batches that the log has at `offsets`, also after a gap. `None` where [`Self::batches_at`] has none.
+    pub(crate) async fn first_batches_in(
+        &self,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+    ) -> anyhow::Result<Option<Bytes>> {
+        Ok(self.first_batches(vec![assignment(partition.clone(), offsets)]).await?.remove(partition))
+    }
+
+    async fn first_batches(
+        &self,
+        assignments: Vec<Assignment>,
+    ) -> anyhow::Result<BTreeMap<TopicPartition, Bytes>> {
         let (cluster, options) = match self {
             _ if assignments.is_empty() => return Ok(BTreeMap::new()),
             Self::Cluster { cluster, options } => (cluster, options),
@@ -162,7 +174,9 @@ impl Source {
         {
             match event {
                 ConsumerEvent::Data(fetched) => {
-                    found.insert(fetched.topic_partition()?, fetched.batches);
+                    let partition = fetched.topic_partition()?;
+                    awaited.retain(|it| *it != partition);
+                    found.entry(partition).or_insert(fetched.batches);
                 }
                 ConsumerEvent::Failed(_, ConsumeError::Client(error)) => return Err(error.into()),
                 ConsumerEvent::Ended(partition)
@@ -175,11 +189,24 @@ impl Source {
     }
 }
 
+fn assignment(partition: TopicPartition, offsets: Range<i64>) -> Assignment {
+    Assignment {
+        partition,
+        topic_id: Uuid::ZERO,
+        start: offsets.start,
+        start_epoch: None,
+        end: Some(offsets.end),
+    }
+}
+
 /// Damage is not reported here, because a directory reports it only once, to the read that it concerns.
 fn read_directory(directory: &Arc<Directory>, assignment: Assignment) -> Option<(TopicPartition, Bytes)> {
     let partition = assignment.partition.clone();
-    match PartitionReader::open(directory, assignment, 1).ok()?.read(false) {
-        Ok(Some(ConsumerEvent::Data(fetched))) => Some((partition, fetched.batches)),
+    let mut reader = PartitionReader::open(directory, assignment, 1).ok()?;
+    // The first read returns nothing if it passes missing records.
+    let event = reader.read(false).ok()?.or_else(|| reader.read(false).ok()?);
+    match event {
+        Some(ConsumerEvent::Data(fetched)) => Some((partition, fetched.batches)),
         _ => None,
     }
 }
