@@ -96,8 +96,9 @@ impl Evidence {
         let has_epoch = entry.producer_epoch == self.epoch;
         let has_next_epoch = self.epoch.checked_add(1) == Some(entry.producer_epoch);
         let ends_epoch = has_next_epoch && entry.status.is_prepared();
-        let is_running = entry.status == Status::Ongoing || entry.status.is_prepared();
-        self.is_tracked = names_partition && is_running && (has_epoch || ends_epoch);
+        // With version 2, a prepared entry of this epoch belongs to the transaction before.
+        let is_running = entry.status == Status::Ongoing || (entry.status.is_prepared() && !is_v2);
+        self.is_tracked = names_partition && (ends_epoch || (has_epoch && is_running));
         if has_epoch {
             match entry.status {
                 Status::Empty => self.is_epoch_known = true,
@@ -123,5 +124,67 @@ impl Evidence {
             return Verdict::Unknown;
         }
         Verdict::Ended { transactional_id, commits }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Status::{CompleteAbort, CompleteCommit, Empty, Ongoing, PrepareAbort, PrepareCommit};
+    use super::*;
+
+    /// For a transaction of epoch 5 in topic `t`. An entry is a status, an epoch, a client version and a topic.
+    fn verdict(entries: &[(Status, i16, i16, &str)]) -> Verdict {
+        let mut history = TransactionHistory::default();
+        history.watch(ProducerId(7), ProducerEpoch(5), ("t".into(), 0));
+        for &(status, producer_epoch, client_version, topic) in entries {
+            let entry = Transaction {
+                producer_id: 7,
+                producer_epoch,
+                previous_producer_id: 7,
+                next_producer_id: -1,
+                timeout_ms: 1,
+                status,
+                partitions: topic.split_whitespace().map(|topic| (topic.into(), 0)).collect(),
+                last_update_ms: 0,
+                start_ms: 0,
+                client_version,
+                is_continued: false,
+            };
+            history.add(&"job".into(), &entry);
+        }
+        history.verdict(ProducerId(7), &("t".into(), 0))
+    }
+
+    #[test]
+    fn only_the_entry_that_ends_the_epoch_and_names_the_partition_is_proof() {
+        let committed = Verdict::Ended { transactional_id: "job".into(), commits: true };
+        let complete = (CompleteCommit, 6, 2, "");
+        assert_eq!(verdict(&[(PrepareCommit, 6, 2, "t"), complete]), committed);
+        assert_eq!(verdict(&[(PrepareCommit, 6, 2, "t"), complete, (PrepareAbort, 7, 2, "t")]), committed);
+        assert_eq!(verdict(&[(PrepareCommit, 6, 2, "u"), complete]), Verdict::Unknown);
+        assert_eq!(verdict(&[complete]), Verdict::Unknown);
+        assert_eq!(verdict(&[(PrepareCommit, 5, 2, "t"), (CompleteCommit, 5, 2, "")]), Verdict::Unknown);
+    }
+
+    #[test]
+    fn an_epoch_that_may_have_had_several_transactions_proves_nothing() {
+        let begun = [(Empty, 5, 0, "")];
+        let committed = [(PrepareCommit, 5, 0, "t"), (CompleteCommit, 5, 0, "")];
+        let fenced = [(Ongoing, 5, 0, "t"), (PrepareAbort, 6, 2, "t"), (CompleteAbort, 6, 2, "")];
+        assert_eq!(verdict(&[&begun[..], &committed].concat()), Verdict::Unknown);
+        assert_eq!(verdict(&[&begun[..], &committed, &fenced].concat()), Verdict::Unknown);
+        assert_eq!(verdict(&fenced), Verdict::Unknown);
+        let aborted = Verdict::Ended { transactional_id: "job".into(), commits: false };
+        assert_eq!(verdict(&[&begun[..], &fenced].concat()), aborted);
+    }
+
+    #[test]
+    fn a_running_transaction_is_left_to_its_coordinator() {
+        for entry in [(Ongoing, 5, 2, "t"), (PrepareCommit, 6, 2, "t"), (PrepareCommit, 5, 0, "t")] {
+            assert_eq!(verdict(&[entry]), Verdict::Tracked);
+        }
+        for entry in [(Ongoing, 5, 2, "u"), (Ongoing, 6, 2, "t"), (PrepareCommit, 5, 2, "t")] {
+            assert_eq!(verdict(&[entry]), Verdict::Unknown);
+        }
     }
 }

@@ -10,6 +10,8 @@ mod future_records;
 mod housekeeping;
 mod links;
 mod losses;
+mod lost_markers;
+mod missing_partitions;
 mod modes;
 mod renames;
 mod running_writers;
