@@ -230,3 +230,43 @@ fn serve_judges_zookeeper_mode_by_all_directories_of_a_node() {
         user.run("sed -i 's/^version=1/version=0/; s/^node.id/broker.id/' {a,b}/meta.properties", 0);
     }
 }
+
+#[test]
+fn a_segment_that_is_still_named_swap_is_read_and_repaired() {
+    let mut user = User::after(
+        "klamm topics create t --config cleanup.policy=compact -d d; for age in 40 20 0; do \
+         seq -f $age-%g:v 3 | klamm produce t -K : -X batch.size=1 --timestamp -${age}d -d d; done",
+    );
+    user.run(
+        "rm d/.kafka_cleanshutdown; first=$(echo d/t-0/*000.log); mv $first $first.swap; klamm verify d",
+        0,
+    );
+    user.sees(r"klamm dump-segment d > /dev/null && klamm dump-segment d/t-0 -f '%o\n'", "0 1 2 3 4 5 6 7 8");
+    user.run("LC_ALL=C sed -i s/40-2/40-X/ $first.swap; klamm verify d", 3);
+    user.sees(r"klamm verify d --repair > /dev/null && klamm consume t -e -f '%o\n' -d d", "0 2 3 4 5 6 7 8");
+}
+
+#[test]
+fn a_paused_dump_outlasts_the_cleaner_and_retention() {
+    let mut user = User::after("mkfifo pipe");
+    let flags = "--set log.cleaner.backoff.ms=20 --set log.retention.check.interval.ms=20 --set log.retention.ms=-1 \
+                 --set log.initial.task.delay.ms=0 --set log.cleaner.min.cleanable.ratio=1";
+    user.0.start_broker("broker", "d", flags).unwrap_or_else(|it| panic!("{}", it.details));
+    for (policy, change, lines) in
+        [("compact", "min.cleanable.dirty.ratio=0", "2999"), ("delete", "retention.ms=1d", "1999")]
+    {
+        user.run(&format!("t={policy}; export KLAMM_BOOTSTRAP=$broker_address"), 0);
+        user.run(
+            "klamm topics create $t --config cleanup.policy=$t && for age in 40 20 0; do \
+             seq -f $age-%0500g:v 1000 | klamm produce $t -K : --timestamp -${age}d; done",
+            0,
+        );
+        user.run(r"klamm dump-segment d/$t-0 -f '%k\n' > pipe 2> said & exec 5< pipe; read -u 5", 0);
+        user.run(
+            &format!("klamm configs set topic:$t {change} && await $broker '[ ! -e d/$t-0/*1000.log ]'"),
+            0,
+        );
+        user.sees("wc -l <&5; exec 5<&-; wait $!", lines);
+    }
+    user.run("grep '1000.log: it was deleted during the dump' said", 0);
+}

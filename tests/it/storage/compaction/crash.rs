@@ -14,7 +14,7 @@ use super::world::{
     partition_dir, read_committed, rules, seeds,
 };
 
-fn options() -> LogOptions {
+pub(super) fn options() -> LogOptions {
     LogOptions {
         compact: true,
         segment_bytes: 2_500,
@@ -63,9 +63,9 @@ fn seen(log: &Log) -> Vec<Entry> {
 }
 
 /// What a log must say after any crash of a round, and after one more round.
-struct Expected {
-    records: Vec<Entry>,
-    end: Offset,
+pub(super) struct Expected {
+    pub(super) records: Vec<Entry>,
+    pub(super) end: Offset,
     producers: Vec<ActiveProducer>,
 }
 
@@ -90,7 +90,7 @@ impl Expected {
 }
 
 /// A log whose round was recorded, call by call.
-fn recorded() -> (Expected, Vec<CrashPoint>) {
+pub(super) fn recorded() -> (Expected, Vec<CrashPoint>) {
     let disk = FaultyDisk::new();
     let mut log = create(&disk, options());
     write(&mut log);
@@ -151,7 +151,7 @@ fn a_call_that_fails_ends_the_round_and_costs_no_record() {
 }
 
 /// Everything that a command sees that reads the directory, from `from` on.
-fn read_directory(cursor: &mut LogCursor) -> Vec<Entry> {
+pub(super) fn read_directory(cursor: &mut LogCursor) -> Vec<Entry> {
     let mut found = Vec::new();
     while let Some(bytes) = cursor.read(1, Offset(i64::MAX)).unwrap() {
         for batch in batches(&bytes).map(Result::unwrap) {

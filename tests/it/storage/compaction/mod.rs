@@ -4,5 +4,6 @@ mod broker;
 mod crash;
 mod edges;
 mod old_formats;
+mod readers;
 mod workload;
 mod world;
