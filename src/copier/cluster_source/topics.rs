@@ -134,7 +134,9 @@ fn take_settings(cluster: &Cluster, topic: &mut Topic, configs: &Configs, skippe
             ),
             _ => error.to_string(),
         };
-        let why = format!("{why}. Its copy deletes and compacts nothing");
+        let why = format!(
+            "{why}. A backup keeps those of its earlier runs; otherwise the copy deletes and compacts nothing"
+        );
         return skipped.push(SkippedItem::failure(SkippedKind::TopicSettings, &topic.name, why));
     }
     let mut own = BTreeMap::new();

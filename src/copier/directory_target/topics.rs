@@ -22,6 +22,8 @@ impl Store {
         let mut catalog = self.catalog.clone();
         self.correct_future_times(&mut catalog);
         access::note_loss(&mut catalog, description);
+        let has_metadata =
+            !description.skipped.iter().any(|it| it.kind == SkippedKind::Setting && it.name.is_empty());
         for topic in &description.topics {
             let copy = catalog.topics.entry(topic.name.to_string()).or_insert_with(|| lists::Topic {
                 id: topic.id.unwrap_or_else(random::id),
@@ -34,7 +36,7 @@ impl Store {
                 }),
                 ..lists::Topic::default()
             });
-            follow(copy, topic);
+            follow(copy, topic, has_metadata);
             if description.tiered.contains_key(&topic.name) {
                 catalog.tiered_topics.insert(topic.name.to_string(), copy.id.to_string());
             } else {
@@ -127,22 +129,33 @@ fn is_copy_of(copy: &lists::Topic, topic: &Topic) -> bool {
         }
 }
 
-fn follow(copy: &mut lists::Topic, topic: &Topic) {
+/// Without the source's metadata, even the settings of an internal topic are only the usual ones.
+fn follow(copy: &mut lists::Topic, topic: &Topic, has_metadata: bool) {
     let is_new = copy.partitions == 0;
+    let has_earlier_settings = !is_new && copy.has_inherited_settings();
     if source_id(copy).is_none() {
         copy.later_source_id = topic.id.map(|id| id.to_string());
     }
     copy.first_new_partition.get_or_insert(copy.partitions);
     copy.partitions = copy.partitions.max(partition_count(topic));
-    copy.replication_factor = topic.replication_factor;
     copy.deleted_ms = None;
+    copy.has_unread_settings = topic.settings.is_none();
+    if has_earlier_settings && (copy.has_unread_settings || !has_metadata) {
+        // A directory that does not describe a topic shows only its own replica.
+        copy.replication_factor = copy.replication_factor.max(topic.replication_factor);
+    } else {
+        copy.replication_factor = topic.replication_factor;
+        follow_settings(copy, topic, is_new);
+    }
+}
+
+fn follow_settings(copy: &mut lists::Topic, topic: &Topic, is_new: bool) {
     let before_ms =
         copy.settings.get(DELETE_RETENTION_MS).map(String::as_str).or(kafka_default(DELETE_RETENTION_MS));
     let before_ms = before_ms.and_then(|value| value.parse().ok()).filter(|_| !is_new);
     let lowest_ms = before_ms.into_iter().chain(copy.earlier_delete_retention_ms).min();
     copy.earlier_delete_retention_ms = lowest_ms.filter(|&ms| ms < topic.delete_retention_ms());
     let was_compacted = copy.was_compacted || copy.is_compacted();
-    copy.has_unread_settings = topic.settings.is_none();
     if !copy.has_unread_settings {
         copy.settings.clear();
         copy.local_settings = topic.local_settings();

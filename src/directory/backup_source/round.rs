@@ -206,7 +206,9 @@ fn left_out_of_metadata(stored: &StoredGroups) -> Vec<SkippedItem> {
             SkippedItem::warning(
                 SkippedKind::Setting,
                 "",
-                format!("{lost}. The copies delete and compact nothing; 'klamm restore --run' has those of earlier runs"),
+                format!(
+                    "{lost}. Topics keep those of earlier runs, and new copies delete and compact nothing"
+                ),
             ),
             SkippedItem::warning(SkippedKind::HiddenTopics, "", elsewhere),
             SkippedItem::warning(

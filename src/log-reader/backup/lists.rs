@@ -85,7 +85,7 @@ pub struct Topic {
     /// The number in the names of those folders. A topic that is restored has its ID again, but other folders.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tier_created_at: Option<i64>,
-    /// Whether the last run could not read the settings, so that `settings` keep every record.
+    /// Whether the last run could not read the settings. `settings` are then an earlier run's, or else keep every record.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unread_settings: bool,
     /// Whether it is no longer compacted. To empty such a topic, operators change its policy for a while.
