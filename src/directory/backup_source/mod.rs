@@ -26,7 +26,7 @@ use tokio::task::spawn_blocking;
 
 use self::round::Round;
 use crate::findings::{Findings, in_one_line};
-use crate::groups::StoredGroups;
+use crate::groups::{GroupReplay, StoredGroups};
 use crate::paths::split;
 use crate::reader::{AbsenceReason, CopyOptions, Directory};
 
@@ -46,6 +46,7 @@ struct State {
     /// What the backup had at the start.
     catalog: Catalog,
     round: Round,
+    groups: GroupReplay,
 }
 
 impl FileSource {
@@ -64,8 +65,9 @@ impl FileSource {
         let copies_positions = catalog.topics.contains_key(POSITIONS_TOPIC)
             || selection.topics.is_empty()
             || selection.asks_for_positions();
+        let round = Round::new(Arc::new(directory));
         let state =
-            State { opened, selection, copies_positions, catalog, round: Round::new(Arc::new(directory)) };
+            State { opened, selection, copies_positions, catalog, round, groups: GroupReplay::default() };
         Ok(Self { state: Arc::new(Mutex::new(state)), clock: SystemClock::new() })
     }
 
@@ -129,7 +131,7 @@ impl State {
 
     fn begin_round(&mut self) -> anyhow::Result<Description> {
         // Groups are read first, so that none is ahead of its partition.
-        let stored = StoredGroups::read(self.round.directory.reopen()?)?;
+        let stored = StoredGroups::read_further(self.round.directory.reopen()?, &mut self.groups)?;
         let mut round = Round::new(Arc::clone(&stored.directory));
         self.copies_positions = self.copies_positions || round.is_shipped_to(&self.selection);
         let description = round.describe(&stored, &self.selection, self.copies_positions, &self.catalog)?;
@@ -141,11 +143,11 @@ impl State {
     }
 
     /// The committed offsets are read again, because Streams may have purged more since the description.
-    fn has_processed(&self, partition: &TopicPartition, offset: i64) -> anyhow::Result<bool> {
+    fn has_processed(&mut self, partition: &TopicPartition, offset: i64) -> anyhow::Result<bool> {
         if !self.round.groups.iter().any(|group| is_repartition_topic(&partition.topic, group)) {
             return Ok(false);
         }
-        let groups = StoredGroups::read(self.round.directory.reopen()?)?.groups;
+        let groups = StoredGroups::read_further(self.round.directory.reopen()?, &mut self.groups)?.groups;
         let mut owners = groups.iter().filter(|(name, _)| is_repartition_topic(&partition.topic, name));
         Ok(owners.any(|(_, group)| group.offsets.get(partition).is_some_and(|it| it.offset >= offset)))
     }

@@ -3,13 +3,13 @@
 //!
 //! Records are applied in log order. Transactional records are applied at their commit marker, or never.
 
+mod replay;
 mod shares;
 mod streams;
 mod tiered;
 pub mod view;
 
 use std::collections::{BTreeMap, HashMap};
-use std::ops::Range;
 use std::sync::Arc;
 
 use anyhow::{Context as _, bail};
@@ -21,14 +21,24 @@ use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberM
 use klamm_record::{ControlKey, ControlType, DecompressionLimits, Scratch, first_as_batch};
 use klamm_types::{OFFSETS_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
+use self::replay::{ReplayPosition, Replayed};
+use self::shares::ShareReplay;
 use self::streams::StoredStreams;
 use self::view::{GroupListing, GroupView, MemberView};
-use crate::findings::Finding;
 use crate::reader::Directory;
 
-const READ_BYTES: usize = 1 << 20;
+/// The records of open transactions, by producer id.
+type Pending = HashMap<i64, Vec<GroupRecord>>;
 
+/// What [`StoredGroups::read_further`] has applied so far.
 #[derive(Debug, Default)]
+pub(crate) struct GroupReplay {
+    groups: BTreeMap<String, StoredGroup>,
+    logs: BTreeMap<TopicPartition, (ReplayPosition, Pending)>,
+    shares: ShareReplay,
+}
+
+#[derive(Debug, Clone, Default)]
 pub struct StoredGroup {
     pub offsets: BTreeMap<TopicPartition, Committed>,
     is_share: bool,
@@ -119,30 +129,63 @@ fn report_unread(
 impl StoredGroups {
     /// Replays all partitions of `__consumer_offsets` in this directory.
     pub fn read(directory: Directory) -> anyhow::Result<Self> {
-        let partitions = directory.coordinator_partitions(OFFSETS_TOPIC)?;
-        let is_complete =
-            directory.partitions_of(OFFSETS_TOPIC).is_none_or(|all| all.len() == partitions.len());
-        let mut stored = Self { directory: Arc::new(directory), groups: BTreeMap::new(), is_complete };
-        for partition in partitions {
-            stored.read_partition(&partition).with_context(|| partition.to_string())?;
-        }
-        shares::add(&mut stored)?;
-        tiered::add(&mut stored);
-        stored.groups.retain(|_, group| !group.is_empty());
+        let mut replay = GroupReplay::default();
+        Self::replay(Arc::new(directory), &mut replay)?.complete(&mut replay.shares)
+    }
+
+    /// Like [`Self::read`], but applies only the records that were appended since the last call with `earlier`.
+    pub(crate) fn read_further(directory: Directory, earlier: &mut GroupReplay) -> anyhow::Result<Self> {
+        // After an error, the next call begins again.
+        let mut replay = std::mem::take(earlier);
+        let stored = Self::replay(Arc::new(directory), &mut replay)?;
+        replay.groups.clone_from(&stored.groups);
+        let stored = stored.complete(&mut replay.shares)?;
+        *earlier = replay;
         Ok(stored)
     }
 
-    fn read_partition(&mut self, partition: &TopicPartition) -> anyhow::Result<()> {
-        let Some(log) = self.directory.log(partition)? else { return Ok(()) };
-        let Range { start, end } = self.directory.copied_offsets(partition, &log)?;
-        let mut cursor = log.cursor(start);
+    /// Takes the groups out of `replay`, and brings them up to date.
+    fn replay(directory: Arc<Directory>, replay: &mut GroupReplay) -> anyhow::Result<Self> {
+        let partitions = directory.coordinator_partitions(OFFSETS_TOPIC)?;
+        if !replay.logs.keys().eq(&partitions) {
+            *replay = GroupReplay::default();
+        }
+        let is_complete =
+            directory.partitions_of(OFFSETS_TOPIC).is_none_or(|all| all.len() == partitions.len());
+        let mut stored = Self { directory, groups: std::mem::take(&mut replay.groups), is_complete };
+        for partition in partitions {
+            let (position, pending) = replay.logs.entry(partition.clone()).or_default();
+            let replayed = stored
+                .read_partition(&partition, position, pending)
+                .with_context(|| partition.to_string())?;
+            stored.is_complete &= !position.has_damage;
+            if replayed == Replayed::Outdated {
+                replay.logs.clear();
+                return Self::replay(stored.directory, replay);
+            }
+        }
+        Ok(stored)
+    }
+
+    /// Adds the offsets that are not in `__consumer_offsets`, and drops the deleted groups.
+    fn complete(mut self, replay: &mut ShareReplay) -> anyhow::Result<Self> {
+        shares::add(&mut self, replay)?;
+        tiered::add(&mut self);
+        self.groups.retain(|_, group| !group.is_empty());
+        Ok(self)
+    }
+
+    fn read_partition(
+        &mut self,
+        partition: &TopicPartition,
+        position: &mut ReplayPosition,
+        pending: &mut Pending,
+    ) -> anyhow::Result<Replayed> {
+        let directory = Arc::clone(&self.directory);
+        let Some(log) = directory.log(partition)? else { return Ok(Replayed::ToEnd) };
+        let offsets = directory.copied_offsets(partition, &log)?;
         let mut scratch = Scratch::new();
-        // The records of open transactions, by producer id.
-        let mut pending: HashMap<i64, Vec<GroupRecord>> = HashMap::new();
-        while let Some(mut bytes) = cursor.read_intact(READ_BYTES, end, |damage| {
-            self.is_complete = false;
-            self.directory.report(Finding::of(&damage));
-        })? {
+        position.advance(&directory, &log, offsets, |mut bytes| {
             while !bytes.is_empty() {
                 let (batch, size) = first_as_batch(&bytes)?;
                 bytes = bytes.slice(size..);
@@ -172,8 +215,8 @@ impl StoredGroups {
                     }
                 }
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     fn apply(&mut self, record: GroupRecord) {

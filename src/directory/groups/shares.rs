@@ -1,5 +1,7 @@
 //! Loads share group progress from a directory's `__share_group_state`. Acquisition locks are not persisted.
 
+use std::collections::BTreeMap;
+
 use anyhow::Context as _;
 use klamm_client::ShareOffset;
 use klamm_client::admin::LATEST;
@@ -8,19 +10,24 @@ use klamm_coordinator::share::{Progress, ShareKey};
 use klamm_protocol::in_flight::{InFlight, Unfinished};
 use klamm_types::{SHARE_STATE_TOPIC, TopicPartition};
 
-use super::{READ_BYTES, StoredGroups};
-use crate::findings::Finding;
+use super::StoredGroups;
+use super::replay::{ReplayPosition, Replayed};
 use crate::reader::Directory;
 
+/// The records of `__share_group_state` that have been applied.
+#[derive(Debug, Default)]
+pub(super) struct ShareReplay {
+    shard: Shard,
+    positions: BTreeMap<TopicPartition, ReplayPosition>,
+}
+
 /// Adds the state in this directory to the share groups of `stored`.
-pub(super) fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
+pub(super) fn add(stored: &mut StoredGroups, earlier: &mut ShareReplay) -> anyhow::Result<()> {
     let StoredGroups { directory, groups, .. } = stored;
-    let mut shard = Shard::default();
-    let has_state = groups.values().any(|group| !group.shared.is_empty());
-    for partition in if has_state { directory.coordinator_partitions(SHARE_STATE_TOPIC)? } else { Vec::new() }
-    {
-        read(directory, &partition, &mut shard).with_context(|| partition.to_string())?;
+    if groups.values().any(|group| !group.shared.is_empty()) {
+        earlier.advance(directory)?;
     }
+    let shard = &earlier.shard;
     for (name, group) in groups {
         for &(topic_id, number) in &group.shared {
             let state = shard.state(&ShareKey { group: name.as_str().into(), topic_id, partition: number });
@@ -39,17 +46,32 @@ pub(super) fn add(stored: &mut StoredGroups) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn read(directory: &Directory, partition: &TopicPartition, shard: &mut Shard) -> anyhow::Result<()> {
-    let Some(log) = directory.log(partition)? else { return Ok(()) };
-    let start = log.log_start_offset()?;
-    let end = directory.end_offset(partition, &log)?;
-    let mut cursor = log.cursor(start);
-    while let Some(bytes) =
-        cursor.read_intact(READ_BYTES, end, |damage| directory.report(Finding::of(&damage)))?
-    {
-        replay(shard, &bytes, start)?;
+impl ShareReplay {
+    fn advance(&mut self, directory: &Directory) -> anyhow::Result<()> {
+        let partitions = directory.coordinator_partitions(SHARE_STATE_TOPIC)?;
+        if !self.positions.keys().eq(&partitions) {
+            *self = Self::default();
+        }
+        for partition in partitions {
+            if self.read(directory, &partition).with_context(|| partition.to_string())? == Replayed::Outdated
+            {
+                *self = Self::default();
+                return self.advance(directory);
+            }
+        }
+        Ok(())
     }
-    Ok(())
+
+    fn read(&mut self, directory: &Directory, partition: &TopicPartition) -> anyhow::Result<Replayed> {
+        let Some(log) = directory.log(partition)? else { return Ok(Replayed::ToEnd) };
+        let start = log.log_start_offset()?;
+        let end = directory.end_offset(partition, &log)?;
+        let position = self.positions.entry(partition.clone()).or_default();
+        position.advance(directory, &log, start..end, |bytes| {
+            replay(&mut self.shard, &bytes, start)?;
+            Ok(())
+        })
+    }
 }
 
 fn in_flight(partition: &TopicPartition, progress: &Progress) -> InFlight {

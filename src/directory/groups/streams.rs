@@ -7,7 +7,7 @@ use klamm_protocol::messages::streams_group_current_member_assignment_value::Tas
 
 use super::view::{Inputs, MemberView, Tasks};
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct StoredStreams {
     /// Whether the coordinator has found all topics of the topology.
     pub(super) is_ready: bool,

@@ -64,7 +64,7 @@ pub struct MemberView {
 pub type Tasks = BTreeMap<String, Vec<i32>>;
 
 /// The source and repartition topics that each subtopology reads.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Inputs(BTreeMap<String, Vec<String>>);
 
 impl Inputs {
