@@ -9,7 +9,7 @@ pub struct Options {
     pub bytes_per_second_max: Option<u64>,
     /// The time between rounds. `None` copies once, up to the ends of the first description.
     pub follow: Option<Duration>,
-    /// Whether the target deletes what the source deletes, and so needs a run when only the start has moved.
+    /// Whether the target may take the source's start, and so needs a run when only the start has moved.
     pub follows_start: bool,
     /// Whether a partition that has diverged is cut. Otherwise it stops.
     pub cuts_diverged: bool,

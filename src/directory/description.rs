@@ -26,6 +26,7 @@ pub(crate) fn described(
         source_name: name.clone(),
         logs,
         groups: Vec::new(),
+        offsets_before_start: BTreeMap::new(),
         gaps: Vec::new(),
         replaced_after_run: None,
     }

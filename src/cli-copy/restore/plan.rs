@@ -149,6 +149,9 @@ impl Plan {
         plan.warnings
             .extend(plan.steps.iter().filter_map(|step| retention::deleted_since(step, keeps_offsets)));
         plan.choose_settings().await?;
+        if keeps_offsets {
+            plan.compare_starts();
+        }
         plan.choose_access(args, &contents);
         plan.check_defects(args, contents.defects, contents.is_of_broker);
         plan.check_settings().await?;
@@ -268,6 +271,36 @@ impl Plan {
                  and has offset {later_offset} after it: the earlier may {of_earlier} {records}, and the later may \
                  {of_later} them. {chosen}"
             ));
+        }
+    }
+
+    /// Says where an earlier restore begins before the source, and keeps groups and settings from passing over its records.
+    fn compare_starts(&mut self) {
+        let is_continued = |step: &&mut Step| {
+            matches!(step.action, Action::Resume | Action::TopUp | Action::Promote | Action::None)
+        };
+        for step in self.steps.iter_mut().filter(is_continued) {
+            let Some(present) = &step.present else { continue };
+            let mut older = Vec::new();
+            for ((partition, log), offsets) in step.stored.partitions().zip(&present.offsets) {
+                let (start, source_start) = (offsets.start, log.offsets.start.0);
+                if source_start <= start || offsets.end == 0 {
+                    continue;
+                }
+                let range = format!("offsets {start} to {} of {partition}", source_start - 1);
+                if offsets.is_empty() {
+                    self.warnings.push(format!("neither the source nor the target has {range}"));
+                } else {
+                    self.notes.push(format!("the target keeps {range}, which the source no longer has"));
+                    older.push((partition.partition, start));
+                }
+            }
+            for &(partition, start) in &older {
+                Arc::make_mut(&mut step.stored).lower_groups(partition, start);
+            }
+            if !older.is_empty() && step.action.writes_records() {
+                self.warnings.extend(retention::keep_older_records(step, &self.options.settings));
+            }
         }
     }
 

@@ -1,5 +1,7 @@
 //! Restored records keep their timestamps, so a topic's retention may delete them as soon as the restore ends.
 
+use std::sync::Arc;
+
 use klamm_config::{
     CLEANUP_POLICY, CleanupPolicy, REMOTE_STORAGE_ENABLE, RETENTION_KEYS, deletes_more, is_true,
 };
@@ -73,6 +75,29 @@ pub(super) fn stricter_settings(step: &Step, present: &Settings, given: &Setting
     RETENTION_KEYS.into_iter().filter_map(stricter).collect()
 }
 
+/// Keeps a topic that has older records than its source from getting settings that would delete them, unless the user has
+/// `given` those. Returns warnings.
+pub(super) fn keep_older_records(step: &mut Step, given: &Settings) -> Vec<String> {
+    let mut warnings = Vec::new();
+    for key in RETENTION_KEYS {
+        let is_own = step.present.as_ref().is_some_and(|present| present.settings.contains_key(key));
+        // The earlier restore has made every other value a setting of the topic.
+        let Some((new, default)) = step.settings.get(key).zip(kafka_default(key)) else { continue };
+        if is_own || given.contains_key(key) || !deletes_more(key, new, default) {
+            continue;
+        }
+        let name = step.stored.name();
+        warnings.push(format!(
+            "topic {name} keeps {key}={default}, because the source's value could delete records that only the target has; \
+             {} applies it",
+            suggest!("configs set topic:{} {}={}", name, key, new)
+        ));
+        step.settings.insert(key.to_owned(), default.to_owned());
+    }
+    Arc::make_mut(&mut step.stored).topic.settings = Some(step.settings.clone());
+    warnings
+}
+
 /// A note if a compacted topic does not get some keys of `--config`.
 pub(super) fn kept_compacted<'a>(step: &Step, left_out: impl Iterator<Item = &'a String>) -> Option<String> {
     let keys: Vec<&str> = left_out.map(String::as_str).collect();
@@ -106,7 +131,7 @@ pub(super) fn deleted_since(step: &Step, keeps_offsets: bool) -> Option<String> 
     }
     (count > 0).then(|| {
         format!(
-            "the target has deleted {} of topic {} since it was restored; to get them back, restore it with '--as'",
+            "the target has deleted {} of topic {} since it was restored, or never had them; to get them back, restore it with '--as'",
             plural(count, "record"),
             step.stored.name()
         )

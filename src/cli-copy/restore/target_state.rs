@@ -12,12 +12,12 @@ use klamm_client::mirror::{MirrorState, MirrorTopic, Mirrors};
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_copier::cluster_target::replication::Replication;
 use klamm_copier::cluster_target::settings::{Described, Settings};
-use klamm_copier::cluster_target::{TargetOptions, Topics, cuts_to_reopen, is_copy_of};
+use klamm_copier::cluster_target::{TargetOptions, Topics, cuts_to_reopen, has_records, is_copy_of};
 use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::producing_target::{Inspection, ProducingTarget, TargetState};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
-use klamm_types::{SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid, plural};
+use klamm_types::{Offset, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid, plural};
 
 use super::Until;
 use super::plan::{Action, Step};
@@ -213,7 +213,7 @@ impl TargetSnapshot {
             }
             _ => {
                 step.inspection = self.producing.inspect(&stored, &present.offsets).await?;
-                producing_decision(&step.inspection)
+                producing_decision(&stored, &step.inspection)
             }
         };
         let decision = match decision {
@@ -296,10 +296,43 @@ impl TargetSnapshot {
                     .to_owned(),
             ));
         }
-        if action == Action::TopUp && cuts_to_reopen(&self.cluster, stored.name(), mirror).await?.is_none() {
+        let cuts = cuts_to_reopen(&self.cluster, stored.name(), mirror).await?;
+        if action == Action::TopUp && cuts.is_none() {
             return Ok(Err(IS_IN_USE.to_owned()));
         }
-        Ok(Ok(action))
+        let cuts = cuts.into_iter().flatten().collect();
+        Ok(self.deletion(stored, present, &cuts).await?.map_or(Ok(action), Err))
+    }
+
+    /// Why continuing after these `cuts` would delete records of the target, which may have their last copy.
+    async fn deletion(
+        &self,
+        stored: &StoredTopic,
+        present: &Present,
+        cuts: &BTreeMap<TopicPartition, Offset>,
+    ) -> anyhow::Result<Option<String>> {
+        for ((partition, log), offsets) in stored.partitions().zip(&present.offsets) {
+            let kept_end = cuts.get(&partition).copied().unwrap_or(Offset(offsets.end));
+            let source_start = log.offsets.start;
+            if offsets.start < kept_end.0 && kept_end < source_start {
+                return Ok(Some(format!(
+                    "the source begins after the target's end: neither has offsets {kept_end} to {} of {partition}, and a \
+                     restore deletes nothing in its target",
+                    source_start + -1
+                )));
+            }
+            for lacking in log.lacking(kept_end..Offset(offsets.end)) {
+                if has_records(&self.cluster, &partition, present.id, lacking.clone()).await? {
+                    return Ok(Some(format!(
+                        "{partition} is compacted and had an open transaction, so it has to be copied again, but the source \
+                         cannot replace the target's offsets {} to {}",
+                        lacking.start,
+                        lacking.end + -1
+                    )));
+                }
+            }
+        }
+        Ok(None)
     }
 }
 
@@ -340,14 +373,17 @@ fn verbatim_decision(
     }
 }
 
-fn producing_decision(inspection: &Inspection) -> Decision {
+fn producing_decision(stored: &StoredTopic, inspection: &Inspection) -> Decision {
     match inspection.target_state() {
         TargetState::Empty => Ok(Action::Fill),
         TargetState::Unfinished => Ok(Action::Resume),
         TargetState::Finished => Ok(Action::None),
         TargetState::Other(number, offset) => {
             let location = offset.map(|offset| format!(", offset {offset}")).unwrap_or_default();
-            Err(format!("it holds other records in the target (partition {number}{location})"))
+            // Records are matched by their number from the source's start.
+            let has_deleted = stored.logs.iter().any(|log| log.offsets.start > Offset::ZERO);
+            let cause = if has_deleted { ", or older ones that the source no longer has" } else { "" };
+            Err(format!("it holds other records in the target (partition {number}{location}){cause}"))
         }
     }
 }

@@ -10,6 +10,7 @@ mod mirrored_access;
 mod own_records;
 pub mod replication;
 pub mod settings;
+mod starts;
 mod surplus;
 mod topics;
 
@@ -27,8 +28,8 @@ use klamm_protocol::ErrorCode;
 use klamm_storage::backup::gap_batches;
 use klamm_types::{Boxed, LeaderEpoch, Offset, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid};
 use mirrored_access::MirroredAccess;
-pub use own_records::cuts_to_reopen;
 pub(crate) use own_records::has_holes;
+pub use own_records::{cuts_to_reopen, has_records};
 use replication::Replication;
 use settings::Settings;
 use topics::Copy;
@@ -111,6 +112,8 @@ pub struct ClusterTarget {
     topics: Topics,
     copies: BTreeMap<TopicName, Copy>,
     logs: BTreeMap<TopicPartition, MirrorLog>,
+    /// How far a restore may move the partitions' log start offsets.
+    starts_max: BTreeMap<TopicPartition, Offset>,
     /// Lower bounds for the partitions' leader epochs.
     leader_epochs: BTreeMap<TopicPartition, i32>,
     /// The groups as they were last stored.
@@ -134,6 +137,7 @@ impl ClusterTarget {
             topics: Topics { cluster, mirrors, options: Arc::new(options), replication, defaults },
             copies: BTreeMap::new(),
             logs: BTreeMap::new(),
+            starts_max: BTreeMap::new(),
             leader_epochs: BTreeMap::new(),
             groups: BTreeMap::new(),
             access: MirroredAccess::default(),
@@ -243,6 +247,10 @@ impl ClusterTarget {
     ) -> Vec<Result<Position, PartitionError>> {
         let nothing = |it: &TopicPartition| MirrorWrite::nothing(it.clone(), self.id_of(&it.topic));
         let logs = self.send(partitions.iter().map(nothing).collect()).await;
+        let is_restore = self.topics.options.mode == Mode::Restore;
+        if is_restore {
+            self.limit_starts(partitions).await;
+        }
         let last_offsets = partitions.iter().zip(&logs).filter_map(|(partition, log)| {
             let log = log.as_ref().ok().filter(|log| log.start < log.end)?;
             let topic_id = self.id_of(&partition.topic);
@@ -262,8 +270,8 @@ impl ClusterTarget {
             let mirror =
                 self.copies.get(&partition.topic).filter(|_| self.topics.options.mode == Mode::Mirror);
             let first_new = mirror.map_or(usize::MAX, |copy| copy.first_new_partition);
-            let is_new = log.end == Offset::ZERO
-                && usize::try_from(partition.partition).is_ok_and(|it| it < first_new);
+            let is_empty = log.end == Offset::ZERO || (is_restore && log.start >= log.end);
+            let is_new = is_empty && usize::try_from(partition.partition).is_ok_and(|it| it < first_new);
             Ok(Position {
                 start: log.start.0,
                 end: log.end.0,
@@ -276,7 +284,24 @@ impl ClusterTarget {
         partitions.iter().zip(logs).map(position).collect()
     }
 
-    fn write_of(&self, run: &Run) -> MirrorWrite {
+    async fn write_runs(&mut self, runs: &[Run]) -> Vec<Result<(), PartitionError>> {
+        let mut outcomes = Vec::new();
+        let mut writes = Vec::new();
+        for run in runs {
+            let start = self.new_start(run);
+            if let Ok(start) = &start {
+                writes.push(self.write_of(run, *start));
+            }
+            outcomes.push(start.map(drop));
+        }
+        let logs = self.send(writes).await;
+        for (outcome, log) in outcomes.iter_mut().filter(|it| it.is_ok()).zip(logs) {
+            *outcome = log.map(drop);
+        }
+        outcomes
+    }
+
+    fn write_of(&self, run: &Run, log_start_offset: Option<Offset>) -> MirrorWrite {
         let log = self.logs.get(&run.partition);
         let mut batches = run.batches.clone();
         if batches.is_empty() && run.from.max(run.source_start) < run.next {
@@ -284,13 +309,12 @@ impl ClusterTarget {
             let epoch = log.map_or(LeaderEpoch(0), |log| log.last_epoch.max(LeaderEpoch(0)));
             batches = gap_batches(Offset(run.from.max(run.source_start)), Offset(run.next), epoch).into();
         }
-        let start = Offset(run.source_start);
         MirrorWrite {
             partition: run.partition.clone(),
             topic_id: self.id_of(&run.partition.topic),
             from: Some(Offset(run.from)),
             batches,
-            log_start_offset: Some(start).filter(|start| log.is_none_or(|log| log.start < *start)),
+            log_start_offset,
         }
     }
 
@@ -386,8 +410,7 @@ impl Target for ClusterTarget {
         &'a mut self,
         runs: &'a [Run],
     ) -> Boxed<'a, Result<Vec<Result<(), PartitionError>>, CopyError>> {
-        let writes = runs.iter().map(|run| self.write_of(run)).collect();
-        Box::pin(async move { Ok(self.send(writes).await.into_iter().map(|log| log.map(drop)).collect()) })
+        Box::pin(async move { Ok(self.write_runs(runs).await) })
     }
 
     fn cut<'a>(&'a mut self, cut: &'a Cut) -> Boxed<'a, Result<(), PartitionError>> {

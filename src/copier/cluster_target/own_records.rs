@@ -62,6 +62,23 @@ pub fn cuts_to_reopen<'a>(
     })
 }
 
+/// Whether a partition has a record at any of `offsets`. Markers do not count.
+pub fn has_records<'a>(
+    cluster: &'a Cluster,
+    partition: &'a TopicPartition,
+    topic_id: Uuid,
+    offsets: Range<Offset>,
+) -> Boxed<'a, Result<bool, PartitionError>> {
+    Box::pin(async move {
+        let found = find(cluster, partition, topic_id, offsets.start.0..offsets.end.0, |batch| {
+            let header = &batch.header;
+            let is_inside = header.base_offset < offsets.end && offsets.start < header.next_offset();
+            (is_inside && header.record_count > 0 && !header.is_control()).then_some(())
+        });
+        Ok(found.await?.is_some())
+    })
+}
+
 async fn is_compacted(cluster: &Cluster, name: &TopicName) -> Result<bool, PartitionError> {
     let settings = settings::describe(cluster, &ConfigResource::topic(name.as_str())).await?;
     Ok(settings.cleanup_policy().is_some_and(|policy| policy.compact))

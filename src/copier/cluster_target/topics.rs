@@ -37,6 +37,8 @@ pub(super) struct Copy {
     pub(super) first_new_partition: usize,
     /// See [`crate::Position::earlier_delete_retention_ms`].
     pub(super) earlier_delete_retention_ms: Option<i64>,
+    /// By partition, where the copied records ended at the last promotion.
+    pub(super) promoted_ends: Vec<Offset>,
 }
 
 /// Whether `present` is or was a copy of `source`. Without an ID, only the cluster and the name identify a topic.
@@ -98,12 +100,14 @@ impl Topics {
                 (present.id, present.partitions.len())
             }
         };
+        let partitions = present.iter().flat_map(|it| &it.partitions);
         let unknown = Copy {
             id,
             settings: None,
             rejected: Vec::new(),
             first_new_partition,
             earlier_delete_retention_ms: None,
+            promoted_ends: partitions.map_while(|it| it.promotions.last()).map(|it| it.offset).collect(),
         };
         let mut copy = known.filter(|known| known.id == id && present.is_some()).unwrap_or(unknown);
         let desired = self.settings_of(topic);

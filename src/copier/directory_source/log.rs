@@ -7,6 +7,7 @@ use bytes::{Buf as _, Bytes};
 use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Batch, BatchError, BatchHeader, DecompressionLimits, batches};
 use klamm_storage::fillers::{fill_with_markers, new_marker};
+use klamm_storage::gaps::is_filler;
 use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
@@ -229,6 +230,33 @@ impl StoredLog {
                 Err(_) => return false,
             }
         }
+    }
+
+    /// The parts of `offsets` that it has deleted or lost, or cannot read. Compacted offsets do not count.
+    pub fn lacking(&self, offsets: Range<Offset>) -> Vec<Range<Offset>> {
+        let mut next = self.offsets.start.max(offsets.start);
+        let mut lacking = Vec::new();
+        let mut add =
+            |part: Range<Offset>| lacking.push(part.start.max(offsets.start)..part.end.min(offsets.end));
+        add(offsets.start..next);
+        let mut batches = self.read_from(next);
+        while next < offsets.end {
+            match batches.next_batch() {
+                Ok(Some(batch)) => {
+                    next = batch.header.next_offset();
+                    if is_filler(&batch.header) {
+                        add(batch.header.base_offset..next);
+                    }
+                }
+                Ok(None) => break,
+                Err(_) => {
+                    add(next..offsets.end);
+                    break;
+                }
+            }
+        }
+        lacking.retain(|part| !part.is_empty());
+        lacking
     }
 
     /// The log as it was before its records from `offset` on were moved to `superseded`, cut at `until_ms`.

@@ -24,6 +24,8 @@ pub struct StoredTopic {
     pub logs: Vec<StoredLog>,
     /// With only their offsets in this topic.
     pub groups: Vec<Group>,
+    /// By group and partition, the committed offsets that [`Self::clamp`] has raised to the start of their logs.
+    pub offsets_before_start: BTreeMap<(String, i32), i64>,
     pub gaps: Vec<Gap>,
     /// The backup's last run before it replaced records of the topic. What was restored until then cannot be continued.
     pub replaced_after_run: Option<u64>,
@@ -61,6 +63,18 @@ impl StoredTopic {
         until_ms.map_or(Ok(()), |until_ms| self.logs.iter_mut().try_for_each(|log| log.cut(until_ms)))
     }
 
+    /// Lets groups that are behind the start of a partition read the older records that a target has from `start` on.
+    pub fn lower_groups(&mut self, partition: i32, start: i64) {
+        for group in &mut self.groups {
+            let Some(&committed) = self.offsets_before_start.get(&(group.name.clone(), partition)) else {
+                continue;
+            };
+            for it in group.offsets.iter_mut().filter(|it| it.partition == partition) {
+                it.offset = it.offset.min(committed.max(start));
+            }
+        }
+    }
+
     /// Limits the description, the groups and the gaps to the offsets of the logs.
     pub fn clamp(&mut self) {
         let bounds = |log: &StoredLog| Bounds { start: log.offsets.start.0, end: log.offsets.end.0 };
@@ -69,6 +83,9 @@ impl StoredTopic {
         for group in &mut self.groups {
             group.offsets.retain_mut(|it| {
                 let Some(Bounds { start, end }) = bounds_of(it.partition) else { return false };
+                if it.offset < start {
+                    self.offsets_before_start.insert((group.name.clone(), it.partition), it.offset);
+                }
                 if !(start..=end).contains(&it.offset) {
                     // The epoch was that of the record before the old offset.
                     it.offset = it.offset.min(end).max(start);

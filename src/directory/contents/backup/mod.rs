@@ -394,7 +394,9 @@ impl Reader<'_> {
         };
         // An older klamm has only noted that it could not read them.
         let unread = Omitted { kind: OmittedKind::TopicSettings, name: name.to_string() };
-        let is_unread = listed.settings.is_empty() && self.run.omissions().any(|(it, _)| it == unread);
+        let is_unread = listed.settings.is_empty()
+            && !listed.has_unread_settings
+            && self.run.omissions().any(|(it, _)| it == unread);
         let mut stored = StoredTopic {
             topic: Topic {
                 name: name.clone(),
@@ -411,6 +413,7 @@ impl Reader<'_> {
             source_name: name.clone(),
             logs,
             groups: self.groups_in(listed, in_run)?,
+            offsets_before_start: BTreeMap::new(),
             gaps: listed.gaps.iter().map(gap).collect(),
             replaced_after_run: self.catalog.cuts_of(listed.id).map(|(_, log, _)| log.last_run).max(),
         };
