@@ -1,16 +1,19 @@
 //! The topics and groups of a broker's log directories, and what a restore from them lacks.
 
+use std::collections::BTreeSet;
+
 use anyhow::Context as _;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::old_format_remedy;
 use klamm_log_reader::backup::Backup;
 use klamm_storage::checkpoint::CLEANER_OFFSET_FILE;
+use klamm_storage::tier_file::read_tier_url;
 use klamm_storage::{Damage, DamageKind};
 use klamm_types::{TargetFlags, TopicName, TopicPartition, Uuid, abbreviated_list, suggest};
 
 use super::{Choice, Contents, groups_by_topic, tiered};
 use crate::description::{access_of, described, groups_of, has_unknown_retention};
-use crate::findings::{Finding, Severity};
+use crate::findings::{Finding, Severity, in_one_line};
 use crate::groups::StoredGroups;
 use crate::reader::{AbsenceReason, CopiedTopic, Directory};
 
@@ -57,7 +60,7 @@ pub(super) fn read(
         topic.topic.replication_factor =
             listed.map_or(topic.topic.replication_factor, |it| it.replication_factor);
         topic.cut(choice.until_ms_of(&name))?;
-        note_remote(directory, &topic, &mut contents);
+        note_remote(directory, &topic, choice, &mut contents);
         let defects = listed.into_iter().flat_map(|listed| &listed.defects);
         contents
             .defects
@@ -67,6 +70,7 @@ pub(super) fn read(
     if contents.topics.is_empty() && contents.left_out.is_empty() {
         contents.warnings.push(format!("{} has no topic to restore", directory.named_path().display()));
     }
+    note_only_in_tier(directory, choice, &mut contents);
     note_unknown_settings(directory, &mut contents);
     note_replicas(directory, choice, &mut contents);
     Ok(contents)
@@ -151,17 +155,53 @@ fn note_replicas(directory: &Directory, choice: Choice<'_>, contents: &mut Conte
 }
 
 /// Says what a topic lacks whose tier cannot be read.
-fn note_remote(directory: &Directory, stored: &StoredTopic, contents: &mut Contents) {
-    let name = stored.name();
-    for (_, log) in stored.partitions() {
-        if log.parts().map(|(reader, _)| reader.remote_offsets()).any(|it| it.is_ok_and(|it| !it.is_empty()))
-        {
-            let text = format!("the records of topic {name} that are only in remote storage are left out");
-            // klamm's own tier may be within reach next time.
-            let is_own = directory.named_tier().map_or(true, |tier| tier.is_some());
-            (if is_own { &mut contents.defects } else { &mut contents.warnings }).push(text);
-            break;
+fn note_remote(directory: &Directory, stored: &StoredTopic, choice: Choice<'_>, contents: &mut Contents) {
+    let unreachable = |partition: TopicPartition| {
+        let remote = directory.log(&partition).ok()??.remote_offsets().ok()?;
+        Some(directory.unreachable(&remote)?.about(&partition.to_string()))
+    };
+    let causes: Vec<Finding> =
+        stored.partitions().filter_map(|(partition, _)| unreachable(partition)).collect();
+    let Some(first) = causes.first() else { return };
+    let text = format!("the records of topic {} that are only in remote storage are left out", stored.name());
+    // Unlike Apache Kafka's tier, klamm's own may be within reach next time.
+    if matches!(directory.named_tier(), Ok(None)) {
+        contents.warnings.push(text);
+    } else if choice.is_partial {
+        causes.into_iter().for_each(|cause| directory.report(cause));
+        contents.defects.push(format!(
+            "{text}, and no later restore adds them to this target. Keep the bucket and {}, and restore again into a new \
+             target once the tier can be read",
+            directory.named_path().display()
+        ));
+    } else {
+        contents.defects.push(format!("{text} ({first})"));
+    }
+}
+
+/// Names the partitions that have lost their folders, but still have records in the tier.
+fn note_only_in_tier(directory: &Directory, choice: Choice<'_>, contents: &mut Contents) {
+    let mut partitions = contents.topics.iter().flat_map(StoredTopic::partitions);
+    if directory.intact_image().is_some() && partitions.all(|(it, _)| directory.has_partition_dir(&it)) {
+        return;
+    }
+    let Ok(Some(url)) = read_tier_url(&*directory.location().disk(), directory.path()) else { return };
+    let absent = match directory.partitions_only_in_tier() {
+        Ok(absent) => absent,
+        Err(error) => {
+            let why = in_one_line(&error);
+            return contents
+                .warnings
+                .push(format!("the tier may have further partitions, but cannot be read: {why}"));
         }
+    };
+    let topics: BTreeSet<&TopicName> = absent.iter().map(|it| &it.topic).collect();
+    for name in topics.into_iter().filter(|name| choice.selection.includes(name)) {
+        contents.warnings.push(format!(
+            "the tier has partitions of topic {name} that have no folder here, and they are left out; {} restores the \
+             tier's records beside it",
+            suggest!("restore {} {} --as {}-tier --execute", url, name, name)
+        ));
     }
 }
 
@@ -210,7 +250,7 @@ fn absence(directory: &Directory, partition: &TopicPartition, choice: Choice<'_>
     let place = match directory.absence_reason(partition) {
         AbsenceReason::OtherBrokers => "is on other brokers",
         AbsenceReason::OtherDirectory => {
-            "is in another log directory of this node (name all, as in FIRST,SECOND)"
+            "is in another log directory of this node (name all, as in FIRST,SECOND), or was on a lost disk"
         }
         AbsenceReason::Lost => "has lost its folder",
         AbsenceReason::NotCreated => {

@@ -20,7 +20,7 @@ use super::{Directory, Finding, Severity};
 #[derive(Debug, Default)]
 pub(super) struct NamedTier {
     tier: OnceLock<Option<Arc<Tier>>>,
-    /// Listed only for a directory without the metadata log.
+    /// Listed only if the metadata log or a partition is lost.
     folders: OnceLock<Vec<PartitionKey>>,
     /// The first error. No request follows it.
     failure: OnceLock<String>,
@@ -47,42 +47,68 @@ impl Directory {
         Some(PartitionKey::new(partition, topic.id, topic.created_at()))
     }
 
-    /// Without the metadata log, the folder is found by the log's topic ID.
-    fn find_key(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Option<PartitionKey>> {
-        let Some(tier) = self.named_tier()?.filter(|_| self.image.is_none()) else {
-            return Ok(self.tier_key(partition));
-        };
-        let folders = match self.named_tier.folders.get() {
-            Some(folders) => folders,
-            None => {
-                let listed = tier.partitions()?;
-                self.named_tier.folders.get_or_init(|| listed)
-            }
-        };
-        let id = log.topic_id()?;
-        Ok(folders
-            .iter()
-            .filter(|key| key.partition == *partition && Some(key.topic_id) == id)
-            .max()
-            .cloned())
+    /// Whether an intact metadata log has the partition's topic, and so tells whether and where it is tiered.
+    fn is_described(&self, partition: &TopicPartition) -> bool {
+        self.intact_image().is_some_and(|image| image.topic(partition.topic.as_str()).is_some())
     }
 
-    /// Whether the first segments of a log in a node's further directory have moved to a tier, and are not lost.
+    /// Empty if the directory names no tier.
+    fn tier_folders(&self) -> anyhow::Result<&[PartitionKey]> {
+        if let Some(folders) = self.named_tier.folders.get() {
+            return Ok(folders);
+        }
+        let Some(tier) = self.named_tier()? else { return Ok(&[]) };
+        let listed = tier.partitions()?;
+        Ok(self.named_tier.folders.get_or_init(|| listed))
+    }
+
+    /// Without its topic's metadata, the folder is found by the log's topic ID.
+    fn find_key(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Option<PartitionKey>> {
+        if self.is_described(partition) {
+            return Ok(self.tier_key(partition));
+        }
+        let Ok(Some(id)) = log.topic_id() else { return Ok(self.tier_key(partition)) };
+        let own = self.tier_folders()?.iter().filter(|key| key.partition == *partition && key.topic_id == id);
+        Ok(own.max().cloned())
+    }
+
+    /// The partitions that have a folder in the tier but none here, unless the metadata log shows that they were deleted.
+    pub(crate) fn partitions_only_in_tier(&self) -> anyhow::Result<Vec<TopicPartition>> {
+        if let Some(why) = self.named_tier.failure.get() {
+            anyhow::bail!("{why}");
+        }
+        let may_be_current = |key: &PartitionKey| {
+            self.intact_image().is_none() || self.tier_key(&key.partition).as_ref() == Some(key)
+        };
+        let absent = self
+            .tier_folders()?
+            .iter()
+            .filter(|key| may_be_current(key) && !self.has_partition_dir(&key.partition));
+        Ok(absent.map(|key| key.partition.clone()).collect())
+    }
+
+    /// Whether the first segments of a log have moved to a tier, and are not lost, although no metadata says so.
     pub(super) fn has_moved_to_tier(
         &self,
         partition: &TopicPartition,
         log: &LogReader,
     ) -> anyhow::Result<bool> {
-        let is_further = self.image.is_none() && self.meta.is_some() && !self.is_metadata_damaged;
-        if !is_further || log.damage_at_start()?.is_none_or(|damage| damage.kind != DamageKind::Missing) {
+        if self.is_described(partition) {
             return Ok(false);
         }
-        if matches!(self.named_tier(), Ok(None)) {
-            // The start of a tiered log is always listed, and that of another only if no segment begins there.
+        let lacks_start =
+            || anyhow::Ok(log.damage_at_start()?.is_some_and(|it| it.kind == DamageKind::Missing));
+        // The start of a tiered log is always listed, and that of another only if no segment begins there.
+        let lists_earlier_start = || {
             let listed = self.reader_of(partition).checkpoint_entry(LOG_START_OFFSET_FILE, partition)?;
-            return Ok(listed
-                .zip(log.segments()?.first())
-                .is_some_and(|(listed, first)| listed < first.base));
+            anyhow::Ok(listed.zip(log.segments()?.first()).is_some_and(|(listed, first)| listed < first.base))
+        };
+        if matches!(self.named_tier(), Ok(None)) {
+            let is_further = self.image.is_none() && self.meta.is_some() && !self.is_metadata_damaged;
+            return Ok(is_further && lacks_start()? && lists_earlier_start()?);
+        }
+        if !lacks_start()? && !lists_earlier_start()? {
+            return Ok(false);
         }
         Ok(self.named_tier.failure.get().is_some()
             || self.find_key(partition, log).map(|key| key.is_some()).unwrap_or_else(|error| {

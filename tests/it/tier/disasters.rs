@@ -8,7 +8,7 @@ use nix::sys::signal::Signal;
 
 use super::retention::NO_DELAY;
 use super::{Scene, TIERED, User, cluster, lines, manifest_of, serve};
-use crate::support::bucket::Bucket;
+use crate::support::bucket::{Bucket, Fault};
 use crate::support::{eventually_blocking, run};
 
 impl Scene {
@@ -250,4 +250,44 @@ fn the_age_of_the_oldest_record_that_the_tier_lacks_is_shown() {
     assert!(described.err.contains("oldest record that is not in the tier is 2d"), "{described:?}");
     scene.run("configs set topic:t segment.ms=1").succeeded();
     eventually_blocking("all are uploaded", || lag_ms() == 0);
+}
+
+#[test]
+fn a_directory_with_a_damaged_metadata_log_is_restored_with_its_tier() {
+    let mut scene = Scene::filled("");
+    scene.run("configs set topic:t local.retention.ms=-2").succeeded();
+    scene.user().produce("t", 200..210);
+    scene.server.stop_with(Signal::SIGTERM).succeeded();
+    let segment = scene.dir().join("__cluster_metadata-0/00000000000000000000.log");
+    let intact = fs::read(&segment).unwrap();
+    let position = intact.windows(21).position(|it| it == b"remote.storage.enable").unwrap();
+    let mut changed = intact.clone();
+    changed[position] ^= 1;
+    for (name, bytes) in [("emptied", &[][..]), ("cut", &intact[..position]), ("changed", &changed)] {
+        fs::write(&segment, bytes).unwrap();
+        scene.offline(&format!("restore DIR -d DIR-{name} --execute --partial")).succeeded();
+        assert_eq!(
+            scene.offline(&format!("consume t -e -d DIR-{name}")).succeeded(),
+            lines(0..210),
+            "{name}"
+        );
+    }
+
+    scene.bucket.fail(|_| Some(Fault::Status(403, "AccessDenied")));
+    for (name, bytes) in [("damaged", &changed), ("intact", &intact)] {
+        fs::write(&segment, bytes).unwrap();
+        for (flag, code) in [("", 1), (" --partial", 3)] {
+            let said = scene.offline(&format!("restore DIR -d DIR-{name} --execute{flag}")).failed(code);
+            assert!(
+                said.contains("offsets 0 to 199 are only in the tier") && said.contains("AccessDenied"),
+                "{said}"
+            );
+        }
+    }
+
+    scene.bucket.recover();
+    fs::remove_dir_all(scene.dir().join("t-0")).unwrap();
+    let said = scene.offline("restore DIR -d DIR-lost --execute --partial").err;
+    scene.offline(said.split('\'').find_map(|part| part.strip_prefix("klamm ")).unwrap()).succeeded();
+    assert!(scene.offline("consume t-tier -e -d DIR-lost").succeeded().starts_with(&lines(0..200)));
 }
