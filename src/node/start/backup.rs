@@ -52,18 +52,18 @@ pub(super) fn open(
     let path = directory.path();
     let Some(mut marker) = Marker::read(disk, path)? else { return Ok(None) };
     let dir = path.display();
-    let begins_to_listen = listens && !marker.has_listened;
+    let begins_to_listen = listens && marker.is_unserved();
     if begins_to_listen {
         marker.has_listened = true;
         marker.write(disk, path)?;
         warn!("{dir} is a backup and is now served: 'klamm backup' can no longer continue it");
-    } else if marker.stage == Stage::Backup {
+    } else if marker.is_unopened() {
         warn!("{dir} is a backup: if this command changes it, 'klamm backup' can no longer continue it");
     }
-    if (begins_to_listen || marker.stage == Stage::Backup) && !is_complete(disk, path) {
+    if (begins_to_listen || marker.is_unopened()) && !is_complete(disk, path) {
         warn!("the last run of the backup in {dir} did not finish, so it may lack records and group offsets");
     }
-    if begins_to_listen || marker.stage == Stage::Backup {
+    if begins_to_listen || marker.is_unopened() {
         warn_of_defects(directory);
     }
     if marker.stage != Stage::Served {
