@@ -7,12 +7,13 @@ use std::ops::Range;
 use klamm_bucket::Location;
 use klamm_log_reader::LogReader;
 use klamm_metadata::Image;
-use klamm_storage::backup::{Marker, Stage};
+use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::RECOVERY_POINT_FILE;
 use klamm_storage::{DamageKind, StorageError};
 use klamm_types::{METADATA_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
 use super::Directory;
+use super::log_dirs::without_lost_dirs;
 use crate::findings::{Finding, Findings, Severity};
 
 #[derive(Debug, Clone, Copy, Default)]
@@ -38,13 +39,10 @@ impl Directory {
         findings: &Findings,
         options: CopyOptions,
     ) -> anyhow::Result<Self> {
-        let is_backup = || {
-            let marker = Marker::read(&*location.disk(), location.path());
-            marker.is_ok_and(|it| it.is_some_and(|it| it.stage == Stage::Backup))
-        };
-        if location.is_bucket() || is_backup() {
+        if location.is_bucket() || Marker::is_unopened_in(&*location.disk(), location.path()) {
             return Self::open(location, findings);
         }
+        let location = &without_lost_dirs(location, findings, options.is_partial)?;
         let (mut directory, damage) = Self::load_files(location, findings, Some(options))?;
         // No node has acted on a torn last batch.
         let damage = damage.filter(|damage| damage.kind != DamageKind::Possible);

@@ -1,16 +1,20 @@
 //! The log directories of one node, which are read together.
 
 use std::collections::BTreeMap;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{bail, ensure};
 use klamm_bucket::Location;
 use klamm_log_reader::DirectoryReader;
-use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties};
-use klamm_storage::{DirKind, PartitionDir, StorageError};
+use klamm_storage::checkpoint::{
+    HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, MetaProperties, is_entry_of_empty_directory,
+};
+use klamm_storage::{DirKind, PartitionDir, StorageError, rescue};
 use klamm_types::{METADATA_TOPIC, Order as _, TopicPartition};
 
 use super::Directory;
+use crate::findings::{Finding, Findings, Severity};
 use crate::paths::split;
 
 /// A reader for each directory that `named` lists. The one with the metadata log is first.
@@ -20,6 +24,40 @@ pub(super) fn readers_of(named: &Location) -> Result<Vec<DirectoryReader>, Stora
         paths.order_by_key(|path| !path.join(format!("{METADATA_TOPIC}-0")).exists());
     }
     paths.iter().map(|path| DirectoryReader::open(named.disk(), path)).collect()
+}
+
+/// Leaves the empty and missing directories out of a list, as after a disk was replaced. Fails at one unless `is_partial`.
+pub(super) fn without_lost_dirs(
+    named: &Location,
+    findings: &Findings,
+    is_partial: bool,
+) -> anyhow::Result<Location> {
+    let dirs = split(named.path());
+    let loss = |dir: &Path| match named.disk().list(dir) {
+        Ok(entries) if entries.iter().all(|it| is_entry_of_empty_directory(&it.name)) => {
+            Some(("is empty", Severity::Warning))
+        }
+        // The name may be mistyped, which must not pass for a success.
+        Err(error) if error.kind() == ErrorKind::NotFound => Some(("does not exist", Severity::Damage)),
+        _ => None,
+    };
+    let remaining: Vec<&PathBuf> = dirs.iter().filter(|dir| loss(dir).is_none()).collect();
+    if remaining.is_empty() || remaining.len() == dirs.len() {
+        return Ok(named.clone());
+    }
+    for dir in &dirs {
+        let Some((state, severity)) = loss(dir) else { continue };
+        let dir = dir.display();
+        ensure!(
+            is_partial,
+            "{dir} is not a log directory: it {state}. Check its name and mount its disk; if that is lost, 'klamm restore' \
+             with '--partial' takes what the other directories have"
+        );
+        let text =
+            format!("{dir} {state}, so the partitions and groups that were on that disk are not restored");
+        findings.add(Finding::new(severity, text));
+    }
+    Ok(named.at(&rescue::joined(&remaining)))
 }
 
 impl Directory {
