@@ -15,7 +15,7 @@ use klamm_copier::positions;
 use klamm_copier::producing_target::{Inspection, ProducingTarget};
 use klamm_copier::{Acl, Group};
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Order as _, SCHEMAS_TOPIC, Uuid, plural};
+use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, Uuid, plural};
 use serde::Serialize;
 
 use super::target_state::{Present, TargetSnapshot};
@@ -285,6 +285,10 @@ impl Plan {
             for ((partition, log), offsets) in step.stored.partitions().zip(&present.offsets) {
                 let (start, source_start) = (offsets.start, log.offsets.start.0);
                 if source_start <= start || offsets.end == 0 {
+                    continue;
+                }
+                // The restore was killed before it could move the start into that batch.
+                if step.action == Action::Resume && log.has_first_batch_at(Offset(start)) {
                     continue;
                 }
                 let range = format!("offsets {start} to {} of {partition}", source_start - 1);

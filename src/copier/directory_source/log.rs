@@ -232,6 +232,11 @@ impl StoredLog {
         }
     }
 
+    /// Whether its first batch begins at `offset`, which may be before its start.
+    pub fn has_first_batch_at(&self, offset: Offset) -> bool {
+        matches!(self.header_at(self.offsets.start), Ok(Some(header)) if header.base_offset == offset)
+    }
+
     /// The parts of `offsets` that it has deleted or lost, or cannot read. Compacted offsets do not count.
     pub fn lacking(&self, offsets: Range<Offset>) -> Vec<Range<Offset>> {
         let mut next = self.offsets.start.max(offsets.start);
