@@ -170,3 +170,24 @@ fn an_unreadable_index_stops_no_reader() {
     chown(dir.path.join("a-0").join(FIRST_SEGMENT).with_extension("index"), Some(0), Some(0)).unwrap();
     assert_eq!(run_with_input(&mut as_user(&dir, SERVICE, "consume a -g g -e"), "").succeeded(), "x\ny\n");
 }
+
+#[test]
+fn a_restored_directory_has_the_owner_of_its_source_and_is_as_private() {
+    let Some((dir, as_user)) = of_service() else { return };
+    run_with_input(&mut of_member(&dir, SERVICE, "022", "produce t"), "secret\n").succeeded();
+    let segment = dir.path.join("t-0").join(FIRST_SEGMENT);
+    let restore = format!("restore {} --execute --partial", dir.path.display());
+    for (owner, mode, mode_of_segment, expected) in
+        [(SERVICE, 0o700, 0o644, 0o700), (SERVICE, 0o555, 0o640, 0o750), (0, 0o1777, 0o600, 0o1700)]
+    {
+        chown(&dir.path, Some(owner), Some(TEAM)).unwrap();
+        set_mode(&dir.path, mode);
+        set_mode(&segment, mode_of_segment);
+        let new = Dir::new();
+        set_mode(new.above.path(), 0o755);
+        run_with_input(&mut with_umask(Path::new(KLAMM), &new, "022", &restore), "").succeeded();
+        assert_eq!(access_of(&new.path), (SERVICE, TEAM, expected));
+        run_with_input(&mut as_user(&new, SERVICE, "produce t"), "more\n").succeeded();
+        run_with_input(&mut as_user(&new, STRANGER, "consume t -e"), "").failed(1);
+    }
+}

@@ -3,12 +3,15 @@
 
 mod defects;
 mod emptied;
+mod following;
 mod groups;
+mod lost_metadata;
 mod restores;
 mod settings;
+mod top_ups;
 mod watching;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use tempfile::TempDir;
@@ -63,6 +66,34 @@ fn values(broker: &Server, line: &str) -> String {
 
 fn setting(broker: &Server, entity: &str, key: &str) -> String {
     at(broker, &format!("configs get {entity} {key} --json")).json()[0]["value"].as_str().unwrap().to_owned()
+}
+
+/// The working directory of commands that name their log directories.
+struct Home(TempDir);
+
+impl Home {
+    fn new() -> Self {
+        Self(tempfile::tempdir().unwrap())
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.0.path().join(name)
+    }
+
+    fn run(&self, line: &str) -> CommandOutput {
+        run(command(line).current_dir(self.0.path()))
+    }
+
+    #[track_caller]
+    fn produce(&self, line: &str, words: &str) {
+        let input = format!("{}\n", words.replace(' ', "\n"));
+        run_with_input(command(&format!("produce {line}")).current_dir(self.0.path()), input).succeeded();
+    }
+
+    #[track_caller]
+    fn values(&self, line: &str) -> String {
+        self.run(&format!("consume {line} -e")).succeeded().split_whitespace().collect::<Vec<_>>().join(" ")
+    }
 }
 
 struct Backup(TempDir);
