@@ -20,6 +20,7 @@ use rustix::io::Errno;
 
 use super::links::{self, Entry, LastLink, Link, User};
 use super::owner::{NewEntry, Ownership, copy_acl, has_other_writers, is_shared_mode};
+use super::read_only::check_write;
 use super::templates::{DRAFTS, TemplateNames, Templates, has_extension, identifying_file, is_file};
 
 /// The buffer for one read of a directory.
@@ -121,7 +122,13 @@ impl<'a> Location<'a> {
 
     /// Outside the kept directories, the parent of `path` stands in for one.
     pub(super) fn to_write(path: &'a Path) -> io::Result<Self> {
-        let location = Self::to_create(path);
+        check_write()?;
+        Self::to_prove_access(path)
+    }
+
+    /// Like [`Self::to_write`], for a file that is opened only to show that this user may write it.
+    pub(super) fn to_prove_access(path: &'a Path) -> io::Result<Self> {
+        let location = Self { checks_links: true, ..Self::to_read(path) };
         if location.directory.is_some() {
             return Ok(location);
         }
@@ -134,8 +141,9 @@ impl<'a> Location<'a> {
     }
 
     /// For a directory, whose parent may be missing. Outside the kept directories, it inherits nothing.
-    pub(super) fn to_create(path: &'a Path) -> Self {
-        Self { checks_links: true, ..Self::to_read(path) }
+    pub(super) fn to_create(path: &'a Path) -> io::Result<Self> {
+        check_write()?;
+        Ok(Self { checks_links: true, ..Self::to_read(path) })
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -368,7 +376,7 @@ impl<'a> Location<'a> {
     }
 }
 
-fn or_dot(path: &Path) -> &Path {
+pub(super) fn or_dot(path: &Path) -> &Path {
     if path.as_os_str().is_empty() { Path::new(".") } else { path }
 }
 

@@ -216,7 +216,7 @@ pub struct LockFile {
 impl LockFile {
     /// Does not create the file.
     pub fn open(directory: &Path) -> io::Result<Self> {
-        let file = Location::to_write(&directory.join(LOCK_FILE))?.open(OFlags::RDWR)?;
+        let file = Location::to_prove_access(&directory.join(LOCK_FILE))?.open(OFlags::RDWR)?;
         Ok(Self { file, directory: directory.to_owned() })
     }
 

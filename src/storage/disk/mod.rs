@@ -18,7 +18,9 @@ mod links;
 mod location;
 mod lock;
 mod open_files;
+mod overlay;
 mod owner;
+mod read_only;
 mod region;
 mod stats;
 mod templates;
@@ -55,8 +57,10 @@ use nix::unistd::Gid;
 pub use open_files::{
     concurrent_syncs_max, descriptor_budget, raise_open_files_limit, restore_open_files_limit,
 };
+pub use overlay::{OverlayDisk, check_write_access};
 use owner::NewEntry;
 pub use owner::{copy_acl, copy_permissions, is_shared_mode};
+pub use read_only::{are_writes_forbidden, forbid_writes};
 pub use region::Region;
 use rustix::fs::{AtFlags, FileType, OFlags, StatxFlags, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};

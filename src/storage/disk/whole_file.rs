@@ -89,7 +89,7 @@ pub fn open_private_log(path: &Path) -> io::Result<fs::File> {
 
 /// Creates a directory with `mode`, less the umask, and its missing parents. Succeeds if it exists.
 pub fn create_dir_with_mode(path: &Path, mode: u32) -> io::Result<()> {
-    Location::to_create(path).create_dir(mode)
+    Location::to_create(path)?.create_dir(mode)
 }
 
 /// Creates a directory with the owner, group and mode of the log directory `model`, as far as the system permits. Other users
@@ -104,7 +104,7 @@ pub fn create_dir_like(path: &Path, model: &Path, mode_max: u32) -> io::Result<(
     {
         ownership.uid = file.st_uid;
     }
-    ignoring(&[Errno::EXIST], Location::to_create(path).create_dir_for(ownership))
+    ignoring(&[Errno::EXIST], Location::to_create(path)?.create_dir_for(ownership))
 }
 
 /// Opens a file for reading and appending. One that root creates in another user's directory becomes that user's.
@@ -119,5 +119,5 @@ pub fn create_private_file(path: &Path) -> io::Result<fs::File> {
 
 /// Lets only its owner use an existing directory.
 pub fn make_dir_private(path: &Path) -> io::Result<()> {
-    Location::to_create(path).set_dir_mode(0o700)
+    Location::to_create(path)?.set_dir_mode(0o700)
 }

@@ -10,6 +10,7 @@ mod kafka_directories;
 mod log;
 pub mod moves;
 mod older_kafkas;
+mod overlay;
 mod power_cuts;
 mod released;
 mod retention;
