@@ -14,8 +14,9 @@ use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_cli_base::times::{parse_local, parse_utc};
 use klamm_cli_base::zones::{self, ZoneFlag};
-use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
-use klamm_client::{ClientError, Cluster, IsolationLevel, UncheckedOffset};
+use klamm_client::admin::{ConfigResource, EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
+use klamm_client::mirror::Mirrors;
+use klamm_client::{BrokerError, ClientError, Cluster, IsolationLevel, UncheckedOffset};
 use klamm_directory::Directory;
 use klamm_directory::erase::has_trimmed_records;
 use klamm_protocol::ErrorCode;
@@ -362,22 +363,24 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
         report_remains(&args.connection.target()?, &trimmed, output);
         return Ok(exit);
     }
-    let plan = match args.connection.target()? {
-        // A dry run needs neither a broker nor the directory lock.
-        Target::Dir(dir) => plan_in(args, until_ms, &open_directory(&dir, output)?, output)?,
-        Target::Cluster(_) => {
-            let mut planned = Plan::default();
-            let exit = block_on(0, async {
-                let cluster = args.connection.cluster(output).await?;
-                planned = plan(args, until_ms, &cluster, output).await?;
-                Ok(Exit::Done)
-            })?;
-            if exit != Exit::Done {
-                return Ok(exit);
-            }
-            planned
+    match args.connection.target()? {
+        Target::Dir(dir) => {
+            let plan = plan_in(args, until_ms, &open_directory(&dir, output)?, output)?;
+            let exit = show_plan(args, &plan, output)?;
+            args.connection.confirm_preview_with(exit, output, async |cluster, output| {
+                report_refusals(args, &cluster, &plan, output).await
+            })
         }
-    };
+        Target::Cluster(_) => block_on(0, async {
+            let cluster = args.connection.cluster(output).await?;
+            let plan = plan(args, until_ms, &cluster, output).await?;
+            show_plan(args, &plan, output)?;
+            report_refusals(args, &cluster, &plan, output).await
+        }),
+    }
+}
+
+fn show_plan(args: &TrimArgs, plan: &Plan, output: &mut Output) -> anyhow::Result<Exit> {
     for trim in &plan.trims {
         show_trim(args, trim, output)?;
     }
@@ -385,6 +388,43 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
         output.info("nothing was deleted: add --execute to delete");
     }
     Ok(Exit::failed_if(plan.failed))
+}
+
+/// Reports the trims that a broker would refuse. DeleteRecords cannot be sent only to be validated.
+async fn report_refusals(
+    args: &TrimArgs,
+    cluster: &Cluster,
+    plan: &Plan,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let topics: BTreeSet<&str> = plan.trims.iter().map(|trim| trim.partition.topic.as_str()).collect();
+    let protected = protected_topics(cluster, &Vec::from_iter(topics)).await;
+    let mut failed = plan.failed;
+    for trim in &plan.trims {
+        let code = if trim.partition.topic.is_internal() {
+            ErrorCode::InvalidTopicException
+        } else if protected.contains(trim.partition.topic.as_str()) {
+            ErrorCode::PolicyViolation
+        } else if trim.before > trim.end {
+            ErrorCode::OffsetOutOfRange
+        } else {
+            continue;
+        };
+        failed = true;
+        let error = BrokerError { code, about: trim.partition.to_string(), message: None };
+        report_trim(args, trim, Err(error.into()), output)?;
+    }
+    Ok(Exit::failed_if(failed))
+}
+
+/// Those of `topics` that are known to be read-only or only compacted. A user who may trim need not be allowed to ask.
+async fn protected_topics(cluster: &Cluster, topics: &[&str]) -> BTreeSet<String> {
+    let resources: Vec<_> = topics.iter().map(|name| ConfigResource::topic(name)).collect();
+    let configs = cluster.describe_configs(None, &resources).await.unwrap_or_default();
+    let compacted = configs.into_iter().filter(|it| it.cleanup_policy().is_some_and(|policy| !policy.delete));
+    let mirrors = Mirrors::new(cluster.clone()).describe(Some(topics)).await.unwrap_or_default();
+    let read_only = mirrors.into_iter().filter(|it| it.state.is_read_only());
+    compacted.map(|it| it.name).chain(read_only.map(|it| it.name)).collect()
 }
 
 async fn plan(

@@ -14,7 +14,7 @@ use klamm_directory::{require_log_directory, writing};
 use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::durations::parse_duration;
 use crate::embedded::{Embedded, Purpose};
-use crate::exit::{Exit, bad_file, block_on, usage};
+use crate::exit::{Exit, bad_file, block_on, has_failed, usage};
 use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
 use crate::output::{Output, warn_directly};
@@ -321,13 +321,21 @@ impl Connection {
     where
         F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
     {
+        self.with_broker(Purpose::Changing, output, work)
+    }
+
+    /// Runs `work` against the cluster, or against the broker of the directory, which is stopped afterwards.
+    pub fn with_broker<F>(&self, purpose: Purpose, output: &mut Output, work: F) -> anyhow::Result<Exit>
+    where
+        F: AsyncFnOnce(Cluster, &mut Output) -> anyhow::Result<Exit>,
+    {
         let threads = if matches!(self.target()?, Target::Dir(_)) { 2 } else { 0 };
         block_on(threads, async {
-            let (cluster, embedded) = self.connect(self.options_of_target(output)?).await?;
+            let (cluster, embedded) = self.connect_for(purpose, self.options_of_target(output)?).await?;
             let outcome = work(cluster, output).await;
             // The changes must be on disk before the command reports success.
             if let Some(embedded) = embedded {
-                embedded.stop().await?;
+                embedded.stop_after(has_failed(&outcome)).await?;
             }
             outcome
         })
@@ -378,7 +386,7 @@ impl Connection {
         match writing::connect(&dir, embedded.bootstrap.clone(), embedded.clock.clone(), options).await {
             Ok(cluster) => Ok((cluster, Some(embedded))),
             Err(error) => {
-                embedded.stop().await?;
+                embedded.stop_after(true).await?;
                 Err(error.into())
             }
         }

@@ -16,6 +16,9 @@ use crate::exit;
 /// Starts the broker of a directory, or connects to the process that already runs it.
 pub type Start = fn(StartOptions) -> Boxed<'static, anyhow::Result<Embedded>>;
 
+/// Takes whether the command was rejected.
+pub type Stop = Box<dyn FnOnce(bool) -> Boxed<'static, anyhow::Result<()>> + Send>;
+
 static START: OnceLock<Start> = OnceLock::new();
 
 /// Only the first call has an effect.
@@ -28,10 +31,13 @@ pub fn install(start: Start) {
 #[error("{0}")]
 pub struct Unavailable(pub String);
 
-/// What a command does with a log directory.
+/// What a command does with a log directory. In a [preview](crate::preview), none of them writes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
+    /// It may run for long, so retention and compaction follow their schedule.
     Writing,
+    /// It makes one change. Retention and compaction wait until that has been accepted.
+    Changing,
     /// It starts no retention and no compaction.
     Reading,
 }
@@ -54,7 +60,7 @@ pub struct Embedded {
     pub clock: Arc<dyn Clock>,
     /// The TCP address, if [`StartOptions::listen`] was set.
     pub address: Option<String>,
-    pub stop: Boxed<'static, anyhow::Result<()>>,
+    pub stop: Stop,
 }
 
 impl Embedded {
@@ -89,6 +95,11 @@ impl Embedded {
 
     /// Everything that was acknowledged is on disk when this returns.
     pub async fn stop(self) -> anyhow::Result<()> {
-        self.stop.await
+        self.stop_after(false).await
+    }
+
+    /// Like [`Self::stop`]. A command that `is_rejected` and has stored no records applies no retention and no expiry.
+    pub async fn stop_after(self, is_rejected: bool) -> anyhow::Result<()> {
+        (self.stop)(is_rejected).await
     }
 }

@@ -48,6 +48,11 @@ impl Exit {
     }
 }
 
+/// Whether a command has failed, wholly or in part.
+pub fn has_failed(outcome: &anyhow::Result<Exit>) -> bool {
+    !matches!(outcome, Ok(Exit::Done | Exit::Interrupted))
+}
+
 impl From<Exit> for ExitCode {
     fn from(exit: Exit) -> Self {
         exit.code().into()

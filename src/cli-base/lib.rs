@@ -20,6 +20,7 @@ pub mod listen;
 pub mod named_clusters;
 pub mod output;
 pub mod partitions;
+pub mod preview;
 pub mod process;
 pub mod programs;
 pub mod providers;

@@ -3,8 +3,9 @@
 use anyhow::Context as _;
 use klamm_cli_base::embedded::{Embedded, Purpose, StartOptions, Unavailable};
 use klamm_cli_base::output::{hint, warn_directly};
+use klamm_cli_base::preview::is_preview;
 use klamm_directory::writing::{check_path, reject_zookeeper_mode};
-use klamm_node::embedded::{EmbeddedBroker, EmbeddedError, release_directories_on_suspension};
+use klamm_node::embedded::{self, EmbeddedBroker, EmbeddedError, Outcome, release_directories_on_suspension};
 use klamm_types::Boxed;
 
 /// The function that [`klamm_cli_base::embedded::install`] is given.
@@ -15,7 +16,9 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
         klamm_observe::log_to_stderr("warn,klamm_storage::room=off");
         reject_zookeeper_mode(std::slice::from_ref(&dir))?;
         check_path(&dir)?.into_iter().for_each(warn_directly);
-        if !dir.exists() {
+        if is_preview() {
+            klamm_observe::prefix_messages("the real command would log: ");
+        } else if !dir.exists() {
             hint(format_args!("creating the log directory {}", dir.display()));
         }
         let (broker, address) = if listen {
@@ -24,7 +27,7 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
         } else {
             release_directories_on_suspension().context("cannot handle SIGTSTP")?;
             let broker =
-                EmbeddedBroker::start(&dir, timeout, purpose == Purpose::Reading).await.map_err(|error| {
+                EmbeddedBroker::start(&dir, timeout, purpose_of_broker(purpose)).await.map_err(|error| {
                     match error {
                         EmbeddedError::Unresponsive { .. } => Unavailable(error.to_string()).into(),
                         error => anyhow::Error::from(error),
@@ -35,6 +38,20 @@ pub(crate) fn start(options: StartOptions) -> Boxed<'static, anyhow::Result<Embe
         };
         let bootstrap = broker.bootstrap();
         let clock = broker.clock();
-        Ok(Embedded { bootstrap, clock, address, stop: Box::pin(async { Ok(broker.stop().await?) }) })
+        let stop = move |is_rejected: bool| -> Boxed<'static, anyhow::Result<()>> {
+            let outcome = if is_rejected { Outcome::Rejected } else { Outcome::Accepted };
+            Box::pin(async move { Ok(broker.stop(outcome).await?) })
+        };
+        Ok(Embedded { bootstrap, clock, address, stop: Box::new(stop) })
     })
+}
+
+/// A preview gets no other broker, whatever it asks for.
+fn purpose_of_broker(purpose: Purpose) -> embedded::Purpose {
+    match purpose {
+        _ if is_preview() => embedded::Purpose::Preview,
+        Purpose::Writing => embedded::Purpose::Writing,
+        Purpose::Changing => embedded::Purpose::Changing,
+        Purpose::Reading => embedded::Purpose::Reading,
+    }
 }

@@ -12,6 +12,7 @@ pub mod flag_aliases;
 mod help;
 pub mod manual;
 mod parsing;
+mod previews;
 pub mod registry;
 mod scripts;
 pub mod serve;
@@ -204,6 +205,9 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         Ok(cli) => cli,
         Err(error) => return print_clap(error),
     };
+    if previews::is_requested(&matches) {
+        klamm_cli_base::preview::begin();
+    }
     target_of(&matches).set_for_process();
     raise_open_files_limit();
     klamm_net::credential_program::prepare_with(restore_open_files_limit);

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, Signals, usage};
 use klamm_cli_base::output::{Output, WhenClosed};
 use klamm_cli_base::runtime::Runtime;
@@ -70,8 +71,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return Err(usage("'--login' requires a running broker: specify one with '-b HOST:PORT'"));
     }
     let logins = if args.login { Some(args.connection.client_config(output)?) } else { None };
-    args.connection
-        .for_writing(output, async |cluster, output| serve(args, cluster, logins, tls, output).await)
+    args.connection.with_broker(Purpose::Writing, output, async |cluster, output| {
+        serve(args, cluster, logins, tls, output).await
+    })
 }
 
 /// Runs as the child process of `serve --registry`.

@@ -7,6 +7,7 @@
 
 pub mod exporter;
 pub mod exposition;
+mod held;
 pub mod journal;
 mod rate_limit;
 pub mod shared;
@@ -14,7 +15,7 @@ pub mod shared;
 use std::borrow::Cow;
 use std::fmt;
 use std::io::{IsTerminal as _, Write as _};
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 
 use klamm_types::SystemClock;
 use tracing::Subscriber;
@@ -26,9 +27,13 @@ use tracing_subscriber::fmt::format::{Writer, debug_fn, format};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
+pub use self::held::HeldLines;
+use self::held::LogWriter;
 use self::rate_limit::{Limited, Limiter};
 
 static LIMITER: LazyLock<Arc<Limiter>> = LazyLock::new(|| Arc::new(Limiter::new(SystemClock::new())));
+
+static MESSAGE_PREFIX: OnceLock<&str> = OnceLock::new();
 
 /// Which messages are logged: `KLAMM_LOG`, in the syntax of tracing's filters, e.g. `debug` or
 /// `klamm_storage=trace`.
@@ -40,7 +45,12 @@ pub fn log_to_stderr(default_level: &str) {
     let filter = chosen.or_else(|| default_level.parse().ok()).unwrap_or_default();
     let has_colours = std::io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none();
     // An embedding program, or a test, may have set up its own.
-    let _ = lines(std::io::stderr, has_colours, filter, Arc::clone(&LIMITER)).try_init();
+    let _ = lines(|| LogWriter, has_colours, filter, Arc::clone(&LIMITER)).try_init();
+}
+
+/// Begins every later message with `prefix`. A second call has no effect.
+pub fn prefix_messages(prefix: &'static str) {
+    MESSAGE_PREFIX.get_or_init(|| prefix);
 }
 
 /// Runs a step that logs about a bounded number of things, such as the partitions at startup. Meanwhile only exact
@@ -79,7 +89,7 @@ where
 fn write_field(writer: &mut Writer<'_>, field: &Field, value: &dyn fmt::Debug) -> fmt::Result {
     let value = format!("{value:?}");
     match field.name() {
-        "message" => {}
+        "message" => writer.write_str(MESSAGE_PREFIX.get().copied().unwrap_or_default())?,
         name if writer.has_ansi_escapes() => write!(writer, "\x1b[3m{name}\x1b[0m\x1b[2m=\x1b[0m")?,
         name => write!(writer, "{name}=")?,
     }

@@ -249,6 +249,9 @@ fn by_host(entries: &Entries) -> Vec<(Option<IpAddr>, Vec<&Entry>)> {
 pub(super) fn revoke(args: &RevokeArgs, output: &mut Output) -> anyhow::Result<Exit> {
     let selection = EntryFilter::read(&args.terms)?;
     let executes = args.execute || (selection.is_fully_specified() && !args.dry_run);
+    if !executes {
+        klamm_cli_base::preview::begin();
+    }
     args.connection.for_changing(output, async |cluster, output| {
         let mut all = of_cluster(&cluster, &selection.describe_filters(), output).await?;
         let is_selected = |entry: &&Entry| {

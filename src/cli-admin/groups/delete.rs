@@ -76,7 +76,7 @@ pub(super) struct DeleteOffsetsArgs {
 
 pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if !args.execute {
-        return block_on(0, async {
+        let exit = block_on(0, async {
             let source = Source::open(&args.connection, output).await?;
             let (found, mut failed) = views(&source, &args.groups, output).await?;
             let mut is_any = false;
@@ -105,7 +105,8 @@ pub(super) fn groups(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 output.info("nothing was deleted: add --execute to delete");
             }
             Ok(Exit::failed_if(failed))
-        });
+        })?;
+        return args.connection.confirm_preview(exit, output);
     }
     args.connection.for_changing(output, async |cluster, output| {
         let mut failed = false;
@@ -161,11 +162,15 @@ fn is_in_use(view: &GroupView, output: &mut Output) -> bool {
 
 pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if !args.execute {
-        return block_on(0, async {
+        let exit = block_on(0, async {
             let source = Source::open(&args.connection, output).await?;
-            let (_, selected) = selected(args, &source, output).await?;
+            let (view, selected) = selected(args, &source, output).await?;
+            let mut failed = false;
             for (partition, committed) in &selected {
-                if args.json {
+                if is_subscribed(&view, partition.topic.as_str()) {
+                    failed = true;
+                    report_subscribed(&args.group, partition, output);
+                } else if args.json {
                     output.json(&row(&args.group, partition, committed.offset, false))?;
                 } else {
                     output.line(format_args!(
@@ -175,8 +180,9 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
                 }
             }
             output.info("nothing was deleted: add --execute to delete");
-            Ok(Exit::Done)
-        });
+            Ok(Exit::failed_if(failed))
+        })?;
+        return args.connection.confirm_preview(exit, output);
     }
     args.connection.for_changing(output, async |cluster, output| {
         let group = Group::new(&cluster, &args.group);
@@ -197,10 +203,7 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
                 }
                 ErrorCode::GroupSubscribedToTopic => {
                     failed = true;
-                    output.error(format_args!(
-                        "{partition}: members of group {} are subscribed to this topic: stop them first",
-                        args.group
-                    ));
+                    report_subscribed(&args.group, partition, output);
                 }
                 code => {
                     failed = true;
@@ -213,6 +216,16 @@ pub(super) fn offsets(args: &DeleteOffsetsArgs, output: &mut Output) -> anyhow::
         print_undo(&view, deleted, output);
         Ok(Exit::failed_if(failed))
     })
+}
+
+fn is_subscribed(view: &GroupView, topic: &str) -> bool {
+    view.members.iter().flat_map(|it| it.topics.iter().chain(it.assignment.keys())).any(|it| it == topic)
+}
+
+fn report_subscribed(group: &str, partition: &TopicPartition, output: &mut Output) {
+    output.error(format_args!(
+        "{partition}: members of group {group} are subscribed to this topic: stop them first"
+    ));
 }
 
 fn row(group: &str, partition: &TopicPartition, offset: i64, deleted: bool) -> serde_json::Value {

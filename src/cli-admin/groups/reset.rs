@@ -177,7 +177,7 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
         ));
     }
     if !args.execute {
-        return block_on(0, async {
+        let exit = block_on(0, async {
             let source = Source::open(&args.connection, output).await?;
             let view = idle_group(args, &source, output).await?;
             let (changes, failed) = plan(args, &spec, view.as_ref(), &source, output).await?;
@@ -186,7 +186,8 @@ pub(super) fn run(args: &ResetArgs, output: &mut Output) -> anyhow::Result<Exit>
                 output.info("nothing was changed: add --execute to commit these offsets");
             }
             Ok(Exit::failed_if(failed))
-        });
+        })?;
+        return args.connection.confirm_preview(exit, output);
     }
     args.connection.for_changing(output, async |cluster, output| {
         let group = Group::new(&cluster, &args.group);

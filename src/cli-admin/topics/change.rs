@@ -9,7 +9,7 @@ use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::topics::single_replica_warning;
 use klamm_cli_base::topics::{self as view, TopicView};
-use klamm_client::admin::{CreatedTopic, NewTopic};
+use klamm_client::admin::{ConfigResource, CreatedTopic, NewTopic};
 use klamm_client::{BrokerError, Cluster, Topics};
 use klamm_config::without_unit;
 use klamm_protocol::ErrorCode;
@@ -17,6 +17,8 @@ use klamm_types::{ByteSize, TopicName, plural};
 use serde_json::json;
 
 use super::{Selected, Selection, keep};
+
+const DELETE_TOPIC_ENABLE: &str = "delete.topic.enable";
 
 /// Create topics.
 #[derive(Debug, clap::Args)]
@@ -280,7 +282,6 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
         });
     }
     match args.connection.target()? {
-        // A dry run needs neither a broker nor the directory lock.
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
             let (topics, selected) = keep(&args.selection, directory.topics()?);
@@ -288,7 +289,12 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
                 check_selection(topics, selected, &args.selection, args.if_exists, output)?;
             let errors = directory.complete(&mut topics);
             show_deletion(args, &topics, &errors, output)?;
-            Ok(missing)
+            args.connection.confirm_preview_with(missing, output, async |cluster, _| {
+                if !topics.is_empty() && is_deletion_disabled(&cluster).await {
+                    bail!("the broker deletes no topics: it was started with {DELETE_TOPIC_ENABLE}=false");
+                }
+                Ok(Exit::Done)
+            })
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
@@ -299,6 +305,13 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
             Ok(missing)
         }),
     }
+}
+
+/// Only for the broker of a directory. In a cluster, the controller's setting counts.
+async fn is_deletion_disabled(cluster: &Cluster) -> bool {
+    let Some(broker) = cluster.latest().brokers.keys().next().copied() else { return false };
+    let resource = ConfigResource::broker(broker).only(&[DELETE_TOPIC_ENABLE]);
+    cluster.configs_of(Some(broker), resource).await.is_ok_and(|it| it.is(DELETE_TOPIC_ENABLE, "false"))
 }
 
 fn show_deletion<E: std::fmt::Display>(

@@ -10,6 +10,7 @@ use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{expand, expand_in_cluster};
+use klamm_cli_base::preview::is_preview;
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::Cluster;
 use klamm_client::admin::TransactionFilter;
@@ -53,13 +54,14 @@ where
         return connection
             .for_changing(output, async |cluster, output| work(Source::Cluster(cluster), output).await);
     }
-    block_on(0, async {
+    let exit = block_on(0, async {
         let source = match target {
             Target::Cluster(_) => Source::Cluster(connection.cluster(output).await?),
             Target::Dir(dir) => Source::of_directory(Arc::new(open_directory(&dir, output)?)),
         };
         work(source, output).await
-    })
+    })?;
+    if is_preview() { connection.confirm_preview(exit, output) } else { Ok(exit) }
 }
 
 impl Source {

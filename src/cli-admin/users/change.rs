@@ -145,7 +145,7 @@ fn warn_if_of_nodes(user: &str, output: &mut Output) {
 
 pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if !args.execute {
-        return block_on(0, async {
+        let exit = block_on(0, async {
             let known = of_target(&args.connection, output).await?;
             let (there, missing): (Vec<&String>, Vec<_>) =
                 args.users.iter().partition(|user| known.contains_key(*user));
@@ -163,7 +163,8 @@ pub(super) fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<E
                 output.info("nothing was deleted: add --execute to delete");
             }
             Ok(Exit::failed_if(!missing.is_empty()))
-        });
+        })?;
+        return args.connection.confirm_preview(exit, output);
     }
     args.connection.for_changing(output, async |cluster, output| {
         let known = of_cluster(&cluster).await?;

@@ -13,7 +13,7 @@ mod target_state;
 use std::path::{Path, PathBuf};
 
 use klamm_cli_base::args::{Connection, DryRun, Target, parse_property};
-use klamm_cli_base::buckets::{reject_download, require_local};
+use klamm_cli_base::buckets::require_local;
 use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
@@ -21,13 +21,13 @@ use klamm_cli_base::times::{is_relative, parse_utc};
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::contents::{self, Choice};
 use klamm_directory::paths::split;
-use klamm_directory::{CopyOptions, Directory, require_log_directory};
+use klamm_directory::{CopyOptions, Directory};
 use klamm_log_reader::DirectoryReader;
 use klamm_storage::{RealDisk, rescue};
 use klamm_types::{Clock as _, SystemClock, TopicName};
 use plan::Plan;
 
-use crate::backup::{is_unused_backup, reject_nested};
+use crate::backup::{is_unused_backup, privacy, reject_nested};
 use crate::copying::{AccessArgs, CopyArgs, SelectionArgs, parse_pattern, time_text};
 
 const WORKER_THREADS: usize = 2;
@@ -222,13 +222,6 @@ fn check_target(source: &Path, target: &Path) -> anyhow::Result<()> {
     split(source).iter().try_for_each(|source| reject_nested(target, source))
 }
 
-/// An empty directory that stands for a new target while only the plan is shown, so that the target is not created.
-fn stand_in(args: &Args) -> anyhow::Result<Option<tempfile::TempDir>> {
-    let Target::Dir(dir) = args.connection.target()? else { return Ok(None) };
-    reject_download(&dir)?;
-    Ok((!args.execute && require_log_directory(&dir).is_err()).then(tempfile::tempdir).transpose()?)
-}
-
 async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyhow::Result<Exit> {
     let choice = Choice {
         selection: &args.selection.selection(),
@@ -242,13 +235,16 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
     let findings = output.findings();
     let directory = Directory::open_for_copy(&findings.locate(&args.directory), findings, options)?;
     let contents = contents::read(directory, choice)?;
-    let stand_in = stand_in(args)?;
-    let mut connection = args.connection.clone();
-    connection.dir = stand_in.as_ref().map(|dir| dir.path().to_owned()).or(connection.dir);
-    let purpose = if args.execute { Purpose::Writing } else { Purpose::Reading };
+    if args.execute
+        && let Target::Dir(dir) = args.connection.target()?
+    {
+        // Wrong properties must be reported before the directory is created.
+        args.connection.client_config(&mut Output::discard())?;
+        privacy::create_like(&dir, &args.directory)?;
+    }
     // Unlike a short command, a restore waits for an election, and for a broker that restarts while it writes.
     let is_limited = args.connection.timeout.is_given;
-    let connected = connection.open_for(purpose, output, |options| {
+    let connected = args.connection.open_for(Purpose::Changing, output, |options| {
         options.leader_timeout = options.leader_timeout.filter(|_| is_limited);
         options.unresponsive_timeout = options.unresponsive_timeout.filter(|_| is_limited || !args.execute);
     });
@@ -262,7 +258,7 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
     };
     // The records must be on disk before they are reported as restored.
     if let Some(embedded) = embedded {
-        embedded.stop().await?;
+        embedded.stop_after(plan.is_rejected()).await?;
     }
     summary::print(&plan, outcome.as_ref(), args.copy.json, output)?;
     let Some(outcome) = outcome else {

@@ -73,12 +73,16 @@ fn parse_nonzero_acks(text: &str) -> Result<i16, String> {
     }
 }
 
-pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
+pub fn check(args: &Args) -> anyhow::Result<()> {
     if args.end_to_end && args.record_size.0 < STAMPED_VALUE_BYTES_MIN {
         return Err(klamm_cli_base::exit::usage(format!(
             "--end-to-end writes the time into each record: '--record-size' must be at least {STAMPED_VALUE_BYTES_MIN}"
         )));
     }
+    Ok(())
+}
+
+pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Report> {
     let targets = targets(&args.shared.connection(), &args.shared.topics, output)?;
     let connections = args.shared.connections;
     let origin = Instant::now();

@@ -128,17 +128,22 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
             whole_topic(topic, "this benchmark uses whole topics").map_err(usage)?;
         }
     }
+    if let Bench::Latency(latency) = &args.bench {
+        latency::check(latency)?;
+    }
     let shared = args.bench.shared();
     let json = shared.json;
     let report = match shared.connection().target()? {
         Target::Cluster(_) => args.bench.run(output)?,
         Target::Dir(dir) => {
+            // Wrong properties must be reported before the directory is opened.
+            shared.connection().client_config(&mut Output::discard())?;
             let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
             let (embedded, address) = runtime.block_on(Embedded::listening(&dir, shared.timeout))?;
             shared.bootstrap = Some(address);
             shared.dir = None;
             let report = args.bench.run(output);
-            runtime.block_on(embedded.stop())?;
+            runtime.block_on(embedded.stop_after(report.is_err()))?;
             report?
         }
     };

@@ -34,6 +34,15 @@ pub(crate) struct AuditArgs {
     audit_as: Option<String>,
 }
 
+impl AuditArgs {
+    pub(crate) fn check(&self) -> anyhow::Result<()> {
+        if let Some(topic) = &self.audit {
+            TopicName::new(topic).map_err(|error| usage(format!("'--audit': {error}")))?;
+        }
+        Ok(())
+    }
+}
+
 pub(crate) struct Auditor {
     tally: Arc<Mutex<Tally>>,
     close: oneshot::Sender<()>,
@@ -57,7 +66,7 @@ impl Auditor {
         client: &ClientOptions,
     ) -> anyhow::Result<Option<Self>> {
         let Some(topic) = args.audit.clone() else { return Ok(None) };
-        TopicName::new(&topic).map_err(|error| usage(format!("'--audit': {error}")))?;
+        args.check()?;
         let target = connection.target()?;
         // Only a producer may create a new log directory.
         if let (Target::Dir(dir), Side::Consumed) = (&target, side) {

@@ -23,6 +23,7 @@ use klamm_cli_base::zones::ZoneFlag;
 
 use crate::audit::{AuditArgs, Auditor};
 use crate::audit_tally::Side;
+use crate::member::subscription;
 use crate::read::decoding::Decoder;
 use crate::read::discovery::Requested;
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup};
@@ -231,6 +232,13 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
             return Err(usage(format!(
                 "{topic}: a group reads whole topics; '--cursor FILE' resumes single partitions"
             )));
+        }
+        // The audit opens a directory for writing, so usage errors must come first.
+        if args.audit.audit.is_some() {
+            match group {
+                Some(_) => drop(subscription(&args.topics, config.group.excludes_internal)?),
+                None => drop(read_options(args, config.client.clock.now_ms(), &mut Output::discard())?),
+            }
         }
         let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;
         sink.tally = auditor.as_ref().map(Auditor::tally);

@@ -90,9 +90,9 @@ impl GroupSession {
     }
 
     /// With a log directory, all commits are synced to disk when this returns.
-    pub(crate) async fn close(self) -> anyhow::Result<()> {
+    pub(crate) async fn close(self, is_rejected: bool) -> anyhow::Result<()> {
         match self.embedded {
-            Some(embedded) => embedded.stop().await,
+            Some(embedded) => embedded.stop_after(is_rejected).await,
             None => Ok(()),
         }
     }

@@ -197,7 +197,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             work.run().await
         };
         let outcome = outcome.await;
-        session.close().await.and(outcome)
+        session.close(outcome.is_err()).await.and(outcome)
     });
     runtime.shutdown_timeout(Duration::ZERO);
     let exit = outcome?;

@@ -34,7 +34,7 @@ use interrupt::{CommittingSignals, Interrupt};
 use klamm_cli_base::args::Target;
 use klamm_cli_base::csv;
 use klamm_cli_base::embedded::Embedded;
-use klamm_cli_base::exit::{Exit, in_one_line, usage};
+use klamm_cli_base::exit::{Exit, has_failed, in_one_line, usage};
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::input::{Delimited, InputFormat, Joined, Splitter};
 use klamm_cli_base::format::{JSON, has_no_verb};
@@ -82,7 +82,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             Err(error) => output
                 .warn(format_args!("{}; the lines are not checked against the schema", in_one_line(&error))),
         }
-        return ship::dry_run(args, shipping, &syntax, &options, limit, config, output);
+        let exit = ship::dry_run(args, shipping, &syntax, &options, limit, config, output)?;
+        return args.connection.confirm_preview(exit, output);
     }
     if let (Some(shipping), Some(id)) = (&shipping, &config.producer.transactional_id)
         && let Target::Dir(dir) = args.connection.target()?
@@ -106,6 +107,11 @@ fn send(
     let inputs =
         if args.ships() { Vec::new() } else { inputs::check_all(topic(args), args, syntax, output)? };
     let runtime = Runtime::new(2)?;
+    // A usage error must come before a directory is opened.
+    args.audit.check()?;
+    if args.has_schema() && matches!(args.connection.target()?, Target::Dir(_)) {
+        runtime.block_on(args.registry.resolved(&args.connection, output))?.registry(&config)?;
+    }
     let signals =
         options.transaction.as_ref().map_or(CommittingSignals::None, TransactionOptions::committing_signals);
     let listen = || Interrupt::listen(&runtime, signals, options.drain);
@@ -140,7 +146,9 @@ fn send(
     let exit = run();
     // Sync the log directory before reporting the outcome, even after a failure.
     if let Some(embedded) = embedded {
-        runtime.block_on(embedded.stop()).context("the written records may not be synced to disk")?;
+        runtime
+            .block_on(embedded.stop_after(has_failed(&exit)))
+            .context("the written records may not be synced to disk")?;
     }
     // Write the audit counts even if producing failed.
     let counted = auditor.map_or(Ok(()), Auditor::close);

@@ -164,7 +164,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let (cluster, embedded) = args.connection.open(output).await?;
         let outcome = work(args, input, &config, &cluster, output).await;
         if let Some(embedded) = embedded {
-            embedded.stop().await?;
+            embedded.stop_after(outcome.is_err()).await?;
         }
         outcome
     })

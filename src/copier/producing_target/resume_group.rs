@@ -6,11 +6,11 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use klamm_client::{
-    BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata, Group, init_producer_id,
+    Bootstrap, BrokerError, ClientError, Cluster, Committed, ConsumerGroupMetadata, Group, init_producer_id,
 };
 use klamm_protocol::ErrorCode;
 use klamm_record::ProducerState;
-use klamm_types::{ProducerEpoch, ProducerId, TopicName, TopicPartition};
+use klamm_types::{OFFSETS_TOPIC, ProducerEpoch, ProducerId, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
 use crate::CopyError;
@@ -77,6 +77,14 @@ impl ResumeGroup {
     }
 
     pub(super) async fn read(&self) -> Result<BTreeMap<i32, Entry>, ClientError> {
+        let cluster = self.group.cluster();
+        // Asking for the coordinator would create this topic, which a plan must not do to a directory.
+        if matches!(cluster.bootstrap(), Bootstrap::Dial(_))
+            && let Err(error) = cluster.topic(OFFSETS_TOPIC, false).await
+            && error.code() == Some(ErrorCode::UnknownTopicOrPartition)
+        {
+            return Ok(BTreeMap::new());
+        }
         let offsets = match self.group.committed(None, false).await {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
             offsets => offsets?,

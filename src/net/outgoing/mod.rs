@@ -21,7 +21,7 @@ pub use error::ConnectionError;
 pub use expected::{ExpectedNode, api_versions_request};
 pub use login::{Entered, Entry, Login};
 pub use options::ConnectionOptions;
-pub use stream::{Dial, Dialed, Target, probe_port};
+pub use stream::{Dial, Dialed, RequestFilter, Target, probe_port};
 pub use token::{TokenEndpoint, TokenError, TokenOrigin, TokenSource};
 pub use traffic::Traffic;
 pub use versions::ApiVersions;

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_protocol::{ApiKey, DecodeError};
 use klamm_types::Boxed;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -35,7 +36,15 @@ pub trait Dial: Send + Sync {
     fn check_room(&self) -> io::Result<()> {
         Ok(())
     }
+
+    /// Set for a preview, whose connections refuse the requests that would write.
+    fn request_filter(&self) -> Option<RequestFilter> {
+        None
+    }
 }
+
+/// Whether the request in a frame may be sent.
+pub type RequestFilter = fn(ApiKey, &Bytes) -> Result<bool, DecodeError>;
 
 pub struct Dialed {
     pub stream: UnixStream,

@@ -12,7 +12,6 @@ use klamm_net::in_process::{self, BrokerEnd};
 use klamm_net::outgoing::Dialed;
 use klamm_net::socket::Socket;
 use klamm_server::{Expiry, Work};
-use klamm_storage::disk::{LockFile, LockState};
 use nix::unistd::geteuid;
 use tokio::runtime::Builder;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
@@ -21,6 +20,7 @@ use tokio::sync::watch;
 use super::error::EmbeddedError;
 use super::holder::LockHolder;
 use super::preflight::unwritable_partition;
+use super::{Outcome, Purpose, preview};
 use crate::error::StartError;
 use crate::running::RunningNode;
 use crate::start::NodeOptions;
@@ -35,7 +35,7 @@ pub(super) struct Broker {
 enum Control {
     Attach(BrokerEnd),
     /// Do the housekeeping, then stop.
-    Finish,
+    Finish(Outcome),
     Stop,
 }
 
@@ -61,26 +61,29 @@ type Started = Result<Option<(RunningNode, LockHolder)>, EmbeddedError>;
 
 impl Broker {
     /// Starts a broker without a listener in the background, unless another process gets the lock first.
-    pub(super) fn start(dir: &Path, only_reads: bool) -> Result<Self, EmbeddedError> {
-        Self::without_listener(dir, only_reads, Expiry::OfEarlierRecords)
+    pub(super) fn start(dir: &Path, purpose: Purpose) -> Result<Self, EmbeddedError> {
+        Self::without_listener(dir, purpose, Expiry::OfEarlierRecords)
     }
 
     /// Like [`Self::start`], for a command that may already have written through another broker.
-    pub(super) fn succeed(dir: &Path, only_reads: bool) -> Result<Self, EmbeddedError> {
-        Self::without_listener(dir, only_reads, Expiry::BySizeOnly)
+    pub(super) fn succeed(dir: &Path, purpose: Purpose) -> Result<Self, EmbeddedError> {
+        Self::without_listener(dir, purpose, Expiry::BySizeOnly)
     }
 
-    fn without_listener(dir: &Path, only_reads: bool, expiry: Expiry) -> Result<Self, EmbeddedError> {
+    fn without_listener(dir: &Path, purpose: Purpose, expiry: Expiry) -> Result<Self, EmbeddedError> {
         if let Some(unwritable) = unwritable_partition(dir) {
             return Err(unwritable.into());
         }
         let config = config(dir, Layers::default())?;
-        let options = NodeOptions::new(if only_reads { config.for_reader() } else { config });
+        let config = if purpose == Purpose::Writing { config } else { config.for_reader() };
         let dir = dir.to_owned();
         Self::spawn(expiry, async move || {
-            LockHolder::try_start(NodeOptions { listens: false, ..options })
-                .await
-                .or_else(|error| start_failed(&dir, error))
+            let started = if purpose == Purpose::Preview {
+                preview::start(&dir, config).await.map(|node| Some((node?, LockHolder::without_socket())))
+            } else {
+                LockHolder::try_start(NodeOptions { listens: false, ..NodeOptions::new(config) }).await
+            };
+            started.or_else(|error| start_failed(&dir, error))
         })
     }
 
@@ -132,9 +135,9 @@ impl Broker {
     }
 
     /// Runs the housekeeping and stops the broker. Fails if it did not start, or did not leave the directory clean.
-    pub(super) async fn finish(&mut self) -> Result<StopReason, EmbeddedError> {
+    pub(super) async fn finish(&mut self, outcome: Outcome) -> Result<StopReason, EmbeddedError> {
         // A broker that receives no more messages is already stopping.
-        let _ = self.controls.send(Control::Finish);
+        let _ = self.controls.send(Control::Finish(outcome));
         self.ended().await
     }
 
@@ -178,7 +181,7 @@ async fn serve(
         tokio::select! {
             control = controls.recv() => match control {
                 Some(Control::Attach(end)) => node.attach_command(Socket::in_process(end)?, geteuid().as_raw()),
-                Some(Control::Finish) => housekeeping = node.maintain(expiry),
+                Some(Control::Finish(outcome)) => housekeeping = maintain(&mut node, outcome, expiry),
                 Some(Control::Stop) | None => break StopReason::Replaced,
             },
             request = holder.next() => holder.handle(request, &mut node),
@@ -201,10 +204,19 @@ async fn serve(
     Ok(reason)
 }
 
+fn maintain(node: &mut RunningNode, outcome: Outcome, expiry: Expiry) -> Work<()> {
+    match (node.broker(), outcome) {
+        (Some(broker), Outcome::Accepted) => broker.allow_expiry(),
+        (Some(broker), Outcome::Rejected) => broker.hold_unless_written(),
+        (None, _) => {}
+    }
+    node.maintain(expiry)
+}
+
 /// Classifies a failed start.
 fn start_failed(dir: &Path, error: StartError) -> Started {
     // What was read before locking may have been another command's work in progress.
-    if LockFile::open(dir).is_ok_and(|lock| lock.state() != LockState::Free) {
+    if preview::has_holder(dir) {
         return Ok(None);
     }
     match error {

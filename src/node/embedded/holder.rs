@@ -61,6 +61,12 @@ impl LockHolder {
         }
     }
 
+    /// For the broker of a preview, which gets no requests from other commands.
+    pub(super) fn without_socket() -> Self {
+        let (_, requests) = unbounded_channel();
+        Self { role: Role::Command, requests, releases: Vec::new(), has_served_others: false }
+    }
+
     /// Starts a long-running broker, taking over from commands that hold its directories. Fails if another such broker
     /// runs there, or a lock holder does not respond for `timeout`.
     pub async fn take_over(
@@ -136,9 +142,9 @@ impl LockHolder {
             }
             Request::Release if self.role == Role::Command => self.releases.push(stream),
             Request::Release => drop(stream.try_write(b"failed\n")),
-            Request::Sync => {
+            Request::Sync | Request::Flush => {
                 // A long-running broker applies retention on its configured schedule.
-                let synced = node.sync(self.role == Role::Command);
+                let synced = node.sync(request == Request::Sync && self.role == Role::Command);
                 let directories =
                     node.broker().into_iter().flat_map(|broker| broker.core().directories.all());
                 let synced = checked(synced, directories.map(|it| Arc::clone(it.health())).collect());

@@ -10,6 +10,7 @@ mod error;
 mod holder;
 mod holder_client;
 mod preflight;
+mod preview;
 mod socket;
 mod suspension;
 
@@ -26,6 +27,7 @@ pub use holder::LockHolder;
 use holder_client::LockHolderClient;
 use klamm_client::{Bootstrap, Dial, Dialed};
 use klamm_log_reader::DirectoryReader;
+use klamm_net::outgoing::RequestFilter;
 use klamm_storage::disk::{DiskSpace, FailureWatch, OpenDirectory};
 use klamm_storage::{Disk as _, RealDisk};
 use klamm_types::{Boxed, Clock, SystemClock};
@@ -34,6 +36,27 @@ use socket::Request;
 pub use suspension::release_directories_on_suspension;
 use tokio::sync::Mutex;
 
+/// What a command does with a log directory. That decides when its broker may apply retention, expiry and compaction.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// On their schedule, and at the end.
+    Writing,
+    /// At the end.
+    Changing,
+    /// Only for other commands that write through it.
+    Reading,
+    /// Never, and nothing else is written either.
+    Preview,
+}
+
+/// What has become of a command's change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    Accepted,
+    /// Nothing expires at its end, unless its broker has stored records. The change may have been meant to save them.
+    Rejected,
+}
+
 /// The broker of a log directory, in this process or in another.
 pub struct EmbeddedBroker {
     connector: Arc<Connector>,
@@ -41,7 +64,7 @@ pub struct EmbeddedBroker {
 
 struct Connector {
     dir: PathBuf,
-    only_reads: bool,
+    purpose: Purpose,
     /// Makes `dir` mean the same directory for the whole command, from the moment that it exists.
     kept: OnceLock<Arc<OpenDirectory>>,
     failures: FailureWatch,
@@ -58,10 +81,12 @@ struct Connector {
 
 impl EmbeddedBroker {
     /// Connects to the process that holds `dir`, or starts a broker on it; a new directory is formatted. Fails if the
-    /// lock holder does not respond for `timeout`. A command that `only_reads` starts no retention and no compaction.
-    pub async fn start(dir: &Path, timeout: Duration, only_reads: bool) -> Result<Self, EmbeddedError> {
-        let embedded = Self::new(dir, timeout, only_reads, None);
-        suspension::register(&embedded.connector);
+    /// lock holder does not respond for `timeout`.
+    pub async fn start(dir: &Path, timeout: Duration, purpose: Purpose) -> Result<Self, EmbeddedError> {
+        let embedded = Self::new(dir, timeout, purpose, None);
+        if purpose != Purpose::Preview {
+            suspension::register(&embedded.connector);
+        }
         embedded.connector.connect(Broker::start).await?;
         Ok(embedded)
     }
@@ -71,15 +96,15 @@ impl EmbeddedBroker {
     pub async fn listening(dir: &Path, timeout: Duration) -> Result<(Self, String), EmbeddedError> {
         let mut broker = Broker::listening(dir, timeout)?;
         let address = broker.address().await?;
-        Ok((Self::new(dir, timeout, false, Some(broker)), address))
+        Ok((Self::new(dir, timeout, Purpose::Writing, Some(broker)), address))
     }
 
-    fn new(dir: &Path, timeout: Duration, only_reads: bool, own: Option<Broker>) -> Self {
+    fn new(dir: &Path, timeout: Duration, purpose: Purpose, own: Option<Broker>) -> Self {
         let kept = OpenDirectory::keep(dir).map_or_else(|_| OnceLock::new(), OnceLock::from);
         let clock = PausableClock::new(SystemClock::new());
         let connector = Connector {
             dir: dir.to_owned(),
-            only_reads,
+            purpose,
             kept,
             failures: FailureWatch::begin(dir),
             turn: Mutex::new(()),
@@ -107,9 +132,16 @@ impl EmbeddedBroker {
     }
 
     /// Runs the housekeeping, and stops the broker if it runs in this process. Everything is on disk when this returns.
-    pub async fn stop(self) -> Result<(), EmbeddedError> {
+    pub async fn stop(self, outcome: Outcome) -> Result<(), EmbeddedError> {
         self.connector.is_stopped.store(true, Ordering::Relaxed);
-        let synced = self.connector.sync().await;
+        let outcome = match self.connector.purpose {
+            Purpose::Preview => return Ok(()),
+            Purpose::Reading => Outcome::Rejected,
+            // Otherwise a writer would never get the space that retention frees.
+            Purpose::Writing if self.connector.lacks_space() => Outcome::Accepted,
+            Purpose::Writing | Purpose::Changing => outcome,
+        };
+        let synced = self.connector.sync(outcome).await;
         // This comes last, because the failure may happen at any time before the sync has returned.
         self.connector.check_failures().and(synced)
     }
@@ -129,7 +161,7 @@ impl Connector {
     /// Connects to the broker in whichever process it runs; calls `start` if there is none.
     async fn connect(
         &self,
-        start: fn(&Path, bool) -> Result<Broker, EmbeddedError>,
+        start: fn(&Path, Purpose) -> Result<Broker, EmbeddedError>,
     ) -> Result<Dialed, EmbeddedError> {
         let _turn = self.turn.lock().await;
         loop {
@@ -138,7 +170,7 @@ impl Connector {
             }
             self.check_failures()?;
             if let Some(dialed) = self.connect_to_running().await? {
-                if self.kept.get().is_none() {
+                if self.kept.get().is_none() && self.purpose != Purpose::Preview {
                     let created = OpenDirectory::keep(&self.dir)?;
                     self.kept.get_or_init(|| created);
                 }
@@ -146,7 +178,7 @@ impl Connector {
             }
             let mut own = self.own.lock().await;
             self.check_failures()?;
-            *own = Some(start(&self.dir, self.only_reads)?);
+            *own = Some(start(&self.dir, self.purpose)?);
         }
     }
 
@@ -160,30 +192,49 @@ impl Connector {
         }
         *own = None;
         drop(own);
+        // A request opens the lock file for writing.
+        if self.purpose == Purpose::Preview && !preview::has_holder(&self.dir) {
+            return Ok(None);
+        }
         let stream = self.other.request(Request::Connect).await?;
         Ok(stream.map(|stream| Dialed { stream, requests: None, unresponsive: self.other.unresponsive() }))
     }
 
     /// Has the broker sync everything, in whichever process it runs. One in this process stops.
-    async fn sync(&self) -> Result<(), EmbeddedError> {
+    async fn sync(&self, outcome: Outcome) -> Result<(), EmbeddedError> {
         let _turn = self.turn.lock().await;
         loop {
             let mut own = self.own.lock().await;
             if let Some(mut broker) = own.take()
-                && broker.finish().await? == StopReason::Finished
+                && broker.finish(outcome).await? == StopReason::Finished
             {
                 return Ok(());
             }
             drop(own);
-            // That request also applies retention.
-            if self.only_reads || self.other.request(Request::Sync).await?.is_some() {
+            if self.purpose == Purpose::Reading || self.sync_other(outcome).await? {
                 return Ok(());
             }
             // A holder that was killed has left acknowledged records in the page cache.
             let mut own = self.own.lock().await;
             self.check_failures()?;
-            *own = Some(take_over(&self.dir, false)?);
+            *own = Some(take_over(&self.dir, self.purpose)?);
         }
+    }
+
+    /// Returns false if no other process holds the lock.
+    async fn sync_other(&self, outcome: Outcome) -> Result<bool, EmbeddedError> {
+        if outcome == Outcome::Rejected {
+            match self.other.request(Request::Flush).await {
+                // A klamm before 0.6.0 knows only the other request.
+                Err(EmbeddedError::Rejected { .. }) => {}
+                flushed => return Ok(flushed?.is_some()),
+            }
+        }
+        Ok(self.other.request(Request::Sync).await?.is_some())
+    }
+
+    fn lacks_space(&self) -> bool {
+        RealDisk::new().space(&self.dir).is_ok_and(|space| space.is_nearly_full(1))
     }
 
     /// Fails if a write or sync has failed in any process since this command began.
@@ -203,6 +254,10 @@ impl Dial for Connector {
         true
     }
 
+    fn request_filter(&self) -> Option<RequestFilter> {
+        if self.purpose == Purpose::Preview { Some(preview::only_reads) } else { None }
+    }
+
     fn check_room(&self) -> io::Result<()> {
         if !RealDisk::new().space(&self.dir).is_ok_and(DiskSpace::is_full) {
             return Ok(());
@@ -217,10 +272,10 @@ impl Dial for Connector {
 
 /// Starts a broker in place of one that has exited. A directory that was removed meanwhile is not recreated: it would
 /// lack the acknowledged records.
-fn take_over(dir: &Path, only_reads: bool) -> Result<Broker, EmbeddedError> {
+fn take_over(dir: &Path, purpose: Purpose) -> Result<Broker, EmbeddedError> {
     let reader = DirectoryReader::open(RealDisk::new(), dir)?;
     if reader.meta_properties()?.is_none() && reader.dirs()?.is_empty() {
         return Err(EmbeddedError::NotLogDirectory(dir.to_owned()));
     }
-    Broker::succeed(dir, only_reads)
+    Broker::succeed(dir, purpose)
 }

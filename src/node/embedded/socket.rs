@@ -1,7 +1,7 @@
 //! The Unix socket in a log directory, on which the holder of its lock serves other commands. Each connection has one request:
 //!
 //! ```text
-//! command: klamm 1 connect|sync|release|ping DEVICE:INODE    of the directory; with its .lock, open for writing (SCM_RIGHTS)
+//! command: klamm 1 REQUEST DEVICE:INODE                      of the directory; with its .lock, open for writing (SCM_RIGHTS)
 //! holder:  command | serve | cluster [ADDRESS] | refused WHY  at once, also while its broker starts or stops
 //! holder:  ok | failed WHY                                    when it is done; after connect, Kafka's protocol follows
 //! ```
@@ -44,6 +44,8 @@ pub(super) enum Request {
     Connect,
     /// Flush everything that was acknowledged, and free the space of deleted records.
     Sync,
+    /// Like `Sync`, for a command that has failed: a command's broker applies no retention.
+    Flush,
     /// Release the lock.
     Release,
     /// Send only the first response.
@@ -51,12 +53,13 @@ pub(super) enum Request {
 }
 
 impl Request {
-    const ALL: [Self; 4] = [Self::Connect, Self::Sync, Self::Release, Self::Ping];
+    const ALL: [Self; 5] = [Self::Connect, Self::Sync, Self::Flush, Self::Release, Self::Ping];
 
     fn name(self) -> &'static str {
         match self {
             Self::Connect => "connect",
             Self::Sync => "sync",
+            Self::Flush => "flush",
             Self::Release => "release",
             Self::Ping => "ping",
         }

@@ -2,6 +2,7 @@
 //! long enough for the periodic tasks.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use klamm_coordinator::transactions::{Request, Response, Shard};
@@ -47,7 +48,9 @@ impl RunningBroker {
     /// Flushes everything that has been acknowledged, and frees the space of deleted topics and records. With
     /// `retention`, also applies retention.
     pub fn sync(&mut self, retention: bool) -> Work<Result<(), StorageError>> {
-        self.broker.core.note_writer();
+        if retention {
+            self.allow_expiry();
+        }
         self.work(move |broker| async move {
             settle(&broker).await?;
             let core = Arc::clone(&broker.core);
@@ -57,6 +60,20 @@ impl RunningBroker {
             });
             synced.await.ok()
         })
+    }
+
+    /// Lets retention, expiry and compaction run in a broker that was started without them.
+    pub fn allow_expiry(&self) {
+        self.broker.core.note_writer();
+    }
+
+    /// Stops retention, expiry and compaction in the broker of a command, unless it has stored records.
+    pub fn hold_unless_written(&self) {
+        let core = &self.broker.core;
+        let is_written = |it: &Arc<Partition>| !it.id().topic.is_internal() && core.has_appended_to(it);
+        if !core.partitions.all().iter().any(is_written) {
+            core.has_only_readers.store(true, Ordering::Relaxed);
+        }
     }
 
     /// Housekeeping for a broker that is about to stop: retention, the coordinators' expiry, a bounded amount of compaction, a

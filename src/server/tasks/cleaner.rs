@@ -64,8 +64,13 @@ enum Pause {
 pub async fn run(core: Arc<Core>) {
     let cleaner = Cleaner::new(core, u64::MAX);
     let core = &cleaner.core;
+    if core.command_start.is_some() {
+        // The command may yet be rejected. A short one compacts at its end.
+        let config = core.config();
+        core.pause(duration_of_ms(config.cleaner.backoff_ms), &config).await;
+    }
     let mut running = JoinSet::new();
-    loop {
+    while !core.is_stopping() {
         let config = core.config();
         while running.len() < threads(&config.cleaner) && core.partitions.compacts() {
             let finder = Arc::clone(&cleaner);

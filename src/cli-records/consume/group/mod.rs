@@ -67,7 +67,7 @@ pub(super) fn run(
         output,
     ))?;
     let outcome = run_member(args, &runtime, &session, subscription, config, sink, output);
-    let closed = runtime.block_on(session.close());
+    let closed = runtime.block_on(session.close(outcome.is_err()));
     runtime.shutdown_timeout(Duration::ZERO);
     closed.and(outcome)
 }

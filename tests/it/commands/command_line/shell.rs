@@ -22,6 +22,10 @@ impl Shell {
         }
     }
 
+    pub(super) fn path(&self) -> &Path {
+        self.home.path()
+    }
+
     fn command(&self, line: &str) -> Command {
         let mut command = Command::new("timeout");
         command
