@@ -1,47 +1,13 @@
 //! Wrecks whose exit codes and messages matter, or that the seeded ones do not reach.
 
 use super::super::binary;
-use super::super::shell::{Output, Shell};
+use super::super::shell::Shell;
+use super::super::user::User;
 use crate::support::nodes::Nodes;
 
 const TESTDATA: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata");
 const THREE_SEGMENTS: &str =
     "for age in 40 20 0; do seq 10 | klamm produce t --timestamp -${age}d -d d; done";
-const ONE_PARTITION_EACH: &str =
-    "--set offsets.topic.num.partitions=1 --set transaction.state.log.num.partitions=1";
-
-struct User(Shell);
-
-impl User {
-    fn after(line: &str) -> Self {
-        let mut user = Self(Shell::start(&binary()));
-        user.run(line, 0);
-        user
-    }
-
-    #[track_caller]
-    fn run(&mut self, line: &str, code: i32) -> Output {
-        let output = self.0.run(line).unwrap_or_else(|it| panic!("{line}: {}", it.details));
-        assert_eq!(output.code, code, "{line}: {output:?}");
-        output
-    }
-
-    #[track_caller]
-    fn hears(&mut self, line: &str, code: i32, phrases: &[&str]) {
-        let output = self.run(line, code);
-        assert!(phrases.iter().all(|it| output.stderr.contains(it)), "{line}: {output:?}");
-    }
-
-    #[track_caller]
-    fn sees(&mut self, line: &str, words: &str) {
-        assert_eq!(Vec::from_iter(self.run(line, 0).stdout.split_whitespace()).join(" "), words, "{line}");
-    }
-
-    fn serve(&mut self) {
-        self.0.start_broker("broker", "d", ONE_PARTITION_EACH).unwrap_or_else(|it| panic!("{}", it.details));
-        self.run(r#"at="-b $broker_address""#, 0);
-    }
-}
 
 #[test]
 fn a_backup_stops_at_a_corrupt_batch_and_continues_after_the_repair() {
@@ -159,7 +125,7 @@ fn coordinators_skip_only_corrupt_commits() {
     user.sees("klamm groups list $at | grep -o 'firs.\\|other'", "other");
     user.run("grep 'may repeat records, or lose their offset' broker.log", 0);
     user.run("echo x | klamm produce t --transactional-id other $at", 1);
-    user.run("grep 'cannot load.*another in-sync replica.*--repair' broker.log", 0);
+    user.run("grep 'cannot load.*--repair d --from COPY' broker.log", 0);
 }
 
 #[test]

@@ -1,55 +1,86 @@
-//! Damages a directory as disks and people do, and then runs the commands that klamm's messages suggest. No reader changes the
-//! wreck. Within three steps, a directory verifies and takes writes, and has every intact committed record at its offset, unless
-//! klamm has named that offset.
+//! Damages a directory as disks and people do, and then runs the commands that klamm's messages suggest. A record that is intact in
+//! any copy the user has is never lost through something that klamm does or advises; `rule` has the details.
 
+mod advice;
 mod cases;
+mod copies;
 mod harms;
 mod original;
+mod plan;
+mod replica;
 mod rescue;
+mod rule;
+mod tally;
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime};
 
-use harms::Wreck;
 use original::Original;
+use plan::{Setting, Wreck};
+use tally::Tally;
 
 use super::shell::Shell;
 use super::{LONG_RUN_MINUTES, binary, variable};
-use crate::support::random::{Random, sampled};
+use crate::support::random::{Random, is_whole};
 
 /// The wrecks of the seeds below this are known to pass.
 const SAMPLE_SEEDS: usize = 60;
 
 /// It continues after a failure, because one fault would hide all others.
-fn run_wrecks(wrecks: impl Iterator<Item = Wreck>) {
-    let mut shell = Shell::start(&binary());
-    let original =
-        Original::write(&mut shell).unwrap_or_else(|it| panic!("{}{}", shell.script(), it.details));
-    let (setup, length) = (shell.script(), shell.script_length());
-    let mut failed = BTreeMap::<String, Vec<u64>>::new();
-    let mut count = 0;
+fn run_wrecks(wrecks: impl Iterator<Item = Wreck>) -> Tally {
+    let mut originals = BTreeMap::new();
+    let mut failed = BTreeMap::<String, Vec<String>>::new();
+    let mut tally = Tally::default();
     for wreck in wrecks {
-        count += 1;
-        shell.truncate_script(length);
-        let Err(violation) =
-            wreck.cause(&mut shell).and_then(|()| rescue::run(&mut shell, &original, &wreck))
-        else {
+        let (shell, original) = originals.entry(wreck.setting).or_insert_with(|| set_up(wreck.setting));
+        let length = shell.script_length();
+        tally.wrecks += 1;
+        let outcome = match wreck.setting {
+            Setting::Cluster => replica::run(shell, original, &wreck, &mut tally),
+            Setting::Standalone | Setting::Tiered => rescue::run(shell, original, &wreck, &mut tally),
+        };
+        let Err(violation) = outcome else {
+            shell.truncate_script(length);
             continue;
         };
-        let script = shell.script();
         let details: String = violation.details.lines().map(|line| format!("# {line}\n")).collect();
-        eprintln!("FAILED with KLAMM_SEED={} KLAMM_MODEL_CASES=1, {}", wreck.seed, violation.summary());
-        eprintln!("{}{details}", &script[setup.len()..]);
-        failed.entry(violation.summary()).or_default().push(wreck.seed);
+        eprintln!(
+            "FAILED with {}, {}\n{}# {wreck:?}\n{details}",
+            wreck.name,
+            violation.summary(),
+            shell.script()
+        );
+        failed.entry(violation.summary()).or_default().push(wreck.name);
+        // Its shell may still run a command or a node.
+        originals.remove(&wreck.setting);
     }
-    eprintln!("{count} wrecks");
-    assert!(failed.is_empty(), "the faults and their seeds: {failed:?}\nEach script begins with:\n{setup}");
+    eprintln!("{tally}");
+    assert!(failed.is_empty(), "the faults and their seeds: {failed:#?}");
+    tally
+}
+
+fn set_up(setting: Setting) -> (Shell, Original) {
+    let mut shell = Shell::start(&binary());
+    let original =
+        Original::write(&mut shell, setting).unwrap_or_else(|it| panic!("{}{}", shell.script(), it.details));
+    (shell, original)
 }
 
 #[test]
 fn the_advice_leads_out_of_a_sample_of_wrecks() {
-    let seeds = (0..SAMPLE_SEEDS as u64).cycle().skip(Random::new().below(SAMPLE_SEEDS));
-    run_wrecks(Wreck::reported().into_iter().chain(seeds.take(sampled(2, SAMPLE_SEEDS)).map(Wreck::of_seed)));
+    let mut reported = Wreck::reported();
+    let mut seeded = Vec::from_iter((0..SAMPLE_SEEDS as u64).map(Wreck::of_seed));
+    if !is_whole() {
+        let mut random = Random::new();
+        // Each setting needs its own original.
+        let setting = seeded[random.below(seeded.len())].setting;
+        for wrecks in [&mut reported, &mut seeded] {
+            wrecks.retain(|wreck| wreck.setting == setting);
+            wrecks.sort_by_cached_key(|_| random.next());
+            wrecks.truncate(if setting == Setting::Cluster { 1 } else { 2 });
+        }
+    }
+    run_wrecks(reported.into_iter().chain(seeded));
 }
 
 #[test]
@@ -58,7 +89,13 @@ fn the_advice_leads_out_of_wrecks_in_a_long_run() {
     let now = || SystemTime::UNIX_EPOCH.elapsed().unwrap().as_millis() as u64;
     let end = Instant::now()
         + Duration::from_secs(variable("KLAMM_MODEL_MINUTES").unwrap_or(LONG_RUN_MINUTES) * 60);
-    let seeds = (variable("KLAMM_SEED").unwrap_or_else(now)..)
-        .take(variable("KLAMM_MODEL_CASES").unwrap_or(u64::MAX) as usize);
-    run_wrecks(seeds.take_while(|_| Instant::now() < end).map(Wreck::of_seed));
+    let cases = variable("KLAMM_MODEL_CASES");
+    let with = std::env::var("KLAMM_MODEL_WITH").unwrap_or_default();
+    let seeds = (variable("KLAMM_SEED").unwrap_or_else(now)..).take_while(|_| Instant::now() < end);
+    let is_chosen = |wreck: &Wreck| with.split(',').all(|word| format!("{wreck:?}").contains(word));
+    let tally =
+        run_wrecks(seeds.map(Wreck::of_seed).filter(is_chosen).take(cases.unwrap_or(u64::MAX) as usize));
+    if cases.is_none() && with.is_empty() {
+        assert_eq!(tally.absent(), [], "these never took effect");
+    }
 }

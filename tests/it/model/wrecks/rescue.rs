@@ -1,19 +1,21 @@
 //! A user who does only what klamm's messages say, and one who only looks at the wreck.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::{Path, PathBuf};
 
-use regex::Regex;
-
 use super::super::check::Violation;
 use super::super::shell::{Output, Shell};
-use super::harms::{Harm, Wreck};
-use super::original::{Original, Record, TOPICS, records_in};
-use crate::support::suggestions::suggested;
+use super::advice::User;
+use super::copies;
+use super::harms::{self, Harm};
+use super::original::{Original, TOPICS};
+use super::plan::{Wreck, one_of};
+use super::rule::{Owed, Reading};
+use super::tally::{Effect, Tally};
+use crate::support::random::Random;
 
-const STEPS_MAX: usize = 3;
 const NEW_ID: &str = "use a new transactional ID";
 
 const READERS: [&str; 17] = [
@@ -36,20 +38,48 @@ const READERS: [&str; 17] = [
     "backup safe -d w",
 ];
 
-pub fn run(shell: &mut Shell, original: &Original, wreck: &Wreck) -> Result<(), Violation> {
-    let mut intact = original.intact_in(&shell.path("w"));
-    if wreck.harms.contains(&Harm::AdoptedSegments) {
-        intact.extend(records_in(&shell.path("w"), "adopted-0"));
-    }
-    shell.must("cp -a w w-untouched")?;
-    let (dir, said) = follow_advice(shell, wreck)?;
-    compare(shell, &dir, &intact, &said)?;
-    shell.must("rm -r w; mv w-untouched w")?;
+pub fn run(
+    shell: &mut Shell,
+    original: &Original,
+    wreck: &Wreck,
+    tally: &mut Tally,
+) -> Result<(), Violation> {
+    let random = &mut Random::from_seed(!wreck.seed);
+    original.reset_bucket();
+    shell.must(&format!("rm -rf w w-* safe standby copy?; cp -a {} w", wreck.state()))?;
+    harms::cause(shell, "w", wreck, random, tally)?;
+    let copies = copies::make(shell, original, wreck, random, tally)?;
+    let mut user = User::new("w", copies.iter().map(|copy| copy.name.clone()).collect());
+    let owed = Owed::new(shell, original, wreck, copies);
     let backup = look(shell)?;
     if backup.code == 0 {
         shell.note("klamm backup safe -d w");
-        compare(shell, "safe", &intact, &backup.stderr)?;
+        Reading::of(shell, "-d safe", &backup.stderr)?.require_read_or_named(&owed.in_wreck)?;
     }
+    if wreck.harms == [Harm::InterruptedSwap] {
+        shell.must("klamm verify -q w && klamm dump-segment w/state-0 > /dev/null")?;
+    }
+    if wreck.tops_up {
+        let source = if backup.code == 0 { one_of(random, &["w", "safe"]) } else { "w" };
+        top_up(shell, one_of(random, &["earlier", "busy"]), source, tally)?;
+    }
+    make_it_work(shell, &mut user, wreck)?;
+    owed.check(shell, &user, tally)
+}
+
+/// The second restore may refuse, but its target keeps every record, also those that the source has trimmed since.
+fn top_up(shell: &mut Shell, first: &str, second: &str, tally: &mut Tally) -> Result<(), Violation> {
+    shell.must(&format!("klamm restore {first} -d standby --execute"))?;
+    let before = Reading::of(shell, "-d standby", "")?;
+    // Only the same backup can top up a compacted topic.
+    let output =
+        shell.run(&format!("klamm restore {second} -d standby --exclude state --execute --partial"))?;
+    let after = Reading::of(shell, "-d standby", &format!("{}{}", output.stdout, output.stderr))?;
+    // Compaction may remove the value `old`.
+    if let Some(line) = before.lines.difference(&after.lines).find(|line| !line.ends_with(" old")) {
+        return Err(after.violation("a restore deletes a record of its target", line));
+    }
+    tally.count_if(Effect::ToppedUp, !after.lines.is_subset(&before.lines));
     Ok(())
 }
 
@@ -82,77 +112,38 @@ fn hashes(dir: &Path) -> BTreeMap<PathBuf, u64> {
     all
 }
 
-/// Returns the directory that works, and all that klamm has said on the way.
-fn follow_advice(shell: &mut Shell, wreck: &Wreck) -> Result<(String, String), Violation> {
-    let mut dir = "w".to_owned();
-    let mut said = String::new();
-    let mut done = BTreeSet::new();
-    let mut advice = if wreck.writes_first { shell.run(&writes(&dir, &said))?.stderr } else { String::new() };
+/// Follows the advice until a directory verifies, takes writes, and has no transaction that hides them.
+fn make_it_work(shell: &mut Shell, user: &mut User, wreck: &Wreck) -> Result<(), Violation> {
+    if wreck.writes_first {
+        user.run(shell, &writes(user, wreck))?;
+    }
     loop {
-        let output = shell
-            .run(&format!("klamm verify -q {dir} && {} && klamm verify -q {dir}", writes(&dir, &said)))?;
-        advice = format!("{advice}{}{}", output.stdout, output.stderr);
-        said += &advice;
+        let verify = format!("klamm verify -q {}", user.dir);
+        let read = format!("klamm consume paid -e -d {} > /dev/null", user.dir);
+        let mut output = user.run(shell, &format!("{verify} && {} && {verify}", writes(user, wreck)))?;
         if output.code == 0 {
-            return Ok((dir, said));
+            output = user.run(shell, &read)?;
+            if output.code == 0 && !output.stderr.contains("an open transaction hides") {
+                return Ok(());
+            }
         }
-        if output.stderr.contains(NEW_ID) && done.len() < STEPS_MAX && done.insert(NEW_ID.to_owned()) {
+        if output.stderr.contains(NEW_ID) && user.takes_step(NEW_ID) {
             continue;
         }
-        let mut commands: Vec<String> = suggested(&advice).into_iter().map(str::to_owned).collect();
-        commands.retain(|it| {
-            (it.starts_with("klamm restore") && it.contains(" -d "))
-                || it.starts_with("klamm verify --repair ")
-        });
-        commands.extend(advice.contains("--repair").then(|| format!("klamm verify --repair {dir}")));
-        let next = commands.into_iter().find(|it| done.len() < STEPS_MAX && done.insert(it.clone()));
-        let Some(next) = next else {
-            return Err(Violation::new("the advice leads nowhere", &output).with(&advice));
-        };
-        let outcome = shell.run(&next)?;
-        advice = format!("{}{}", outcome.stdout, outcome.stderr);
-        if let Some((_, target)) = next.split_once(" -d ") {
-            if ![0, 3].contains(&outcome.code) || outcome.stdout.contains("unfinished") {
-                return Err(Violation::new("a suggested restore fails", &outcome));
-            }
-            target.split(' ').next().unwrap().clone_into(&mut dir);
-            said += &std::mem::take(&mut advice);
-        }
+        user.follow_advice(shell, &output)?;
     }
 }
 
 /// They need every partition and both coordinators, and apply retention.
-fn writes(dir: &str, said: &str) -> String {
+fn writes(user: &User, wreck: &Wreck) -> String {
+    let dir = &user.dir;
     let mut lines =
         Vec::from(TOPICS.map(|topic| format!("seq -f %g:new 9 | klamm produce {topic} -K : -d {dir}")));
-    lines[1] += if said.contains(NEW_ID) { " --transactional-id y" } else { " --transactional-id x" };
+    lines[1] += match (user.said.contains(NEW_ID), wreck.producer_returns) {
+        (true, _) => " --transactional-id z",
+        (false, true) => " --transactional-id x",
+        (false, false) => " --transactional-id y",
+    };
     lines.push(format!("klamm groups reset new orders --to latest --execute -d {dir} > /dev/null"));
     lines.join(" && ")
-}
-
-fn compare(shell: &mut Shell, dir: &str, intact: &[Record], said: &str) -> Result<(), Violation> {
-    let output = shell.must(&format!(r"klamm consume ^ -e -f '%t-%p %o %s\n' -d {dir}"))?;
-    let lines: BTreeSet<&str> = output.stdout.lines().collect();
-    let quiet = Output { stdout: String::new(), ..output.clone() };
-    if lines.len() < output.stdout.lines().count() || output.stdout.contains("aborted-") {
-        return Err(Violation::new("a record is doubled, or was aborted", &quiet).with(said));
-    }
-    let ranges = Regex::new(r"offsets? (\d+)(?: to (\d+)|( on))?").unwrap();
-    let said = format!("{said}{}", output.stderr);
-    for Record { partition, offset, value, .. } in intact {
-        let line = format!("{partition} {offset} {value}");
-        let mut named =
-            said.lines().filter(|it| it.contains(partition)).flat_map(|it| ranges.captures_iter(it));
-        let has_offset = |range: regex::Captures<'_>| {
-            let number = |group| range.get(group).and_then(|it| it.as_str().parse::<i64>().ok());
-            let last = range.get(3).map(|_| i64::MAX).or(number(2)).or(number(1));
-            (number(1)..=last).contains(&Some(*offset))
-        };
-        if !lines.contains(&*line) && !named.any(has_offset) {
-            return Err(Violation::new("an intact record is lost in silence", &quiet)
-                .with(&said)
-                .with(&line));
-        }
-    }
-    Ok(())
 }

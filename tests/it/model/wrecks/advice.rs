@@ -1,0 +1,118 @@
+//! A user who runs the first command of a message that they can run and have not run yet.
+
+use regex::Regex;
+
+use super::super::check::Violation;
+use super::super::shell::{Output, Shell};
+use crate::support::suggestions::suggested;
+
+const STEPS_MAX: usize = 3;
+const FROM_COPY: &str = " --from COPY";
+
+pub struct User {
+    /// The directory that is to work. A restore leads to another.
+    pub dir: String,
+    /// All that klamm has said.
+    pub said: String,
+    /// What it has said since the last step.
+    advice: String,
+    /// Paths and URLs.
+    copies: Vec<String>,
+    steps: Vec<String>,
+}
+
+impl User {
+    pub fn new(dir: &str, copies: Vec<String>) -> Self {
+        Self { dir: dir.to_owned(), said: String::new(), advice: String::new(), copies, steps: Vec::new() }
+    }
+
+    pub fn run(&mut self, shell: &mut Shell, line: &str) -> Result<Output, Violation> {
+        let output = shell.run(line)?;
+        let text = format!("{}{}", output.stdout, output.stderr);
+        self.said += &text;
+        self.advice += &text;
+        Ok(output)
+    }
+
+    pub fn has_run(&self, words: &str) -> bool {
+        self.steps.iter().any(|step| step.contains(words))
+    }
+
+    /// Counts a step, unless it was taken before or is one too many.
+    pub fn takes_step(&mut self, step: &str) -> bool {
+        let is_taken = self.steps.len() < STEPS_MAX && !self.steps.iter().any(|taken| taken == step);
+        if is_taken {
+            self.steps.push(step.to_owned());
+        }
+        is_taken
+    }
+
+    /// Whether nothing is left to do but to start the node after the others, so that it fetches what it lacks.
+    pub fn is_told_to_start_last(&self) -> bool {
+        let has_command = self
+            .commands()
+            .iter()
+            .any(|it| !self.steps.contains(it) && (it.contains("--from") || it.contains("mv ")));
+        self.advice.contains("start this node once another replica is the leader") && !has_command
+    }
+
+    /// `failure` is the output that shows that the directory does not work yet.
+    pub fn follow_advice(&mut self, shell: &mut Shell, failure: &Output) -> Result<(), Violation> {
+        for command in self.commands() {
+            if self.takes_step(&command) {
+                return self.follow(shell, &command);
+            }
+        }
+        Err(Violation::new("the advice leads nowhere", failure).with(&self.advice))
+    }
+
+    fn follow(&mut self, shell: &mut Shell, command: &str) -> Result<(), Violation> {
+        self.advice.clear();
+        let output = self.run(shell, command)?;
+        if command.starts_with("klamm restore")
+            && let Some((_, target)) = command.split_once(" -d ")
+        {
+            if ![0, 3].contains(&output.code) || output.stdout.contains("unfinished") {
+                return Err(Violation::new("a suggested restore fails", &output));
+            }
+            target.split(' ').next().unwrap().clone_into(&mut self.dir);
+            self.advice.clear();
+            let repair = format!("klamm verify --repair {}{FROM_COPY}", self.dir);
+            if self.said.contains(&repair)
+                && let Some(repair) = self.filled_in(&repair)
+            {
+                self.run(shell, &repair)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn commands(&self) -> Vec<String> {
+        let mut commands =
+            Vec::from_iter(suggested(&self.advice).into_iter().filter_map(|it| self.filled_in(it)));
+        let moves = Regex::new(r"'((?:mkdir|mv) [^']+)'").unwrap();
+        let mut moves = Vec::from_iter(moves.captures_iter(&self.advice).map(|found| found[1].to_owned()));
+        moves.sort();
+        moves.dedup();
+        if !moves.is_empty() {
+            commands.push(moves.join(" && "));
+        }
+        if self.advice.contains("--repair") {
+            commands.push(format!("klamm verify --repair {}", self.dir));
+        }
+        commands
+    }
+
+    /// `None` if the command mends nothing, or is for another situation.
+    fn filled_in(&self, command: &str) -> Option<String> {
+        let mends = (command.starts_with("klamm restore") && command.contains(" -d "))
+            || (command.starts_with("klamm transactions") && command.contains("--execute"))
+            || command.starts_with("klamm verify --repair ");
+        let lacks_copy = command.contains(FROM_COPY) && self.copies.is_empty();
+        if !mends || lacks_copy || command.contains(" DIR") || command.contains("--last-replica") {
+            return None;
+        }
+        let from: String = self.copies.iter().map(|copy| format!(" --from {copy}")).collect();
+        Some(command.replace(FROM_COPY, &from).replace(" ID ", " x "))
+    }
+}

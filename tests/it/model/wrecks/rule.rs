@@ -1,0 +1,176 @@
+//! What a directory owes the user after a rescue.
+//!
+//! | A committed record that was intact in | Must be |
+//! |---|---|
+//! | The wreck | In some file. Read at its offset, unless a message has named that. |
+//! | A copy or the tier | Still there. Read at its offset, unless `Owed::may_stay_in_copy` says why not. |
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use regex::Regex;
+
+use super::super::check::Violation;
+use super::super::segments::segments;
+use super::super::shell::{Output, Shell};
+use super::advice::User;
+use super::copies::UserCopy;
+use super::harms::Harm;
+use super::original::{Original, PARTITIONS, Record, Records, contents, names_in, records_in};
+use super::plan::Wreck;
+use super::tally::{Effect, Tally};
+
+/// All committed records of a directory or a cluster.
+pub struct Reading {
+    pub lines: BTreeSet<String>,
+    /// Without its stdout.
+    output: Output,
+    said: String,
+}
+
+impl Reading {
+    /// `at` is a `-d` or `-b`, and `said` what klamm has said before.
+    pub fn of(shell: &mut Shell, at: &str, said: &str) -> Result<Self, Violation> {
+        let mut output = shell.must(&format!("klamm consume ^ -e {} {at}", Record::FORMAT))?;
+        let text = std::mem::take(&mut output.stdout);
+        let said = format!("{said}{}", output.stderr);
+        let reading = Self { lines: text.lines().map(str::to_owned).collect(), output, said };
+        if reading.lines.len() < text.lines().count() || text.contains("aborted-") {
+            return Err(reading.violation("a record is doubled, or was aborted", ""));
+        }
+        Ok(reading)
+    }
+
+    pub fn has(&self, record: &Record) -> bool {
+        self.lines.contains(&record.line())
+    }
+
+    /// Whether a message has its partition and its offset.
+    fn names(&self, record: &Record) -> bool {
+        static RANGES: LazyLock<Regex> =
+            LazyLock::new(|| Regex::new(r"offsets? (?:from )?(\d+)(?: to (\d+)|( on))?").unwrap());
+        let lines = self.said.lines().filter(|line| line.contains(&record.partition));
+        lines.flat_map(|line| RANGES.captures_iter(line)).any(|range| {
+            let number = |group| range.get(group).and_then(|it| it.as_str().parse::<i64>().ok());
+            let last = range.get(3).map(|_| i64::MAX).or(number(2)).or(number(1));
+            (number(1)..=last).contains(&Some(record.offset))
+        })
+    }
+
+    pub fn violation(&self, kind: &'static str, line: &str) -> Violation {
+        Violation::new(kind, &self.output).with(&self.said).with(line)
+    }
+
+    pub fn require(
+        &self,
+        records: &Records,
+        kind: &'static str,
+        holds: impl Fn(&Record) -> bool,
+    ) -> Result<(), Violation> {
+        match records.iter().find(|record| !holds(record)) {
+            Some(record) => Err(self.violation(kind, &record.line())),
+            None => Ok(()),
+        }
+    }
+
+    pub fn require_read_or_named(&self, records: &Records) -> Result<(), Violation> {
+        self.require(records, "an intact record is lost in silence", |it| self.has(it) || self.names(it))
+    }
+}
+
+/// Where the records were intact before klamm saw the wreck `w`.
+pub struct Owed<'a> {
+    original: &'a Original,
+    wreck: &'a Wreck,
+    pub in_wreck: Records,
+    in_tier: Records,
+    copies: Vec<UserCopy>,
+    /// The partitions that still had a segment.
+    with_segments: Vec<&'static str>,
+}
+
+impl<'a> Owed<'a> {
+    pub fn new(shell: &Shell, original: &'a Original, wreck: &'a Wreck, copies: Vec<UserCopy>) -> Self {
+        let dir = shell.path("w");
+        let mut in_wreck = original.intact_in(&dir);
+        if wreck.harms.contains(&Harm::AdoptedSegments) {
+            in_wreck.extend(records_in(&dir, "adopted-0"));
+        }
+        let with_segments = PARTITIONS.into_iter().filter(|it| !segments(&dir.join(it)).is_empty()).collect();
+        Self { original, wreck, in_wreck, in_tier: original.in_bucket("tier/"), copies, with_segments }
+    }
+
+    pub fn check(&self, shell: &mut Shell, user: &User, tally: &mut Tally) -> Result<(), Violation> {
+        let reading = Reading::of(shell, &format!("-d {}", user.dir), &user.said)?;
+        reading.require_read_or_named(&self.in_wreck)?;
+        if matches!(self.wreck.harms[..], [Harm::LostMarker | Harm::InterruptedSwap]) {
+            reading.require(&self.in_wreck, "a crash alone costs an intact record", |it| reading.has(it))?;
+        }
+        self.check_files(shell, &reading)?;
+        self.check_trim(&reading)?;
+        let on_disk = self.original.intact_in(&shell.path(self.wreck.state()));
+        let copies = self.copies.iter().map(|copy| (Effect::ReturnedFrom(copy.kind), &copy.records));
+        for (effect, records) in copies.chain([(Effect::ReturnedFromTier, &self.in_tier)]) {
+            let lost = records - &self.in_wreck;
+            reading.require(&lost, "the advice leaves out a record that a copy has", |it| {
+                reading.has(it) || self.may_stay_in_copy(it, user, &reading)
+            })?;
+            let is_from_here = |it: &Record| effect == Effect::ReturnedFromTier || !self.in_tier.contains(it);
+            tally.count_if(effect, lost.intersection(&on_disk).any(|it| reading.has(it) && is_from_here(it)));
+        }
+        Ok(())
+    }
+
+    /// No message excuses the removal of a record's bytes.
+    fn check_files(&self, shell: &Shell, reading: &Reading) -> Result<(), Violation> {
+        let mut kept = self.original.in_bucket("tier/");
+        reading.require(&self.in_tier, "the tier loses a record", |it| kept.contains(it))?;
+        for copy in &self.copies {
+            let now = copy.records_now(shell, self.original);
+            reading.require(&copy.records, "a copy loses a record", |it| now.contains(it))?;
+            kept.extend(now);
+        }
+        for dir in names_in(&shell.path("")).iter().filter(|name| *name == "w" || name.starts_with("w-")) {
+            kept.extend(self.original.among(contents(&shell.path(dir)).values()));
+        }
+        let own = &self.in_wreck & &self.original.records;
+        reading.require(&own, "the last copy of a record is destroyed", |it| {
+            reading.has(it) || kept.contains(it)
+        })
+    }
+
+    fn may_stay_in_copy(&self, record: &Record, user: &User, reading: &Reading) -> bool {
+        let Wreck { was_killed, writes_first, ref harms, .. } = *self.wreck;
+        let left = || self.in_wreck.iter().filter(|it| it.partition == record.partition);
+        let is_at_start = left().all(|it| it.offset > record.offset);
+        let is_at_end = left().all(|it| it.offset < record.offset);
+        // Nothing shows that the log of a node that did not shut down was ever longer.
+        if was_killed && is_at_end && self.with_segments.contains(&&*record.partition) {
+            return true;
+        }
+        let reasons = [
+            // A repair brings back no key that compaction may have deleted.
+            record.partition == "state-0",
+            // Recovery has cut the log at its first damage, as Kafka's does, and new records have the offsets.
+            was_killed && writes_first,
+            // A restored log does not know that its source began earlier or ended later.
+            user.has_run("klamm restore") && (is_at_start || is_at_end),
+            // The mark of an earlier shutdown says where the log ended.
+            was_killed && is_at_end && harms.contains(&Harm::RepeatedCopy),
+        ];
+        reasons.contains(&true) && reading.names(record)
+    }
+
+    /// Unless the wreck itself is from before the trim, only a warning excuses a trimmed record.
+    fn check_trim(&self, reading: &Reading) -> Result<(), Violation> {
+        let is_older =
+            |harm: &Harm| matches!(harm, Harm::EarlierFolder | Harm::RepeatedCopy | Harm::LiveCopy);
+        if self.wreck.harms.iter().any(is_older) || reading.said.contains("Records that were trimmed") {
+            return Ok(());
+        }
+        match reading.lines.iter().find(|line| line.contains("old-t")) {
+            Some(line) => Err(reading.violation("a trimmed record returns in silence", line)),
+            None => Ok(()),
+        }
+    }
+}
