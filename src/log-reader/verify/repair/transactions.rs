@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use klamm_storage::checkpoint::LEADER_EPOCH_FILE;
 use klamm_storage::disk::{Access, Disk, read_small};
 use klamm_storage::fillers::{MarkerBatch, fill_offsets, new_marker};
-use klamm_storage::log_files::{Suffix, parse_file_name};
+use klamm_storage::listing::Listing;
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome, TransactionOutcomes, batches_of};
 use klamm_storage::source::PartitionFiles;
 use klamm_types::{LeaderEpoch, Offset, Order as _};
@@ -44,8 +45,12 @@ impl Replacements {
             return Ok(Self::default());
         }
         let end = gaps.iter().map(|gap| gap.end).max().unwrap_or_default();
-        let is_filled =
-            |lost: &Range<Offset>| gaps.iter().any(|gap| gap.start < lost.end && lost.start < gap.end);
+        // The hole at the end of a segment reaches up to the next one, also if its bytes show only the first lost batch.
+        let at_ends = holes.values().filter_map(|holes| holes.iter().max_by_key(|hole| hole.bytes.start));
+        let before_segments: Vec<&Range<Offset>> = at_ends.map(|hole| &hole.offsets).chain(gaps).collect();
+        let is_filled = |lost: &Range<Offset>| {
+            before_segments.iter().any(|it| it.start < lost.end && lost.start < it.end)
+        };
         let outcomes = TransactionOutcomes::of_log(files, Offset::ZERO..Offset(i64::MAX), end, is_filled)
             .map_err(io::Error::other)?;
         let disk = &**files.disk();
@@ -153,12 +158,8 @@ fn add_holes(
     transaction: &InterruptedTransaction,
     holes: &mut Holes,
 ) -> io::Result<()> {
-    for entry in disk.list(dir)?.into_iter().filter(|entry| !entry.is_dir) {
-        let Some((base, Suffix::Log)) = parse_file_name(&entry.name) else { continue };
-        if base >= transaction.offsets.end {
-            continue;
-        }
-        let path = dir.join(&entry.name);
+    for &base in Listing::read(disk, dir)?.bases(Suffix::Log).range(..transaction.offsets.end) {
+        let path = dir.join(file_name(base, Suffix::Log));
         let file = disk.open(&path, Access::Read)?;
         for batch in batches_of(&*file, base, transaction.producer_id, &transaction.offsets)? {
             holes.entry(path.clone()).or_default().push(Hole { bytes: batch.bytes, offsets: batch.offsets });
