@@ -23,7 +23,8 @@ pub struct Description {
     pub groups: Vec<Group>,
     /// Those of `topics` that are being uploaded to a tier beside the target, with the partitions that continue their logs there.
     pub tiered: BTreeMap<TopicName, BTreeMap<i32, Uploaded>>,
-    /// The partitions that have lost records, or may have. Read only for a backup that expires records.
+    /// The partitions that have lost records, or may have. Read only for a backup: if that expires no records, only for the
+    /// topics that have deleted some.
     pub losses: BTreeMap<TopicPartition, SourceLoss>,
     /// `None` if they could not be read. Empty if the source has no authorizer.
     pub acls: Option<Vec<Acl>>,
@@ -37,6 +38,16 @@ impl Description {
     pub fn topic(&self, name: &str) -> Option<&Topic> {
         let at = self.topics.binary_search_by(|topic| topic.name.as_str().cmp(name)).ok()?;
         self.topics.get(at)
+    }
+
+    /// The offset up to which the source has deleted records on purpose; `None` if that is unknown.
+    pub(crate) fn deleted_to(&self, partition: &TopicPartition) -> Option<i64> {
+        let start = self.bounds(partition)?.start;
+        match self.losses.get(partition) {
+            None => Some(start),
+            Some(SourceLoss::From(offset)) => Some(start.min(*offset)),
+            Some(SourceLoss::Unknown) => None,
+        }
     }
 
     pub fn bounds(&self, partition: &TopicPartition) -> Option<Bounds> {

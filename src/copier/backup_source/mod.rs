@@ -110,6 +110,13 @@ impl BackupSource {
         // After the bounds, so that a start that a loss has moved comes with that loss.
         if self.reads_losses {
             description.losses = self.source.losses(&description.topics).await;
+        } else {
+            // The list of the run notes these starts for a repair.
+            let has_moved = |topic: &&Topic| topic.partitions.iter().flatten().any(|bounds| bounds.start > 0);
+            let moved: Vec<Topic> = description.topics.iter().filter(has_moved).cloned().collect();
+            if !moved.is_empty() {
+                description.losses = self.source.losses(&moved).await;
+            }
         }
         Ok(description)
     }

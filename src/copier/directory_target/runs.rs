@@ -10,7 +10,7 @@ use klamm_storage::disk::{Access, replace_file};
 
 use super::store::{Store, partitions_of};
 use super::timing::{Timing, is_in_future};
-use crate::{Checkpoint, Context as _, CopyError, SkippedItem, SkippedKind};
+use crate::{Checkpoint, Context as _, CopyError, Description, SkippedItem, SkippedKind};
 
 const NEWEST_KEPT: usize = 10;
 const HOUR_MS: i64 = 3_600_000;
@@ -99,7 +99,7 @@ impl Store {
             time_ms: description.time_ms,
             is_complete: report.complete,
             catalog: self.catalog.clone(),
-            offsets: self.offsets()?,
+            offsets: self.offsets(description)?,
             groups: std::mem::take(&mut self.groups.0),
             skipped: skipped.iter().map(SkippedItem::to_string).chain(stopped.iter().map(sentence)).collect(),
             omitted: skipped
@@ -130,7 +130,7 @@ impl Store {
         Ok(())
     }
 
-    fn offsets(&self) -> Result<BTreeMap<String, Vec<Offsets>>, CopyError> {
+    fn offsets(&self, source: &Description) -> Result<BTreeMap<String, Vec<Offsets>>, CopyError> {
         let mut all = BTreeMap::new();
         for (name, topic) in &self.catalog.topics {
             let offsets = partitions_of(name, topic)?.into_iter().map(|partition| {
@@ -138,6 +138,7 @@ impl Store {
                 Ok(Offsets {
                     start: slot.start().0,
                     end: slot.log.log_end_offset().0,
+                    source_start: source.deleted_to(&partition).filter(|start| *start > slot.start().0),
                     complete_ms: slot.complete_ms,
                 })
             });

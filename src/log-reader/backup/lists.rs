@@ -370,6 +370,9 @@ impl Run {
 pub struct Offsets {
     pub start: i64,
     pub end: i64,
+    /// Where the source's deletions had ended, if that was known and above `start`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_start: Option<i64>,
     /// The time of the last run that copied the partition to its end.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_ms: Option<i64>,
