@@ -84,7 +84,7 @@ pub enum ControllerError {
         expected: String,
     },
     /// A file is corrupt.
-    #[error("{}: {why}; restore the file from a backup", file.display())]
+    #[error("{}: {why}", file.display())]
     Damaged { file: PathBuf, why: String },
     #[error("{}: {source}{}", file.display(), disk_full_hint(source))]
     Io { file: PathBuf, source: std::io::Error },

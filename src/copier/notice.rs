@@ -4,6 +4,7 @@ use std::fmt;
 use std::ops::{Range, RangeInclusive};
 use std::path::PathBuf;
 
+use klamm_storage::advice::{Loss, Place, advice};
 use klamm_types::{TargetFlags, TopicName, TopicPartition, plural, suggest};
 
 use super::{PartitionError, SkippedItem};
@@ -197,14 +198,15 @@ impl fmt::Display for HeldExpiry {
             }
             Self::SourceHasLost { partition, offset } => write!(
                 f,
-                "the source has lost a segment of {partition} at offset {offset}, so '--keep' expires nothing from there on; \
-                 restore the missing records, or accept the loss in the source with 'klamm offsets trim' or {}",
-                suggest!("verify --repair DIR").without_target()
+                "the source has lost a segment of {partition} at offset {offset}, so '--keep' expires nothing from there on, \
+                 until it is repaired or trimmed. {}",
+                advice(Loss::Records, &Place::unknown())
             ),
             Self::DeletionNotProven { partition, start } => write!(
                 f,
                 "the source does not show whether it has deleted or lost the records of {partition} before offset {start}, so \
-                 '--keep' does not expire them in this run; if they are lost, restore them now"
+                 '--keep' does not expire them in this run; if they are lost, {} keeps them",
+                suggest!("restore BACKUP -d DIR --execute")
             ),
             Self::PositionsNotRemoved { error } => {
                 write!(f, "'--keep' cannot remove the old positions of shippers: {error}")

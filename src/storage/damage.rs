@@ -4,9 +4,9 @@ use std::fmt;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use klamm_types::{METADATA_TOPIC, Offset, suggest};
+use klamm_types::Offset;
 
-use crate::rescue;
+use crate::advice::{Loss, Place, Role, advice};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum DamageKind {
@@ -29,16 +29,28 @@ pub struct Damage {
     /// The affected offsets; empty if unknown.
     pub offsets: Range<Offset>,
     pub why: String,
-    /// The log directory, named in the remedy.
-    directory: PathBuf,
+    /// These two choose the remedy.
+    loss: Loss,
+    place: Place,
 }
 
 impl Damage {
     /// Damage to a partition's log that is not tied to one file.
     pub fn new(kind: DamageKind, dir: &Path, offsets: Range<Offset>, why: impl Into<String>) -> Self {
-        let directory = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-        let directory = directory.unwrap_or(Path::new(".")).to_owned();
-        Self { kind, file: dir.to_owned(), position: None, offsets, why: why.into(), directory }
+        let loss = Loss::of_batches_in(dir);
+        let place = Place::of_partition(dir, Role::default());
+        Self { kind, file: dir.to_owned(), position: None, offsets, why: why.into(), loss, place }
+    }
+
+    pub fn of_missing_directory(dir: &Path, offsets: Range<Offset>) -> Self {
+        let damage = Self::new(DamageKind::Missing, dir, offsets, "the partition directory is missing");
+        Self { loss: Loss::Partitions, ..damage }
+    }
+
+    /// For a caller that knows more about the log directory than its path.
+    #[must_use]
+    pub fn in_place(self, place: Place) -> Self {
+        Self { place, ..self }
     }
 
     #[must_use]
@@ -49,11 +61,6 @@ impl Damage {
     #[must_use]
     pub fn at(self, position: u64) -> Self {
         Self { position: Some(position), ..self }
-    }
-
-    /// A repair cannot replace the records of that log with empty batches.
-    fn is_of_metadata_log(&self) -> bool {
-        self.file.ancestors().take(2).any(|path| path.ends_with(format!("{METADATA_TOPIC}-0")))
     }
 
     /// The message without the remedy.
@@ -71,34 +78,8 @@ impl Damage {
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.description())?;
-        let directory = self.directory.display();
-        match self.kind {
-            DamageKind::Possible => {
-                write!(f, ". {} checks every file", suggest!("verify {}", directory).without_target())
-            }
-            _ if self.is_of_metadata_log() => {
-                write!(
-                    f,
-                    ". Restore the files from a backup; otherwise {}. If the node has several log directories, give \
-                     all of them, separated by commas",
-                    rescue::after_damage(&[&self.directory])
-                )
-            }
-            DamageKind::Missing if self.position.is_none() => {
-                write!(
-                    f,
-                    ". Restore the files from a backup; {} lists all damage, and what --repair does about \
-                     it",
-                    suggest!("verify {}", directory).without_target()
-                )
-            }
-            _ => write!(
-                f,
-                ". Restore the file from a backup, or run {}, which keeps every intact batch",
-                suggest!("verify --repair").with_arguments([directory]).without_target()
-            ),
-        }
+        let loss = if self.kind == DamageKind::Possible { Loss::Possible } else { self.loss };
+        write!(f, "{}. {}", self.description(), advice(loss, &self.place))
     }
 }
 
@@ -119,8 +100,9 @@ mod tests {
         let damage = Damage::new(DamageKind::Corrupt, Path::new("d/t-0"), Offset(5)..Offset(9), "bad bytes");
         assert_eq!(
             damage.in_file("d/t-0/0.log".into()).at(70).to_string(),
-            "d/t-0/0.log: position 70: bad bytes; offsets 5 to 8 are unreadable. Restore the file from a backup, or \
-            run 'klamm verify --repair d', which keeps every intact batch"
+            "d/t-0/0.log: position 70: bad bytes; offsets 5 to 8 are unreadable. 'klamm verify --repair d --from COPY' \
+            takes the lost records from COPY, a backup or another log directory. Without a copy, \
+            'klamm verify --repair d' keeps every intact batch"
         );
     }
 
@@ -129,6 +111,6 @@ mod tests {
         let dir = Path::new("d/__cluster_metadata-0");
         let message = Damage::new(DamageKind::Corrupt, dir, Offset(5)..Offset(9), "bad bytes").to_string();
         assert!(message.contains("klamm restore d -d d-restored"), "{message}");
-        assert!(message.ends_with("give all of them, separated by commas"), "{message}");
+        assert!(message.contains("give all of them, separated by commas"), "{message}");
     }
 }

@@ -9,6 +9,7 @@
 //! more. Recovery repairs the effects of a crash automatically; other damage is logged, and no intact batch is lost to
 //! it.
 
+pub mod advice;
 pub mod backup;
 pub mod checkpoint;
 pub mod cleaner;

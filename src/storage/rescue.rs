@@ -16,10 +16,14 @@ pub fn joined(dirs: &[impl AsRef<Path>]) -> PathBuf {
 
 /// A name for the new directory, beside the first of `dirs`.
 pub fn new_directory(dirs: &[impl AsRef<Path>]) -> PathBuf {
-    let first = dirs.first().map_or(Path::new("."), AsRef::as_ref);
-    match first.file_name() {
-        Some(name) => first.with_file_name(format!("{}-restored", name.display())),
-        None => first.join("../restored"),
+    beside(dirs.first().map_or(Path::new("."), AsRef::as_ref), "restored")
+}
+
+/// A name outside `dir`, which ends with `ending`.
+pub(crate) fn beside(dir: &Path, ending: &str) -> PathBuf {
+    match dir.file_name() {
+        Some(name) => dir.with_file_name(format!("{}-{ending}", name.display())),
+        None => dir.join("..").join(ending),
     }
 }
 

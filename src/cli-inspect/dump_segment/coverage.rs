@@ -15,6 +15,7 @@ use klamm_log_reader::{
     SegmentFile, State, state_of,
 };
 use klamm_record::BatchHeader;
+use klamm_storage::advice::{self, Loss, Place, advice};
 use klamm_storage::disk::{Access, Disk};
 use klamm_storage::listing::{Listing, Role};
 use klamm_storage::log_files::{SWAP_SUFFIX, Suffix, file_name};
@@ -23,8 +24,6 @@ use klamm_types::{Offset, TopicPartition};
 
 use crate::dump_segment::folder::{LogDirectories, LogDirectory};
 use crate::dump_segment::lines::Target;
-
-const RESTORE: &str = "restore them from a backup or another replica";
 
 #[derive(Debug, Default)]
 pub(super) struct LogSummary {
@@ -238,8 +237,9 @@ fn missing_partitions(disk: &dyn Disk, directory: &LogDirectory) -> Vec<Finding>
             State::Running => false,
             _ => directory.known().is_some_and(|known| directory.facts.is_home_of(partition, known)),
         };
+        let advice = advice(Loss::Partitions, &Place::of_partition(&path, advice::Role::default()));
         let what =
-            format!("{}: the partition directory and its records are missing: {RESTORE}", path.display());
+            format!("{}: the partition directory and its records are missing: {advice}", path.display());
         (is_gone && is_due()).then_some((Severity::Damage, what))
     };
     directory.facts.partitions().filter_map(finding).collect()
@@ -272,8 +272,10 @@ impl Check<'_> {
         for (severity, location, offsets) in missing {
             let first = offsets.start;
             let last = offsets.end + -1;
-            findings
-                .push((severity, format!("{location}: offsets {first} to {last} are missing: {RESTORE}")));
+            findings.push((
+                severity,
+                format!("{location}: offsets {first} to {last} are missing: {}", self.advice()),
+            ));
             reported.add(offsets);
         }
         if is_settled {
@@ -290,6 +292,10 @@ impl Check<'_> {
     /// The severity of a finding that a crash during segment deletion can also cause.
     fn severity(&self) -> Severity {
         if self.state() == State::Unclean { Severity::Note } else { Severity::Damage }
+    }
+
+    fn advice(&self) -> String {
+        advice(Loss::of_batches_in(self.path), &Place::of_partition(self.path, advice::Role::default()))
     }
 
     fn file(&self, base: Offset, suffix: Suffix) -> PathBuf {
@@ -407,8 +413,9 @@ impl Check<'_> {
             .map(|base| {
                 let log = self.file(base, Suffix::Log);
                 let what = format!(
-                    "{} is missing, but its indexes exist: this replica has lost its records; {RESTORE}",
-                    log.display()
+                    "{} is missing, but its indexes exist: this replica has lost its records; {}",
+                    log.display(),
+                    self.advice()
                 );
                 (self.severity(), what)
             });

@@ -8,8 +8,9 @@ use anyhow::bail;
 use klamm_bucket::Location;
 use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_log_reader::{DirectoryReader, LogReader};
+use klamm_storage::advice::{Place, Role};
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
-use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir};
+use klamm_storage::{Damage, DirKind, PartitionDir};
 use klamm_types::{
     Offset, Order as _, TRANSACTION_STATE_TOPIC, TopicName, TopicPartition, Uuid, plural, suggest,
 };
@@ -121,8 +122,8 @@ impl Directory {
         let dir = dir.display();
         bail!(
             "{dir} has the topic id {found}, but topic {} has {expected}: the directory is from another \
-             topic, or from an earlier one of this name. Restore the right one; {} prints the records of \
-             this one",
+             topic, or from an earlier one of this name. Move it out of the log directory, and verify that; \
+             {} prints its records",
             partition.topic,
             suggest!("consume {}", dir).without_target()
         )
@@ -282,16 +283,25 @@ impl Directory {
             AbsenceReason::Lost => {
                 let lost =
                     Offset::ZERO..self.reader_of(partition).recovery_point(partition).unwrap_or_default();
-                let partition_dir = self.path_of(partition);
-                Finding::of(&Damage::new(
-                    DamageKind::Missing,
-                    &partition_dir,
-                    lost,
-                    "the partition directory is missing",
-                ))
+                let damage = Damage::of_missing_directory(&self.path_of(partition), lost);
+                Finding::of(&damage.in_place(self.place_of(partition)))
             }
             AbsenceReason::NotCreated => Finding::new(Severity::Warning, not_here),
         }
+    }
+
+    /// Chooses the advice for damage to a partition.
+    pub(super) fn place_of(&self, partition: &TopicPartition) -> Place {
+        let is_replicated = self.registration(partition).is_some_and(|it| it.replicas.len() > 1);
+        let role = match &self.image {
+            Some(image) => Role::of(is_replicated, image.is_tiered(partition.topic.as_str())),
+            None if self.meta.is_some() && !self.is_metadata_damaged && !self.uses_zookeeper() => {
+                Role::OneOfSeveralDisks
+            }
+            None => Role::default(),
+        };
+        let dirs = self.readers().map(|reader| reader.path().to_owned()).collect();
+        Place { role, dirs, folders: vec![self.path_of(partition)] }
     }
 
     pub(crate) fn has_partition_dir(&self, partition: &TopicPartition) -> bool {

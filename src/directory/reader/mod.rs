@@ -273,8 +273,10 @@ impl Directory {
             || self.has_moved_to_tier(partition, &log)?;
         let is_single_node = self.meta.is_some()
             && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
-        let log =
-            log.of_topic(self.cleanup_policy(&partition.topic), is_tiered).on_single_node(is_single_node);
+        let log = log
+            .of_topic(self.cleanup_policy(&partition.topic), is_tiered)
+            .on_single_node(is_single_node)
+            .in_place(self.place_of(partition));
         Ok(Some(if is_tiered && topic != METADATA_TOPIC {
             self.with_remote_part(partition, log)
         } else {

@@ -170,7 +170,7 @@ impl LogReader {
     }
 
     /// The entries of a producer snapshot, by the last offset of each producer. None if it is missing or corrupt.
-    fn snapshot_at(&self, offset: Offset) -> BTreeMap<Offset, SnapshotEntry> {
+    pub(crate) fn snapshot_at(&self, offset: Offset) -> BTreeMap<Offset, SnapshotEntry> {
         let read =
             || producer_snapshot::parse(&self.source.read(&file_name(offset, Suffix::Snapshot)).ok()??).ok();
         read().into_iter().flatten().map(|entry| (entry.last_offset, entry)).collect()
@@ -220,14 +220,18 @@ impl LogReader {
 }
 
 /// The checkpoint has no epochs from before the log start offset, and may lack the latest ones until the next flush.
-fn contradicts_epochs(listed: &[(LeaderEpoch, Offset)], epoch: LeaderEpoch, offset: Offset) -> bool {
+pub(crate) fn contradicts_epochs(
+    listed: &[(LeaderEpoch, Offset)],
+    epoch: LeaderEpoch,
+    offset: Offset,
+) -> bool {
     let count = listed.partition_point(|(_, start)| *start <= offset);
     let Some((expected, _)) = listed[..count].last() else { return false };
     let may_be_unflushed = count == listed.len() && epoch > *expected;
     epoch != LeaderEpoch::UNKNOWN && epoch != *expected && !may_be_unflushed
 }
 
-fn is_last_batch_of(entry: &SnapshotEntry, batch: &ScannedBatch) -> bool {
+pub(crate) fn is_last_batch_of(entry: &SnapshotEntry, batch: &ScannedBatch) -> bool {
     batch.header.is_some_and(|header| {
         // A marker replaces the entry's timestamp, and a command's exit removes it, and the cleaner may lower the batch's.
         let may_differ = entry.coordinator_epoch >= 0

@@ -21,6 +21,8 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 pub use cursor::LogCursor;
+pub(crate) use foreign::{contradicts_epochs, is_last_batch_of};
+use klamm_storage::advice::Place;
 use klamm_storage::checkpoint::{
     self, CLEANER_OFFSET_FILE, CheckpointError, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE,
     PARTITION_METADATA_FILE,
@@ -50,6 +52,8 @@ pub struct LogReader {
     is_tiered: bool,
     /// The cluster has one broker, so only the local cleaner can have left gaps.
     is_single_node: bool,
+    /// Chooses the remedy for damage.
+    place: Option<Arc<Place>>,
     /// Set by [`LogReader::for_salvage`].
     is_salvaged: bool,
     /// The end that [`LogReader::for_salvage`] found, if no broker can change it.
@@ -83,6 +87,7 @@ impl LogReader {
             policy: CleanupPolicy::Unknown,
             is_tiered: false,
             is_single_node: false,
+            place: None,
             is_salvaged: false,
             fixed_end: None,
             first_read_epochs: Arc::default(),
@@ -116,6 +121,12 @@ impl LogReader {
     #[must_use]
     pub fn on_single_node(self, is_single_node: bool) -> Self {
         Self { is_single_node, ..self }
+    }
+
+    /// See [`Damage::in_place`].
+    #[must_use]
+    pub fn in_place(self, place: Place) -> Self {
+        Self { place: Some(Arc::new(place)), ..self }
     }
 
     /// The partition directory, or the directory of the segment files.
@@ -222,7 +233,11 @@ impl LogReader {
     }
 
     fn damage(&self, kind: DamageKind, offsets: Range<Offset>, why: impl Into<String>) -> Damage {
-        Damage::new(kind, self.dir(), offsets, why)
+        let damage = Damage::new(kind, self.dir(), offsets, why);
+        match &self.place {
+            Some(place) => damage.in_place(Place::clone(place)),
+            None => damage,
+        }
     }
 
     fn read_error(&self, base: Offset, error: io::Error) -> StorageError {

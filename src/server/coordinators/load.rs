@@ -8,8 +8,9 @@ use bytes::Bytes;
 use klamm_coordinator::LogError;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Partition, PartitionError};
+use klamm_storage::advice::{Loss, Place, Role, advice};
 use klamm_storage::{ReadError, StorageError};
-use klamm_types::{LeaderEpoch, Offset, suggest, task};
+use klamm_types::{LeaderEpoch, Offset, task};
 use parking_lot::Mutex;
 use thiserror::Error;
 use tokio::task::spawn_blocking;
@@ -106,13 +107,13 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
             slot.failed(ErrorCode::NotCoordinator);
         }
         Err(error) if error.is_damage() => {
-            error!(
-                partition = %slot.partition.id(),
-                "cannot load {}: {error}. Stop the node. If the partition has another in-sync replica, that takes over: \
-                 delete the partition's folder here. Otherwise run {}",
-                S::WHAT,
-                suggest!("verify --repair").with_arguments([slot.partition.directory().display()]).without_target()
-            );
+            let id = slot.partition.id();
+            let replicas =
+                slot.core.image().partition(id.topic.as_str(), id.partition).map(|it| it.replicas.len());
+            let folder = slot.partition.directory().join(id.to_string());
+            let advice =
+                advice(Loss::Records, &Place::of_partition(&folder, Role::of(replicas > Some(1), false)));
+            error!(partition = %id, "cannot load {}: {error}. Stop the node. {advice}", S::WHAT);
             // With NOT_COORDINATOR, clients would look for another coordinator forever.
             slot.failed(ErrorCode::UnknownServerError);
         }

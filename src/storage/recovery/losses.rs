@@ -10,6 +10,7 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::files::{Files, remove_indexes};
 use super::{LoadedLog, LogLoader, transactions};
+use crate::advice::{Loss, Place, Role, advice};
 use crate::damage::{Damage, DamageKind, describe_offsets};
 use crate::disk::replace_file;
 use crate::error::StorageError;
@@ -76,7 +77,7 @@ pub(super) fn lost_start(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Fil
     let offset = lost.start;
     let why = "the first segment is missing, and retention did not delete it";
     let damage = Damage::new(DamageKind::Missing, &location.dir, lost, why);
-    tracing::error!("{}", damage.in_file(location.file(offset, Suffix::Log)));
+    tracing::error!("{}", damage.in_file(location.file(offset, Suffix::Log)).in_place(place_of(loader)));
     Some(LostStart { offset, checkpointed })
 }
 
@@ -129,7 +130,10 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
     let log = |base, lost: Range<Offset>, why: &str| {
         if !lost.is_empty() && lost.end <= loader.synced_to() {
             let damage = Damage::new(DamageKind::Missing, &location.dir, lost, why);
-            tracing::error!("{}", damage.in_file(location.file(base, Suffix::Log)));
+            tracing::error!(
+                "{}",
+                damage.in_file(location.file(base, Suffix::Log)).in_place(place_of(loader))
+            );
         }
     };
     // The metadata log has no checkpoints, and snapshots cover its missing segments.
@@ -172,19 +176,25 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
         }
         return;
     }
+    let advice = advice(Loss::of_batches_in(&location.dir), &place_of(loader));
     let remedy = if loader.options.is_replicated {
-        "They are fetched again if another replica is the leader"
+        "They are fetched again if another replica is the leader".to_owned()
     } else if is_filled {
-        "The torn batch is truncated, and new records get later offsets; only a backup has these records"
+        format!("The torn batch is truncated, and new records get later offsets. {advice}")
     } else if skips_lost_offsets(loader, loaded) {
-        "New records get later offsets. Restore the directory from a backup, or accept the loss with 'klamm verify --repair DIR'"
+        format!("New records get later offsets. {advice}")
     } else {
-        "New records get these offsets: restore the directory from a backup, or reset the groups that had read further"
+        "New records get these offsets, so reset the groups that had read further".to_owned()
     };
     tracing::error!(
         "{dir}: {} missing from the end of the log, and had been synced. {remedy}",
         describe_offsets(&lost)
     );
+}
+
+fn place_of(loader: &LogLoader<'_>) -> Place {
+    let role = Role::of(loader.options.is_replicated, loader.options.tiering == Tiering::On);
+    Place::of_partition(&loader.location.dir, role)
 }
 
 /// Whether the log should continue after flushed offsets that it has lost.
