@@ -12,11 +12,17 @@ use klamm_record::{
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use crate::epoch_at;
+use crate::gaps::is_filler;
 
 /// The size of a marker batch: the header, and one record with a 4-byte key and a 6-byte value.
 pub const MARKER_BYTES: usize = 78;
 
 pub type MarkerBatch = [u8; MARKER_BYTES];
+
+/// Whether this is one of those batches.
+pub fn stands_for_loss(header: &BatchHeader) -> bool {
+    is_filler(header) || (header.is_control() && header.max_timestamp_ms == NO_TIMESTAMP)
+}
 
 /// A marker in place of a lost one. With the epoch of the transaction's records and the lowest coordinator epoch, it
 /// fences neither the producer nor a coordinator.

@@ -15,6 +15,8 @@ pub const DELETED_SUFFIX: &str = ".deleted";
 pub const CLEANED_SUFFIX: &str = ".cleaned";
 /// Marks a complete cleaned segment, which replaces the segments that it covers.
 pub const SWAP_SUFFIX: &str = ".swap";
+/// An empty file in a partition directory. A repair has put batches into the log, and has yet to rebuild its other files.
+pub const UNFINISHED_REPAIR_FILE: &str = "unfinished-repair";
 
 /// What follows the 20 digits of a file name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

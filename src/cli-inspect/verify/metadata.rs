@@ -29,8 +29,7 @@ pub(super) fn metadata_dir(directory: &Path) -> PathBuf {
 
 /// Loads the metadata log; `None` if there is none. An unreadable log also yields a finding.
 pub(crate) fn read(disk: &Arc<dyn Disk>, directory: &Path) -> Option<(KnownMetadata, Option<Finding>)> {
-    const ADVICE: &str = "if --repair fixes nothing else in this folder, replace it with that of a backup or of \
-    another controller";
+    const ADVICE: &str = "the other findings in this folder show whether it can be repaired";
     let dir = metadata_dir(directory);
     if !matches!(disk.stat(&dir), Ok(Some(_))) {
         return None;

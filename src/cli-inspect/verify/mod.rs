@@ -7,13 +7,16 @@
 mod against;
 mod compacted;
 mod comparison;
+mod copy_repair;
 mod future_record;
 pub(crate) mod metadata;
+mod named_copy;
 mod next_step;
 mod pass;
 pub(crate) mod paths;
 mod prefix;
 mod repair;
+mod repair_session;
 mod replicas;
 mod report;
 mod tier;
@@ -52,8 +55,13 @@ pub use crate::verify::pass::{Checked, Pass};
 /// --repair does what log recovery does, but never deletes an intact batch: it replaces only the corrupt batch with an
 /// empty one, and likewise fills offsets that the only replica of a partition has lost. Everything it removes is saved
 /// in .kept files. A lost transaction marker is written again if the log proves its outcome. Otherwise the transaction
-/// is aborted, its offsets are printed, and the exit code is 3. If the partition has other replicas, it is better to delete its directory and let the broker
-/// replicate it again.
+/// is aborted, its offsets are printed, and the exit code is 3. A partition that has other replicas is left as
+/// it is if it has lost records, unless a copy has them or --last-replica is given.
+///
+/// With --from, the repair first takes lost records from a copy: corrupt batches, lost segments and partition directories,
+/// and the offsets that an earlier repair has left empty. Newer records stay. The copy must be the same log, by its topic
+/// ID and by the batches that both have; otherwise nothing is changed. The exit code is 3 if records stay lost. Records that
+/// were erased here, but not in the copy, return with a lost batch.
 ///
 /// With -b, klamm fetches each replica from its own broker and compares them from the first common offset to the high
 /// watermark. All replicas must have the same batches, byte for byte, with valid checksums. This also works with Apache
@@ -83,6 +91,7 @@ Examples:
   klamm verify -d /var/lib/klamm orders
   klamm verify /backup/orders-0/00000000000000000000.log && echo intact
   klamm verify /var/lib/klamm --repair
+  klamm verify /var/lib/klamm --repair --from /backup/kafka
   klamm verify -b kafka1:9092
   klamm verify -b kafka1:9092 orders payments --json
   klamm verify -b kafka1:9092 --against /backup/kafka --all
@@ -129,6 +138,14 @@ pub struct Args {
     /// Repair what can be repaired, saving removed data in .kept files. The directories must not be in use
     #[arg(long)]
     repair: bool,
+
+    /// Take lost records from this backup, bucket, log directory or partition directory; repeat for several copies
+    #[arg(long, value_name = "COPY", requires = "repair")]
+    from: Vec<PathBuf>,
+
+    /// Also repair a replica whose lost records no other replica has. If one has them, this replica hides them while it leads
+    #[arg(long, requires = "repair", hide_short_help = true)]
+    last_replica: bool,
 
     /// Do not show notes; with -b, do not show partitions without differences
     #[arg(short, long)]
@@ -178,7 +195,13 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if args.repair {
         paths.iter().try_for_each(|path| klamm_cli_base::buckets::require_local(path))?;
         let real: Arc<dyn Disk> = RealDisk::new();
-        return repair::run(&real, &paths, threads, shown, output);
+        let options = repair_session::Options {
+            copies: &args.from,
+            is_last_replica: args.last_replica,
+            threads,
+            shown,
+        };
+        return repair::run(&real, &paths, &options, output);
     }
     let mut pass = Pass::opened(disk, threads);
     for path in &paths {
@@ -193,7 +216,19 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 /// Repairs a log directory or partition directory on `disk`, and checks it again. The `directory` fuzz target calls
 /// this.
 pub fn repair(disk: &Arc<dyn Disk>, path: &Path, output: &mut Output) -> anyhow::Result<Exit> {
-    repair::run(disk, &[path.to_owned()], 1, report::ReportOptions { json: false, quiet: true }, output)
+    repair_from(disk, path, &[], output)
+}
+
+/// Like [`repair`], with the `copies` of `--from`, which are on the real disk.
+pub fn repair_from(
+    disk: &Arc<dyn Disk>,
+    path: &Path,
+    copies: &[PathBuf],
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let shown = report::ReportOptions { json: false, quiet: true };
+    let options = repair_session::Options { copies, is_last_replica: false, threads: 1, shown };
+    repair::run(disk, &[path.to_owned()], &options, output)
 }
 
 /// The cluster in `KLAMM_BOOTSTRAP`, if all arguments can select topics and none is an existing path.

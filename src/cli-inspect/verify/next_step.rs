@@ -1,50 +1,82 @@
 //! Says what to run next after `verify` has found damage in the directories of a stopped node.
 
-use std::collections::BTreeMap;
-use std::path::Path;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use klamm_log_reader::State;
-use klamm_log_reader::verify::Severity;
-use klamm_storage::backup::{Marker, Stage};
-use klamm_storage::rescue;
-use klamm_types::suggest;
+use klamm_log_reader::verify::{KnownMetadata, Severity};
+use klamm_storage::advice::{Loss, Place, Role, advice};
 
+use super::report::near;
 use super::{Checked, Pass};
 
-/// One message for each node with damage.
+/// The advice for each node with damage.
 pub(super) fn messages(checked: &[Checked], pass: &Pass) -> Vec<String> {
     let mut nodes: BTreeMap<Option<&Path>, Vec<&Checked>> = BTreeMap::new();
-    for one in checked.iter().filter(|one| one.is_whole && one.state != State::Running) {
-        let location = pass.location(&one.target);
-        let is_backup = || {
-            Marker::read(&*location.disk(), &one.target)
-                .is_ok_and(|it| it.is_some_and(|it| it.stage == Stage::Backup))
-        };
-        if !location.is_bucket() && !is_backup() {
-            nodes.entry(pass.metadata_dirs.get(&one.target).map(AsRef::as_ref)).or_default().push(one);
+    for one in
+        checked.iter().filter(|one| one.state != State::Running && !pass.location(&one.target).is_bucket())
+    {
+        nodes.entry(pass.metadata_dirs.get(directory_of(one)).map(AsRef::as_ref)).or_default().push(one);
+    }
+    let has_empty_disk = checked.iter().any(|one| one.is_whole && one.files == 0);
+    let mut messages = Vec::new();
+    for node in nodes.values() {
+        let mut dirs: Vec<PathBuf> = node.iter().map(|one| near(directory_of(one))).collect();
+        dirs.dedup();
+        let known = pass.known(directory_of(node[0]));
+        let role = Role::of(known.as_deref().is_some_and(KnownMetadata::is_in_cluster), false);
+        let place = Place { role, dirs, folders: Vec::new() };
+        // Without an empty directory in its place, the user may simply not have named the disk.
+        if has_empty_disk && node.iter().any(|one| one.absent_directories().next().is_some()) {
+            messages.push(format!("if a disk is lost for good, {}", advice(Loss::Unrepairable, &place)));
+        } else if node.iter().any(|one| one.damage > 0) {
+            messages.extend(for_damage(node, known.as_deref(), &place, pass.is_for_repair));
         }
     }
-    nodes
-        .values()
-        .filter(|node| node.iter().any(|one| one.damage > 0))
-        .map(|node| message(node, pass))
-        .collect()
+    messages
 }
 
-fn message(node: &[&Checked], pass: &Pass) -> String {
-    let dirs: Vec<_> = node.iter().map(|one| super::report::near(&one.target)).collect();
-    let mut damage = node.iter().flat_map(|one| &one.findings).filter(|it| it.severity == Severity::Damage);
-    let step = if !pass.is_for_repair && damage.any(|finding| finding.remedy.is_repairable()) {
-        let repair = suggest!("verify --repair").with_arguments(dirs.iter().map(|dir| dir.display()));
-        format!("{} keeps every intact batch, and saves what it removes", repair.without_target())
-    } else {
-        rescue::after_damage(&dirs)
-    };
-    if pass.known(&node[0].target).is_some_and(|known| known.brokers.len() > 1) {
-        format!(
-            "this node can fetch its replicas from other brokers again (see docs/copies/repairing.md); otherwise {step}"
-        )
-    } else {
-        format!("unless a backup has the damaged files, {step}")
+fn directory_of(one: &Checked) -> &Path {
+    match one.outcomes.first().and_then(|log| log.dir.parent()) {
+        Some(directory) => directory,
+        None => &one.target,
     }
+}
+
+/// A node can have both the only replica of some partitions and one of several of others, so there may be two messages.
+fn for_damage(
+    node: &[&Checked],
+    known: Option<&KnownMetadata>,
+    place: &Place,
+    is_repaired: bool,
+) -> Vec<String> {
+    let damage = || node.iter().flat_map(|one| &one.findings).filter(|it| it.severity == Severity::Damage);
+    let mut folders: BTreeMap<Role, Vec<PathBuf>> = BTreeMap::new();
+    let is_repairable = !is_repaired && damage().any(|finding| finding.remedy.is_repairable());
+    for log in node.iter().flat_map(|one| &one.outcomes) {
+        let losses = &log.losses;
+        if losses.are_left_to_replicas
+            || (!is_repaired && !losses.needs_operator && !losses.certain.is_empty())
+        {
+            folders.entry(losses.role).or_default().push(near(&log.dir));
+        }
+    }
+    let for_records = |(role, folders)| advice(Loss::Records, &Place { role, folders, ..place.clone() });
+    let mut messages: Vec<String> = folders.into_iter().map(for_records).collect();
+    if !node.iter().all(|one| one.is_whole) {
+        return messages;
+    }
+    if let Some(known) = known {
+        let names: BTreeSet<&str> =
+            damage().filter_map(|finding| finding.file.file_name()?.to_str()).collect();
+        let lost = known.missing.iter().filter(|partition| names.contains(&*partition.to_string()));
+        let replicas = lost.filter_map(|partition| Some(known.partition(partition)?.assigned.len()));
+        for role in replicas.map(|count| Role::of(count > 1, false)).collect::<BTreeSet<Role>>() {
+            messages.push(advice(Loss::Partitions, &Place { role, ..place.clone() }));
+        }
+    }
+    if messages.is_empty() {
+        messages.push(advice(if is_repairable { Loss::Files } else { Loss::Unrepairable }, place));
+    }
+    messages
 }

@@ -197,6 +197,8 @@ pub struct Pass {
     /// Findings from comparing a node's directories with each other, and from replaying its metadata log.
     together: BTreeMap<PathBuf, Vec<Finding>>,
     pub(super) is_for_repair: bool,
+    /// The user has said that no other replica has what these logs have lost.
+    pub(super) is_last_replica: bool,
 }
 
 impl Pass {
@@ -219,6 +221,7 @@ impl Pass {
             disk,
             opened: ReadDisk::local(),
             is_for_repair: false,
+            is_last_replica: false,
             threads,
             targets: Vec::new(),
             failed: Vec::new(),
@@ -377,7 +380,8 @@ impl Pass {
             {
                 findings.push(note);
             }
-            outcome.mark_skipped_repairs(&mut findings);
+            let role = outcome.role(plan.info.as_ref(), known);
+            outcome.settle_remedies(&mut findings, role, self.is_last_replica);
             checked.add_findings(findings);
             checked.outcomes.push(outcome);
         }

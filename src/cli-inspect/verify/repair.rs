@@ -1,31 +1,29 @@
 //! `klamm verify --repair`: locks the directory, repairs it as log recovery would, and reports each change.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use anyhow::{Context, bail};
-use klamm_bucket::Location;
-use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_log_reader::State;
 use klamm_log_reader::verify::{
-    DirectoryInfo, Finding, LogOutcome, RegularFiles, Remedy, RepairAction, repair_checkpoints,
-    repair_directory_files, repair_partition, repair_time_ranges, restore_batches,
+    DirectoryInfo, Finding, LogOutcome, Remedy, RepairAction, repair_checkpoints, repair_directory_files,
+    repair_partition, repair_time_ranges,
 };
-use klamm_log_reader::{LogReader, State, state_of};
 use klamm_storage::Disk;
-use klamm_storage::backup::MARKER_FILE;
-use klamm_storage::checkpoint::{
-    CLEAN_SHUTDOWN_FILE, LOCK_FILE, parse_clean_shutdown, render_clean_shutdown,
-};
-use klamm_storage::disk::{DiskLock, LockError, read_small, replace_file};
+use klamm_storage::backup::Marker;
+use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, parse_clean_shutdown, render_clean_shutdown};
+use klamm_storage::disk::{read_small, replace_file};
 use klamm_storage::last_command::LAST_COMMAND_FILE;
 use klamm_storage::log_files::Suffix;
 use klamm_types::{Clock, SystemClock};
 
-use crate::verify::pass::{Checked, Pass, Target};
+use crate::verify::copy_repair::Copies;
+use crate::verify::pass::{Checked, Pass};
+use crate::verify::repair_session::{LockedTarget, Options, Session, repairable_logs};
 use crate::verify::report;
-use crate::verify::tier_repair::tier_of;
+use crate::verify::tier_repair::Tiers;
 
 /// A repaired metadata log can enable further repairs, so a second round may be needed.
 const ROUNDS_MAX: usize = 2;
@@ -35,53 +33,31 @@ const ROUNDS_MAX: usize = 2;
 pub(super) fn run(
     disk: &Arc<dyn Disk>,
     paths: &[PathBuf],
-    threads: usize,
-    shown: report::ReportOptions,
+    options: &Options<'_>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let disk: &Arc<dyn Disk> = &(RegularFiles::on(Arc::clone(disk)) as Arc<dyn Disk>);
-    let mut pass = Pass::on(Arc::clone(disk), threads);
-    pass.is_for_repair = true;
-    let targets = lock_all(disk, paths, &mut pass)?;
-    let mut found = pass.run(output);
-    let targets = with_whole_metadata(&targets, &found, &pass);
-    let (tiers, done) = Tiers::restore(disk, &targets, &found, &pass);
-    if !done.is_empty() {
-        report::done(&done, shown, output)?;
-        found = pass.run(output);
-    }
-    let mut undecided: Vec<(PathBuf, Finding)> = Vec::new();
-    for _ in 0..ROUNDS_MAX {
-        let is_repairable = |finding: &Finding| finding.remedy.is_repairable();
-        if !found.iter().any(|one| one.findings.iter().any(is_repairable)) {
+    let mut copies = Copies::open(options, paths)?;
+    let mut session = Session::begin(disk, paths, options, output)?;
+    let mut tiers = Tiers::default();
+    let mut given_up: Vec<(PathBuf, Finding)> = Vec::new();
+    while session.round < ROUNDS_MAX {
+        copies.restore(&mut session, output)?;
+        tiers.restore(&mut session, output)?;
+        session.finish_swaps()?;
+        session.verify_changes(output);
+        if !session.found.iter().flat_map(|one| &one.findings).any(|finding| finding.remedy.is_repairable()) {
             break;
         }
-        for locked in &targets {
-            let Some(one) = found.iter().find(|one| one.target == locked.target) else { continue };
-            let disk = Arc::clone(disk);
-            let directory = locked.directory.clone();
-            let state = locked.state;
-            let mut repair = Repair {
-                disk,
-                directory,
-                state,
-                tiers: &tiers,
-                done: Vec::new(),
-                undecided: Vec::new(),
-                mended: BTreeSet::new(),
-            };
-            repair.run(&mut pass, one, output)?;
-            report::done(&repair.done, shown, output)?;
-            undecided.extend(repair.undecided.into_iter().map(|finding| (locked.target.clone(), finding)));
-        }
-        found = pass.run(output);
+        given_up.extend(repair_targets(&mut session, &tiers, output)?);
+        session.round += 1;
     }
-    for locked in &targets {
-        index_times(disk, locked, &mut found, shown, output)?;
+    let Session { disk, pass, found, targets, .. } = &mut session;
+    for locked in targets {
+        index_times(disk, locked, found, options.shown, output)?;
     }
-    let next_steps = super::next_step::messages(&found, &pass);
+    let next_steps = super::next_step::messages(found, pass);
     // The repaired log no longer shows these, so this is their only report.
-    for (target, finding) in undecided {
+    for (target, finding) in given_up {
         output.error(format_args!("{}: {}", finding.file.display(), finding.what));
         if let Some(checked) = found.iter_mut().find(|checked| checked.target == target) {
             checked.damage += 1;
@@ -89,28 +65,56 @@ pub(super) fn run(
         }
     }
     pass.failed.extend(tiers.failed.into_values());
-    let exit = report::conclude(&found, &pass, shown, output)?;
+    let exit = report::conclude(found, pass, options.shown, output)?;
     next_steps.iter().for_each(|message| output.info(message));
     Ok(exit)
 }
 
-/// Locks the log directories of `paths`, and adds these to `pass`.
-fn lock_all(disk: &Arc<dyn Disk>, paths: &[PathBuf], pass: &mut Pass) -> anyhow::Result<Vec<LockedTarget>> {
-    let mut targets: Vec<LockedTarget> = Vec::new();
-    for path in paths {
-        let target =
-            Target::of(&**disk, &Location::local(path)).with_context(|| path.display().to_string())?;
-        let locked = match &target {
-            Target::File { .. } => {
-                return Err(usage("'--repair' takes log directories and partition directories, not files"));
-            }
-            other => other.directory().map(Path::to_owned).unwrap_or_default(),
+/// Repairs each target and verifies it again. Returns the records that were given up, by target.
+fn repair_targets(
+    session: &mut Session<'_>,
+    tiers: &Tiers,
+    output: &mut Output,
+) -> anyhow::Result<Vec<(PathBuf, Finding)>> {
+    let mut given_up = Vec::new();
+    for locked in &session.targets {
+        let Some(one) = session.found.iter().find(|one| one.target == locked.target) else { continue };
+        let mut repair = Repair {
+            disk: Arc::clone(&session.disk),
+            directory: locked.directory.clone(),
+            state: locked.state,
+            tiers,
+            done: Vec::new(),
+            undecided: Vec::new(),
+            mended: BTreeSet::new(),
         };
-        let held = targets.iter().any(|one| one.directory == locked);
-        targets.push(LockedTarget::take(disk, target.path(), locked, held)?);
-        pass.add(path);
+        repair.run(&mut session.pass, one, output)?;
+        report::done(&repair.done, session.options.shown, output)?;
+        let has_metadata = session.pass.known(&locked.directory).is_some();
+        for log in one.outcomes.iter().filter(|log| repair.mended.contains(&log.dir)) {
+            if !session.options.copies.is_empty() {
+                repair.undecided.extend(not_restored(log));
+            }
+            if !has_metadata && !session.options.is_last_replica && !log.losses.certain.is_empty() {
+                output.warn(format_args!(
+                    "{}: no metadata log shows whether it has other replicas. If it has, take the lost records from one \
+                     with '--from' before the broker starts",
+                    report::near(&log.dir).display()
+                ));
+            }
+        }
+        given_up.extend(repair.undecided.into_iter().map(|finding| (locked.target.clone(), finding)));
     }
-    Ok(targets)
+    session.found = session.pass.run(output);
+    Ok(given_up)
+}
+
+/// The user who names a copy expects all records back, so these count as damage.
+fn not_restored(log: &LogOutcome) -> impl Iterator<Item = Finding> {
+    log.losses.certain.iter().map(|lost| {
+        let what = format!("offsets {} to {} stay lost", lost.start, lost.end + -1);
+        Finding::damage(&log.dir, what, Remedy::Manual("repeat it if you find another copy")).of(lost.start)
+    })
 }
 
 /// Brings the time range indexes up to date, and removes the notes about them.
@@ -122,7 +126,7 @@ fn index_times(
     output: &mut Output,
 ) -> anyhow::Result<()> {
     // Only `klamm backup` adds files to a backup.
-    let is_backup = disk.stat(&locked.directory.join(MARKER_FILE))?.is_some();
+    let is_backup = Marker::exists(&**disk, &locked.directory);
     let Some(one) = found.iter_mut().find(|one| one.target == locked.target && !is_backup) else {
         return Ok(());
     };
@@ -138,93 +142,6 @@ fn index_times(
         }
     }
     Ok(())
-}
-
-/// Leaves out the nodes whose metadata log has lost its end. A repair by its rest would overwrite newer files.
-fn with_whole_metadata<'a>(
-    targets: &'a [LockedTarget],
-    found: &[Checked],
-    pass: &Pass,
-) -> Vec<&'a LockedTarget> {
-    let ends = found.iter().flat_map(|one| &one.findings).filter(|it| it.remedy == Remedy::LostMetadataEnd);
-    let nodes: Vec<_> = ends.filter_map(|it| pass.known(it.file.parent()?.parent()?)).collect();
-    let is_whole = |it: &&LockedTarget| {
-        pass.known(&it.directory).is_none_or(|known| !nodes.iter().any(|node| Arc::ptr_eq(node, &known)))
-    };
-    targets.iter().filter(is_whole).collect()
-}
-
-/// A target to repair, and the lock on its log directory.
-struct LockedTarget {
-    target: PathBuf,
-    directory: PathBuf,
-    state: State,
-    _lock: Option<Box<dyn DiskLock>>,
-}
-
-impl LockedTarget {
-    /// Locks `directory`, unless this repair already holds its lock.
-    fn take(disk: &Arc<dyn Disk>, target: &Path, directory: PathBuf, held: bool) -> anyhow::Result<Self> {
-        // A copy of some partition directories belongs to no broker, and gets no lock file.
-        let is_copy = state_of(&**disk, &directory)? == State::Copy;
-        let lock = match (!is_copy && !held).then(|| disk.lock(&directory.join(LOCK_FILE))).transpose() {
-            Ok(lock) => lock,
-            Err(error @ LockError::Held { .. }) => bail!("{error}: stop it before repairing the directory"),
-            Err(error) => return Err(error.into()),
-        };
-        // Read the state again, since it is stable only under the lock.
-        let state = state_of(&**disk, &directory)?;
-        Ok(Self { target: target.to_owned(), directory, state, _lock: lock })
-    }
-}
-
-/// The tiered logs that need a repair, by their directories.
-#[derive(Default)]
-struct Tiers {
-    logs: BTreeMap<PathBuf, LogReader>,
-    /// These are left as they are, because their tier may have what a repair would give up.
-    failed: BTreeMap<PathBuf, String>,
-}
-
-impl Tiers {
-    /// Gives those logs back what their tiers have.
-    fn restore(
-        disk: &Arc<dyn Disk>,
-        targets: &[&LockedTarget],
-        found: &[Checked],
-        pass: &Pass,
-    ) -> (Self, Vec<RepairAction>) {
-        let mut tiers = Self::default();
-        let mut done = Vec::new();
-        for locked in targets {
-            let Some(one) = found.iter().find(|one| one.target == locked.target) else { continue };
-            let known = pass.known(&locked.directory);
-            for (log, findings) in repairable_logs(one) {
-                let restored = tier_of(disk, log, &findings, known.as_deref()).and_then(|tier| {
-                    let Some(tier) = tier else { return Ok(()) };
-                    done.extend(restore_batches(&**disk, &findings, log, &tier)?);
-                    tiers.logs.insert(log.dir.clone(), tier);
-                    Ok(())
-                });
-                if let Err(error) = restored {
-                    let dir = log.dir.display();
-                    let why = format!(
-                        "{dir} is not repaired, because its tier may have what it has lost: {error:#}"
-                    );
-                    tiers.failed.insert(log.dir.clone(), why);
-                }
-            }
-        }
-        (tiers, done)
-    }
-}
-
-/// Each with all of its findings.
-fn repairable_logs(one: &Checked) -> impl Iterator<Item = (&LogOutcome, Vec<&Finding>)> {
-    one.outcomes.iter().filter_map(|log| {
-        let findings = Vec::from_iter(one.findings.iter().filter(|it| it.file.parent() == Some(&*log.dir)));
-        findings.iter().any(|finding| finding.remedy.is_repairable()).then_some((log, findings))
-    })
 }
 
 struct Repair<'a> {

@@ -146,7 +146,11 @@ pub(super) fn done(done: &[RepairAction], shown: ReportOptions, output: &mut Out
 pub(super) fn near(path: &Path) -> PathBuf {
     let here = std::env::current_dir().ok();
     let below = here.and_then(|here| Some(path.strip_prefix(here).ok()?.to_owned()));
-    below.unwrap_or_else(|| path.to_owned())
+    match below {
+        Some(below) if below.as_os_str().is_empty() => PathBuf::from("."),
+        Some(below) => below,
+        None => path.to_owned(),
+    }
 }
 
 fn as_json(finding: &Finding) -> serde_json::Value {

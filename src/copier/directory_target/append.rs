@@ -3,8 +3,9 @@
 use std::ops::Range;
 
 use klamm_log_reader::backup::Gap;
-use klamm_record::{BatchHeader, NO_TIMESTAMP, batches};
+use klamm_record::{BatchHeader, batches};
 use klamm_storage::backup::gap_batches;
+use klamm_storage::fillers::stands_for_loss;
 use klamm_storage::gaps::is_filler;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
@@ -26,10 +27,7 @@ impl Store {
         let last = if slot.is_empty() { None } else { slot.reader().cursor(end + -1).read(1, end)? };
         let last = last.as_deref().map(BatchHeader::parse).transpose()?;
         // The source never had the empty batches and the markers that stand for a gap.
-        let is_own = |header: &BatchHeader| {
-            is_filler(header) || (header.is_control() && header.max_timestamp_ms == NO_TIMESTAMP)
-        };
-        let last = last.filter(|header| !is_own(header));
+        let last = last.filter(|header| !stands_for_loss(header));
         let topic = self.catalog.topics.get(partition.topic.as_str());
         let cuts = topic.into_iter().flat_map(|topic| self.catalog.cuts_of(topic.id));
         let recopies = cuts.filter(|(_, _, cut)| cut.is_recopy && cut.partition == partition.partition);

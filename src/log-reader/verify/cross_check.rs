@@ -401,7 +401,7 @@ impl<'a> CrossCheck<'a> {
     /// Reports assigned partitions that are missing, or exist only as a `-delete` directory.
     fn assigned(&mut self) {
         const RENAME: &str = "rename the folder to its partition before the next start, which deletes it";
-        const LOST: &str = "restore the folder from a backup before the next start, which refuses to begin or creates an empty one";
+        const LOST: &str = "name a copy with --from before the next start, which refuses to begin or creates an empty folder";
         const COPY: &str = "the next start creates it, and fetches the records from the leader";
         let Some(known) = self.known else { return };
         let locations = self.node.locations();
@@ -468,8 +468,7 @@ impl<'a> CrossCheck<'a> {
 
     /// A node that has run has a metadata log in one of its directories.
     fn metadata(&mut self) {
-        const ADVICE: &str = "name the directory that has it too; if this node has none, use the folder of a backup \
-        or of another controller";
+        const ADVICE: &str = "name the directory that has it too";
         for one in &self.node.members {
             let has_run = one.info.meta.is_some() && one.current().next().is_some();
             let uses_zookeeper = one.info.meta.as_ref().is_some_and(MetaProperties::is_from_zookeeper);

@@ -360,7 +360,11 @@ impl CheckpointCheck<'_> {
         );
         // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
         let is_contradicted = state == State::Clean && high_watermark == Some(log.end);
-        let remedy = Remedy::of_lost(log.end..flushed, log.is_only_copy && !is_contradicted);
+        let remedy = if is_contradicted {
+            Remedy::Nothing
+        } else {
+            Remedy::of_lost(log.end..flushed, log.is_only_copy)
+        };
         let finding = Finding::damage(log.dir.join(file_name(base, Suffix::Log)), what, remedy);
         self.findings.push(finding.at(bytes).of(log.end));
     }

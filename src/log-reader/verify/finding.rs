@@ -54,6 +54,18 @@ pub enum Remedy {
         first: Offset,
         last: Offset,
     },
+    /// No batch has these offsets, and a repair writes no empty ones for them.
+    Missing {
+        first: Offset,
+        last: Offset,
+        /// A new segment could have them.
+        fits_a_segment: bool,
+    },
+    /// Other replicas may have these offsets. An empty batch would hide their records whenever this one leads.
+    LostByReplica {
+        first: Offset,
+        last: Offset,
+    },
     /// A segment is a dangling symbolic link. Its records may be on a disk that is not mounted.
     BrokenLink,
     /// A segment has the records of another log.
@@ -67,6 +79,7 @@ pub enum Remedy {
     /// Both adjacent batches and the checkpoint agree on the epoch.
     SetLeaderEpoch(LeaderEpoch),
     RebuildIndex,
+    FinishRepair,
     /// That needs no recovery of the partition, so it does not count as repairable.
     RebuildTimeRanges,
     RebuildEpochs,
@@ -95,17 +108,21 @@ pub enum Remedy {
 }
 
 impl Remedy {
-    pub(super) const RESTORE: Self = Self::Manual("restore them from a backup or another replica");
-
     /// The remedy for offsets that no segment has. A replica must not get empty batches where other replicas have
     /// records.
     pub(super) fn of_lost(offsets: std::ops::Range<Offset>, is_only_copy: bool) -> Self {
         let fits_a_segment = offsets.end - offsets.start <= i64::from(i32::MAX);
+        let (first, last) = (offsets.start, offsets.end + -1);
         if is_only_copy && fits_a_segment {
-            Self::Fill { first: offsets.start, last: offsets.end + -1 }
+            Self::Fill { first, last }
         } else {
-            Self::RESTORE
+            Self::Missing { first, last, fits_a_segment }
         }
+    }
+
+    /// The remedy for a gap that only the batches of a copy can fill.
+    pub(super) fn of_gap(offsets: &std::ops::Range<Offset>) -> Self {
+        Self::Missing { first: offsets.start, last: offsets.end + -1, fits_a_segment: false }
     }
 
     /// The offsets that a repair would give up.
@@ -127,6 +144,7 @@ impl Remedy {
                 | Self::DirectorySkipped
                 | Self::FixedAtStartup
                 | Self::Unread
+                | Self::Missing { .. }
                 | Self::RebuildTimeRanges
         );
         !is_left && !matches!(self, Self::Manual(_)) && !self.blocks_repair()
@@ -140,6 +158,7 @@ impl Remedy {
             Self::NeedsOperator
                 | Self::LostMetadata { .. }
                 | Self::LostMetadataEnd
+                | Self::LostByReplica { .. }
                 | Self::BrokenLink
                 | Self::ForeignSegment
                 | Self::LaterEpochs
@@ -154,10 +173,7 @@ impl fmt::Display for Remedy {
             Self::Nothing => f.write_str("--repair cannot fix it"),
             Self::Kept => f.write_str("remove it when you no longer need it"),
             Self::NeedsOperator => f.write_str("recovery would truncate the log here; --repair does not change it"),
-            Self::DirectorySkipped => f.write_str(
-                "--repair does not change this folder, because recovery would delete intact records too; restore it \
-                from a backup or another replica",
-            ),
+            Self::DirectorySkipped => f.write_str("--repair does not change this folder, because of its other damage"),
             Self::FixedAtStartup => f.write_str("the next start fixes it"),
             Self::Unread => f.write_str("it was not read"),
             Self::Truncate => f.write_str("recovery truncates the log here"),
@@ -167,17 +183,20 @@ impl fmt::Display for Remedy {
             Self::RemoveRange { end, first, last } => write!(
                 f,
                 "recovery would truncate the log here; --repair removes the bytes up to {end}, losing offsets \
-                {first} to {last}"
+                {first} to {last} unless --from names a copy that has them"
             ),
-            Self::Fill { .. } => f.write_str(
-                "restore them from a backup, or accept the loss with --repair, which gives them an empty batch",
+            Self::Fill { .. } => f.write_str("--repair gives them an empty batch, unless --from names a copy that has them"),
+            Self::Missing { .. } => f.write_str("--repair cannot fix it, unless --from names a copy that has them"),
+            Self::LostByReplica { first, last } => write!(
+                f,
+                "other replicas may have offsets {first} to {last}, so --repair changes this folder only with --from or \
+                --last-replica"
             ),
             Self::BrokenLink => f.write_str(
                 "--repair does not change this folder: bring back the file that it points to, or remove the link",
             ),
             Self::ForeignSegment => f.write_str(
-                "--repair does not change this folder: put the right file back, or move this one away and run \
-                --repair to accept the loss",
+                "--repair does not change this folder: move this file out of it, and run --repair again"
             ),
             Self::LaterEpochs => f.write_str("--repair cannot fix it: 'klamm restore' gives these records a new topic"),
             Self::OldFormat => f.write_str(
@@ -188,6 +207,7 @@ impl fmt::Display for Remedy {
             Self::RebuildIndex => f.write_str("recovery and --repair rebuild it from the log"),
             Self::RebuildEpochs | Self::RebuildTimeRanges => f.write_str("--repair rebuilds it from the batches"),
             Self::DropSnapshot => f.write_str("recovery and --repair rebuild it from the log"),
+            Self::FinishRepair => f.write_str("repeat that repair"),
             Self::WriteCheckpoint => f.write_str("--repair rewrites it"),
             Self::WriteTopicId(id) => write!(f, "--repair writes {id}, the topic's id in the metadata log"),
             Self::WriteMark(epoch) => write!(f, "--repair writes broker epoch {epoch}"),
@@ -204,8 +224,7 @@ impl fmt::Display for Remedy {
             Self::LostMetadata { first, last } => write!(
                 f,
                 "--repair cannot fix it: what the cluster decided at offsets {first} to {last} is lost, no snapshot \
-                holds it, and recovery would cut off all that came later too; put this folder of a backup or of \
-                another controller in its place"
+                holds it, and recovery would cut off all that came later too"
             ),
         }
     }

@@ -101,6 +101,11 @@ impl KnownMetadata {
         matches!(self.quorum.voters.as_deref(), Some([only]) if self.brokers.keys().eq([only]))
     }
 
+    /// Whether the metadata log shows other nodes, also if it cannot be replayed.
+    pub fn is_in_cluster(&self) -> bool {
+        self.brokers.len() > 1 || self.quorum.voters.as_ref().is_some_and(|voters| voters.len() > 1)
+    }
+
     pub fn partition(&self, partition: &TopicPartition) -> Option<&KnownPartition> {
         self.topic(partition)?.partitions.get(&partition.partition)
     }

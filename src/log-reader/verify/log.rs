@@ -19,6 +19,7 @@ use super::context::Context;
 use super::entries::OffsetEntries;
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded};
+use super::losses::Losses;
 use super::merge::Merger;
 use super::names::Names;
 use super::quorum::{self, MetadataSnapshots};
@@ -71,6 +72,9 @@ pub struct LogOutcome {
     pub has_own_tier: bool,
     /// The partition has no other replica, according to the metadata log.
     pub is_only_copy: bool,
+    pub(super) segments: Vec<SegmentFile>,
+    /// Set by [`Self::settle_remedies`].
+    pub losses: Losses,
     /// The base offset of the first segment.
     pub first_base: Option<Offset>,
     /// The base offset and size of the last segment.
@@ -101,18 +105,9 @@ impl LogOutcome {
         self.ends_before_its_start() || (self.is_tiered && (!self.has_own_tier || self.first_base.is_none()))
     }
 
-    /// If a repair would skip the whole partition, changes the remedies so that no finding promises one.
-    pub fn mark_skipped_repairs(&self, findings: &mut Findings) {
-        let is_left = findings.list().iter().any(|finding| finding.remedy.blocks_repair());
-        if !is_left && !self.is_unrepairable() {
-            return;
-        }
-        let in_this_dir = |finding: &&mut Finding| finding.file.parent() == Some(&*self.dir);
-        for finding in
-            findings.list_mut().iter_mut().filter(in_this_dir).filter(|one| one.remedy.is_repairable())
-        {
-            finding.remedy = Remedy::DirectorySkipped;
-        }
+    /// Where the log started before it lost its first segments.
+    pub(super) fn start_before_losses(&self) -> Offset {
+        self.missing_at_start.as_ref().map_or(self.start, |lost| lost.start)
     }
 }
 
@@ -257,6 +252,8 @@ impl LogCheck {
             first_epoch_start: context.epochs.as_ref().and_then(|epochs| Some(epochs.first()?.1)),
             latest_epoch: context.epochs.as_ref().and_then(|epochs| epochs.last()).copied(),
             counts: merged.counts,
+            losses: Losses::default(),
+            segments: context.segments,
             dir: context.dir,
             partition: context.partition,
             kind,
@@ -432,8 +429,7 @@ fn check_last_snapshot(context: &Context, end: Offset, findings: &mut Findings) 
 }
 
 fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
-    const ADVICE: &str =
-        "its records are lost in this directory; restore them from a backup or another replica";
+    const ADVICE: &str = "its records are lost in this directory, unless --from names a copy that has them";
     if context.state == State::Running {
         return;
     }
@@ -503,7 +499,7 @@ fn check_topic_id(
         && context.state == State::Clean
         && metadata.zip(value).is_some_and(|(metadata, id)| has_lost_topic(metadata, id))
     {
-        const ADVICE: &str = "restore the metadata log from a backup, or move the folder out of the log directory; \
+        const ADVICE: &str = "if it does not belong here, move the folder out of the log directory; \
         'klamm consume FOLDER' reads it";
         let what =
             "the folder has records of a topic that the metadata log lacks: that log is truncated or older";

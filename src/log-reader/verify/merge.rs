@@ -218,7 +218,8 @@ impl MergeState {
         let from = missing.start;
         let last = missing.end + -1;
         let what = format!("offsets {from} to {last} are missing, in a log that was never compacted");
-        self.gaps.push((missing, Finding::damage(path, what, Remedy::Nothing).at(position).of(from)));
+        let finding = Finding::damage(path, what, Remedy::of_gap(&missing));
+        self.gaps.push((missing, finding.at(position).of(from)));
     }
 
     fn judge_gaps(&mut self, context: &Context) -> Result<(), StorageError> {
@@ -238,7 +239,7 @@ impl MergeState {
                 // Do not fill a gap that the cleaner may have caused.
                 _ => self.findings.push(Finding {
                     severity: Severity::Note,
-                    remedy: Remedy::RESTORE,
+                    remedy: Remedy::of_gap(&gap),
                     ..finding
                 }),
             }

@@ -22,6 +22,7 @@ mod finding;
 mod index_check;
 mod info;
 mod log;
+mod losses;
 mod merge;
 mod names;
 mod order;
@@ -41,10 +42,12 @@ pub use info::{
     DirectoryInfo, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, compaction_state,
 };
 pub use log::{LogCheck, LogOutcome};
+pub use losses::Losses;
 pub use producers::read_marker;
 pub use regular::RegularFiles;
 pub use repair::{
-    RepairAction, repair_checkpoints, repair_directory_files, repair_partition, restore_batches,
+    Lack, LogCopy, MatchedCopy, RepairAction, RepairTarget, Taken, repair_checkpoints,
+    repair_directory_files, repair_partition,
 };
 pub use time_ranges::repair_time_ranges;
 pub use unit::{Counts, ScanBuffers};

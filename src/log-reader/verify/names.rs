@@ -10,7 +10,7 @@ use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::listing::{Listing, Role};
 use klamm_storage::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
+    CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, UNFINISHED_REPAIR_FILE, file_name, parse_file_name,
 };
 use klamm_types::{Offset, Order as _};
 
@@ -126,6 +126,12 @@ impl Names {
             if state != State::Running {
                 findings.push(note("left over from a deletion", Remedy::FixedAtStartup));
             }
+        } else if name == UNFINISHED_REPAIR_FILE {
+            findings.push(Finding::damage(
+                path,
+                "a repair has added batches, and has not finished",
+                Remedy::FinishRepair,
+            ));
         } else if name.ends_with(KEPT_SUFFIX) {
             findings.push(note("kept by a repair", Remedy::Kept));
         } else {

@@ -103,8 +103,7 @@ impl MetadataSnapshots {
     pub(super) fn conclude(self, first_base: Option<Offset>, log_end: Offset, findings: &mut Findings) {
         const LATER: &str = "a later snapshot has all of it";
         const LOG: &str = "the log, with an earlier snapshot if there is one, has the same records";
-        const ALONE: &str = "no other file has the metadata before its offset: replace this folder with that of a \
-        backup or of another controller";
+        const ALONE: &str = "no other file has the metadata before its offset";
         let Self { sound, damaged, .. } = self;
         let begins_at = |offset: Offset| first_base.is_some_and(|first| first <= offset && offset <= log_end);
         let is_replaced = begins_at(Offset::ZERO) || sound.iter().any(|end| begins_at(*end));

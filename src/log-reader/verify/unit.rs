@@ -10,6 +10,7 @@ use klamm_record::{
     BatchHeader, BatchRef, DecompressionLimits, LegacyMessage, Scratch, StoredBatchError, check_records,
 };
 use klamm_storage::disk::{Access, ReadFile};
+use klamm_storage::fillers::stands_for_loss;
 use klamm_storage::gaps::{is_filler, shows_compaction};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::{ScanError, ScannedBatch, Scanner, TRUSTED_SIZE_MAX};
@@ -100,6 +101,8 @@ pub struct Counts {
     pub batches: u64,
     /// According to the batch headers.
     pub records: u64,
+    /// The batches that a repair or recovery has written in place of lost ones.
+    pub fillers: u64,
     /// Bytes of logs.
     pub bytes: u64,
     /// Entries of `.index` and `.timeindex`.
@@ -111,6 +114,7 @@ impl Counts {
     pub fn add(&mut self, other: &Self) {
         self.batches += other.batches;
         self.records += other.records;
+        self.fillers += other.fillers;
         self.bytes += other.bytes;
         self.index_entries += other.index_entries;
         self.max_timestamp_ms = self.max_timestamp_ms.max(other.max_timestamp_ms);
@@ -294,6 +298,7 @@ impl Reader<'_> {
         let verdict = order.batch(position, header.base_offset, last);
         report.counts.batches += 1;
         report.counts.records += u64::try_from(header.record_count).unwrap_or(0);
+        report.counts.fillers += u64::from(stands_for_loss(header));
         report.is_compacted |= shows_compaction(header) || is_filler(header);
         report.max_timestamp_ms = report.max_timestamp_ms.max(header.max_timestamp_ms);
         report.epochs.add(context, position, header);

@@ -15,7 +15,8 @@ use crate::gaps::has_time_entries;
 use crate::guard::is_refusal;
 use crate::kept::rename_to_kept;
 use crate::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, file_name, parse_file_name,
+    CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, UNFINISHED_REPAIR_FILE, file_name,
+    parse_file_name,
 };
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
@@ -40,6 +41,7 @@ pub(super) struct Files {
     pub(super) has_metadata: bool,
     pub(super) has_epochs: bool,
     pub(super) has_mirror: bool,
+    has_unfinished_repair: bool,
 }
 
 /// Lists the directory once, removes temporary files, and completes swaps.
@@ -114,6 +116,10 @@ pub(super) fn first_with_lost_aborts(
     files: &Files,
     segments: &[Segment],
 ) -> Result<Option<Offset>, StorageError> {
+    // The batches that a repair has added may be aborted by a marker in any later segment.
+    if files.has_unfinished_repair {
+        return Ok(segments.first().map(|first| first.base));
+    }
     let is_indexed = |base| files.offset_indexes.contains(base) || files.transaction_indexes.contains(base);
     for segment in segments.iter().filter(|segment| segment.size > 0 && !is_indexed(&segment.base)) {
         let path = location.file(segment.base, Suffix::Log);
@@ -217,6 +223,7 @@ impl Files {
             self.has_metadata |= name == PARTITION_METADATA_FILE;
             self.has_epochs |= name == LEADER_EPOCH_FILE;
             self.has_mirror |= name == MIRROR_FILE;
+            self.has_unfinished_repair |= name == UNFINISHED_REPAIR_FILE;
         }
     }
 }

@@ -1,10 +1,12 @@
 //! Brings the offset checkpoints of a log directory into agreement with its repaired logs.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::{Path, PathBuf};
 
 use klamm_storage::checkpoint::{
-    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE, render_offsets,
+    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE, parse_offsets,
+    render_offsets,
 };
 use klamm_storage::disk::{Disk, read_small, replace_file};
 use klamm_storage::kept::{KEPT_SUFFIX, suffixed};
@@ -23,8 +25,8 @@ struct CheckedLog<'a> {
     was_clean: bool,
     was_repaired: bool,
     is_only_replica: bool,
-    /// An old entry may be what shows that the segment is from another partition, so all of them stay.
-    has_foreign_segment: bool,
+    /// An old entry may be what shows a segment from another partition, or the loss of a replica, so all of them stay.
+    keeps_entries: bool,
 }
 
 type NewEntry<'a> = fn(&CheckedLog<'a>, Option<Offset>) -> Option<Offset>;
@@ -84,7 +86,7 @@ pub fn repair_checkpoints(
             was_clean,
             was_repaired: repaired.contains(&log.dir),
             is_only_replica: registered.is_some_and(|registered| registered.assigned.len() == 1),
-            has_foreign_segment: foreign.contains(&*log.dir),
+            keeps_entries: foreign.contains(&*log.dir) || log.losses.are_left_to_replicas,
         });
     }
     let files: [(&str, &Offsets, NewEntry<'_>); 4] = [
@@ -96,11 +98,16 @@ pub fn repair_checkpoints(
     let mut done = Vec::new();
     for (name, old, new_entry) in files {
         let path = info.path().join(name);
+        // Without an entry for a missing partition, only the absence of the file shows that it is lost.
+        let is_absent = disk.stat(&path).map_err(StorageError::io("stat", &path))?.is_none();
+        if is_absent && known.is_some_and(|known| !known.missing.is_empty()) {
+            continue;
+        }
         let old = old.clone().unwrap_or_default();
         let mut fresh = BTreeMap::new();
         for log in &current {
             let entry = old.get(log.partition).copied();
-            let entry = if log.has_foreign_segment { entry } else { new_entry(log, entry) };
+            let entry = if log.keeps_entries { entry } else { new_entry(log, entry) };
             fresh.extend(entry.map(|offset| (log.partition, offset)));
         }
         // Retain the entries of missing partitions, as evidence that they existed.
@@ -113,6 +120,23 @@ pub fn repair_checkpoints(
         }
     }
     Ok(done)
+}
+
+/// Sets the log start offset of the partition in `dir`. A malformed checkpoint is rewritten, as by the rest of the repair.
+pub(super) fn store_log_start(
+    disk: &dyn Disk,
+    dir: &Path,
+    partition: &TopicPartition,
+    start: Offset,
+) -> io::Result<()> {
+    let path = dir.with_file_name(LOG_START_OFFSET_FILE);
+    let mut starts =
+        read_small(disk, &path)?.and_then(|bytes| parse_offsets(&bytes).ok()).unwrap_or_default();
+    if starts.insert(partition.clone(), start) != Some(start) {
+        let bytes = render_offsets(starts.iter().map(|(partition, start)| (partition, *start)));
+        rewrite_checkpoint(disk, &path, &bytes).map_err(io::Error::other)?;
+    }
+    Ok(())
 }
 
 /// Replaces a checkpoint, and saves the old one as a `.kept` file.

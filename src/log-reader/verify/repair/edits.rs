@@ -104,23 +104,19 @@ pub(super) fn replace_holes(
             file.set_len(tail.bytes.start)?;
             file.sync()?;
         }
-        _ => rewrite(disk, &file, path, &holes, |offsets, to, position| {
-            let batches = replacements.batches(offsets);
-            to.write_at(&mut [IoSlice::new(&batches)], position)?;
-            Ok(position + batches.len() as u64)
-        })?,
+        _ => rewrite(disk, &file, path, &holes, replacements)?,
     }
     Ok(done)
 }
 
 /// Rewrites the log without the holes, and replaces the original. The indexes are deleted first: startup rebuilds
-/// missing indexes, but would trust stale ones. `fill` writes the batches for a hole, and returns the position after them.
-pub(super) fn rewrite(
+/// missing indexes, but would trust stale ones.
+fn rewrite(
     disk: &dyn Disk,
     file: &Arc<dyn DiskFile>,
     path: &Path,
     holes: &[Hole],
-    fill: impl Fn(&Range<Offset>, &dyn DiskFile, u64) -> io::Result<u64>,
+    replacements: &Replacements,
 ) -> io::Result<()> {
     let fresh_path = suffixed(path, ".tmp");
     let fresh = disk.open(&fresh_path, Access::Replace)?;
@@ -128,7 +124,9 @@ pub(super) fn rewrite(
     let mut to = 0;
     for hole in holes {
         to = copy(&**file, from..hole.bytes.start, &*fresh, to)?;
-        to = fill(&hole.offsets, &*fresh, to)?;
+        let batches = replacements.batches(&hole.offsets);
+        fresh.write_at(&mut [IoSlice::new(&batches)], to)?;
+        to += batches.len() as u64;
         from = hole.bytes.end;
     }
     copy(&**file, from..file.len()?, &*fresh, to)?;
@@ -159,8 +157,8 @@ pub(super) fn fill(
     )))
 }
 
-fn remove_indexes(disk: &dyn Disk, log: &Path) -> io::Result<()> {
-    for extension in ["index", "timeindex"] {
+pub(super) fn remove_indexes(disk: &dyn Disk, log: &Path) -> io::Result<()> {
+    for extension in ["index", "timeindex", "timerange"] {
         disk.remove_file(&log.with_extension(extension))?;
     }
     sync_dir(disk, log)

@@ -8,7 +8,7 @@
 //! Offsets that an unreplicated partition has lost between segments or at either end also get empty batches. This
 //! accepts the loss, and the offsets are not reused.
 //!
-//! A tiered log first gets back what its tier has; see [`restore_batches`].
+//! Before all that, a log gets back what its tier and the named copies have; see [`MatchedCopy`].
 //!
 //! A transaction whose marker may be among the lost offsets gets a new one. Unless its outcome is proven, it is aborted
 //! and reported.
@@ -18,6 +18,7 @@
 //! `quorum-state` is repaired if another file has the same information; otherwise the finding advises the operator.
 
 mod checkpoints;
+mod copy;
 mod edits;
 mod tier;
 mod transactions;
@@ -27,17 +28,18 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_storage::backup::MARKER_FILE;
+use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::render_partition_metadata;
 use klamm_storage::disk::{Disk, replace_file};
 use klamm_storage::kept::rename_to_kept;
+use klamm_storage::log_files::UNFINISHED_REPAIR_FILE;
 use klamm_storage::source::PartitionFiles;
 use klamm_storage::{Log, LogDirContext, LogOptions, OpenHints, PartitionDir, StorageError, Tiering};
-use klamm_types::Offset;
+use klamm_types::{Offset, TopicPartition};
 
 pub use self::checkpoints::repair_checkpoints;
+pub use self::copy::{Lack, LogCopy, MatchedCopy, RepairTarget, Taken};
 use self::edits::Hole;
-pub use self::tier::restore_batches;
 use self::transactions::{Holes, Replacements};
 use super::finding::{Finding, Remedy};
 use super::info::DirectoryInfo;
@@ -85,23 +87,13 @@ pub fn repair_partition(
     let repaired = repair_files(&PartitionFiles::new(Arc::clone(disk), &log.dir), log, findings);
     let PartitionRepair { mut done, mut undecided } = repaired.map_err(StorageError::io("repair", dir))?;
     tier.map(|tier| tier::restore_state(&**disk, log, tier)).transpose()?;
-    let listed = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
-        offsets(info?).as_ref()?.get(&partition).copied()
-    };
-    let first_base = log.first_base.unwrap_or(log.start);
-    let hints = OpenHints {
-        clean: false,
-        recovery_point: Offset::ZERO,
-        log_start_offset: Some(log.start)
-            .filter(|start| *start > first_base)
-            .or(listed(|info| &info.log_starts).filter(|start| *start <= first_base)),
-        high_watermark: listed(|info| &info.high_watermarks),
-        cleaner_point: listed(|info| &info.cleaned),
-        topic_id: None,
-    };
+    let hints = hints_for(log, &partition, info);
     let is_clean = info.is_none_or(|info| info.state() == State::Clean);
-    let unsynced_from =
-        if is_clean { Offset(i64::MAX) } else { listed(|info| &info.recovery_points).unwrap_or_default() };
+    let unsynced_from = if is_clean {
+        Offset(i64::MAX)
+    } else {
+        info.and_then(|info| info.recovery_point(&partition)).unwrap_or_default()
+    };
     // Expiring producers is left to a running broker. `compact` makes recovery accept gaps between segments, because
     // the batches after a gap are intact.
     let options = LogOptions {
@@ -109,13 +101,15 @@ pub fn repair_partition(
         compact: true,
         tiering: if log.is_tiered { Tiering::On } else { Tiering::Off },
         owns_transactions: log.is_only_copy
-            && disk.stat(&dir.with_file_name(MARKER_FILE)).is_ok_and(|it| it.is_none()),
+            && !dir.parent().is_some_and(|directory| Marker::exists(&**disk, directory)),
         ..LogOptions::default()
     };
     let context = LogDirContext::new(Arc::clone(disk));
     let (mut opened, recovered) =
         Log::open_unsynced_from(&context, dir, partition, options, hints, unsynced_from, now_ms)?;
     opened.close_clean()?;
+    let finished = disk.remove_file(&dir.join(UNFINISHED_REPAIR_FILE)).and_then(|()| disk.sync_dir(dir));
+    finished.map_err(StorageError::io("repair", dir))?;
     let what = format!(
         "recovered up to offset {}: {} segments checked, their indexes rebuilt",
         opened.log_end_offset(),
@@ -136,6 +130,24 @@ pub fn repair_partition(
         ));
     }
     Ok(PartitionRepair { done, undecided })
+}
+
+/// Makes recovery read the whole log.
+fn hints_for(log: &LogOutcome, partition: &TopicPartition, info: Option<&DirectoryInfo>) -> OpenHints {
+    let listed = |offsets: fn(&DirectoryInfo) -> &super::info::Offsets| {
+        offsets(info?).as_ref()?.get(partition).copied()
+    };
+    let first_base = log.first_base.unwrap_or(log.start);
+    OpenHints {
+        clean: false,
+        recovery_point: Offset::ZERO,
+        log_start_offset: Some(log.start)
+            .filter(|start| *start > first_base)
+            .or(listed(|info| &info.log_starts).filter(|start| *start <= first_base)),
+        high_watermark: listed(|info| &info.high_watermarks),
+        cleaner_point: listed(|info| &info.cleaned),
+        topic_id: None,
+    }
 }
 
 /// Repairs the `.log` files, replaces the corrupt small files, and fills the remaining gaps.

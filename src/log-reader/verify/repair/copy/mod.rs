@@ -1,0 +1,121 @@
+//! Takes what a log has lost from a copy of it: a backup, another replica, or its tier.
+//!
+//! 1. [`holes`] finds the offsets without an intact batch, also those that an earlier repair has given empty ones.
+//! 2. [`comparison`] proves that the copy is the same log, and finds where it stops being so.
+//! 3. [`selection`] decides about each batch that the copy has in a hole. [`lookahead`] tells it what later markers and
+//!    tombstones mean for that batch.
+//! 4. [`filling`] writes the batches into [`draft`] segments. Only this step changes files.
+//!
+//! What the copy lacks stays damaged, for another copy or the rest of the repair. The log must be verified again afterwards.
+
+mod comparison;
+mod draft;
+mod filling;
+mod holes;
+mod lookahead;
+mod parts;
+mod selection;
+mod target;
+
+use std::fmt;
+use std::ops::Range;
+
+use klamm_storage::StorageError;
+use klamm_types::{Offset, Uuid};
+
+use self::comparison::Agreement;
+use self::holes::Holes;
+pub use self::target::RepairTarget;
+use super::RepairAction;
+use crate::LogReader;
+
+/// The end of a range whose end is unknown.
+const OPEN_END: Offset = Offset(i64::MAX);
+
+/// A log that may have the lost batches.
+#[derive(Debug, Clone)]
+pub struct LogCopy {
+    /// Names it in messages.
+    pub name: String,
+    pub log: LogReader,
+    pub topic_id: Option<Uuid>,
+    /// Set for one of several replicas, whose later batches may be uncommitted.
+    pub high_watermark: Option<Offset>,
+}
+
+/// Why lost offsets are not taken from a copy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Lack {
+    Absent,
+    Damaged(String),
+    OtherEpoch,
+    OtherBatches,
+    Uncommitted,
+    Compacted,
+    MayBeDeleted,
+    UnknownOutcome,
+}
+
+impl fmt::Display for Lack {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Absent => "the copy lacks them",
+            Self::Damaged(why) => return write!(f, "they are damaged in the copy too ({why})"),
+            Self::OtherEpoch => "this log's leader epochs contradict the copy's batches",
+            Self::OtherBatches => "the copy has other batches there than this log had",
+            Self::Uncommitted => {
+                "they are beyond the copy's high watermark, and may be uncommitted; '--last-replica' takes them"
+            }
+            Self::Compacted => "the copy is compacted further than this log, and may lack tombstones there",
+            Self::MayBeDeleted => {
+                "compaction has removed later records that the copy lacks too, so deleted keys could return"
+            }
+            Self::UnknownOutcome => "the copy does not show how a transaction there has ended",
+        })
+    }
+}
+
+/// The result of taking batches from one copy.
+#[derive(Debug, Default)]
+pub struct Taken {
+    pub done: Vec<RepairAction>,
+    pub batches: u64,
+    pub lacking: Vec<(Range<Offset>, Lack)>,
+    /// Batches were taken that only the copy has compacted, so tombstones may be missing from them.
+    pub may_lack_tombstones: bool,
+}
+
+/// A log with holes, and a copy that is proven to be the same log.
+#[derive(Debug)]
+pub struct MatchedCopy {
+    target: RepairTarget,
+    holes: Holes,
+    copy: LogCopy,
+    agreement: Agreement,
+}
+
+impl MatchedCopy {
+    /// Reads both logs. Fails with [`StorageError::Rejected`] unless they are the same log.
+    pub fn compare(target: RepairTarget, copy: LogCopy) -> Result<Self, StorageError> {
+        let holes = Holes::find(&target)?;
+        let agreement = comparison::compare(&target, &holes, &copy)?;
+        Ok(Self { target, holes, copy, agreement })
+    }
+
+    /// For the log's own tier, whose manifest the caller has compared. That saves downloading the intact batches.
+    pub fn of_tier(target: RepairTarget, log: LogReader) -> Result<Self, StorageError> {
+        let holes = Holes::find(&target)?;
+        let agreement = Agreement::up_to(log.log_end_offset()?);
+        let copy = LogCopy { name: "the tier".to_owned(), log, topic_id: None, high_watermark: None };
+        Ok(Self { target, holes, copy, agreement })
+    }
+
+    pub fn target(&self) -> &RepairTarget {
+        &self.target
+    }
+
+    /// The caller holds the directory's lock. After an error or a kill, each segment is the old one or the new one.
+    pub fn take(&self) -> Result<Taken, StorageError> {
+        filling::fill(self)
+    }
+}

@@ -1,0 +1,118 @@
+//! What the log directory and the metadata log say about a log that is to get batches from a copy.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use klamm_storage::DirKind;
+use klamm_storage::backup::Marker;
+use klamm_storage::disk::Disk;
+use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
+
+use crate::verify::info::{DirectoryInfo, KnownMetadata, Offsets, compaction_state};
+use crate::verify::log::LogOutcome;
+use crate::verify::losses::Losses;
+use crate::{CompactionState, LogReader, SegmentFile, State};
+
+#[derive(Debug, Clone)]
+pub struct RepairTarget {
+    pub(super) disk: Arc<dyn Disk>,
+    pub dir: PathBuf,
+    pub partition: TopicPartition,
+    pub topic_id: Option<Uuid>,
+    /// The records below it were deleted on purpose. `None` if the files that showed it are lost.
+    pub start: Option<Offset>,
+    /// The log is known to have reached this offset.
+    pub end: Offset,
+    /// A crash may have taken records after `end`.
+    pub may_continue: bool,
+    /// It has lost records, or has empty batches in their place.
+    pub has_holes: bool,
+    pub high_watermark: Option<Offset>,
+    /// The partition's leader epoch in the metadata log.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// Other replicas can supply what it lacks.
+    pub is_replica: bool,
+    pub(super) segments: Vec<SegmentFile>,
+    pub(super) losses: Losses,
+    pub(super) compaction: CompactionState,
+}
+
+impl RepairTarget {
+    /// For a partition without a folder, or without segments. `None` for a log that no repair may recover.
+    pub fn of_missing(
+        disk: &Arc<dyn Disk>,
+        partition: &TopicPartition,
+        info: &DirectoryInfo,
+        known: Option<&KnownMetadata>,
+    ) -> Option<Self> {
+        let topic = known.and_then(|known| known.topic(partition));
+        let has_own_tier = known.is_some_and(|known| known.tier_url.is_some());
+        let has_other_tier = topic.is_some_and(|topic| topic.is_tiered) && !has_own_tier;
+        if partition.topic.as_str() == METADATA_TOPIC || has_other_tier {
+            return None;
+        }
+        let dir = info.path().join(partition.to_string());
+        let listed = |offsets: &Offsets| offsets.as_ref()?.get(partition).copied();
+        let recovery_point = listed(&info.recovery_points);
+        let high_watermark = listed(&info.high_watermarks);
+        let is_end_certain = info.state() == State::Clean && recovery_point.is_some();
+        // The lists of a backup describe only the batches that its runs have copied.
+        let is_backup = Marker::is_unopened_in(&**disk, info.path());
+        let registered = known.and_then(|known| known.partition(partition));
+        Some(Self {
+            disk: Arc::clone(disk),
+            topic_id: topic.map(|topic| topic.id).or_else(|| stored_topic_id(disk, &dir)),
+            dir,
+            partition: partition.clone(),
+            start: listed(&info.log_starts),
+            end: recovery_point.max(high_watermark).unwrap_or_default(),
+            may_continue: !is_end_certain && !is_backup,
+            has_holes: true,
+            high_watermark,
+            leader_epoch: registered.map(|registered| registered.leader_epoch),
+            is_replica: registered.is_some_and(|registered| registered.assigned.len() > 1),
+            segments: Vec::new(),
+            losses: Losses::default(),
+            compaction: compaction_state(Some(partition), Some(info), known),
+        })
+    }
+
+    /// For a log that has been verified. `None` if a repair must leave it as it is.
+    pub fn of(
+        disk: &Arc<dyn Disk>,
+        log: &LogOutcome,
+        info: &DirectoryInfo,
+        known: Option<&KnownMetadata>,
+    ) -> Option<Self> {
+        if log.kind != DirKind::Current || log.losses.needs_operator || (log.is_tiered && !log.has_own_tier) {
+            return None;
+        }
+        let mut target = Self::of_missing(disk, log.partition.as_ref()?, info, known)?;
+        if log.segments.is_empty() {
+            target.start = target.start.max(log.first_epoch_start);
+            return Some(target);
+        }
+        target.start = Some(log.start_before_losses());
+        target.end = log.losses.offsets.iter().map(|lost| lost.end).fold(log.end, Offset::max);
+        target.has_holes = !log.losses.offsets.is_empty() || log.counts.fillers > 0;
+        // After a crash, a replica fetches the rest of its log from the leader.
+        target.may_continue &= !target.is_replica;
+        target.segments.clone_from(&log.segments);
+        target.losses = log.losses.clone();
+        Some(target)
+    }
+
+    /// `None` if no segment is left.
+    pub(super) fn reader(&self) -> Option<LogReader> {
+        (!self.segments.is_empty()).then(|| self.files())
+    }
+
+    /// For its small files, which may outlast its segments.
+    pub(super) fn files(&self) -> LogReader {
+        LogReader::in_dir(Arc::clone(&self.disk), &self.dir)
+    }
+}
+
+fn stored_topic_id(disk: &Arc<dyn Disk>, dir: &Path) -> Option<Uuid> {
+    LogReader::in_dir(Arc::clone(disk), dir).topic_id().ok()?
+}
