@@ -19,7 +19,7 @@ pub enum Incomplete {
     #[error(
         "{dir} is missing or empty, but {used} has been used by a node, and an empty cluster would hide its \
         partitions. If the node has several directories, mount all of them and give them to 'klamm serve', the one with \
-        the metadata log first; commands then take -b HOST:PORT. If the metadata log is lost, restore it from a backup",
+        the metadata log first; commands then take -b HOST:PORT",
         dir = dir.display(),
         used = used.display()
     )]
@@ -27,7 +27,7 @@ pub enum Incomplete {
     /// The metadata log has lost records that were synced; `evidence` are the files that show it.
     #[error(
         "{}: the metadata log can be read up to offset {end}, but it had reached offset {reached}: it is truncated \
-        or corrupt. Restore the directory from a backup. To continue without the lost changes to topics, \
+        or corrupt. To continue without the lost changes to topics, \
         configurations and ACLs, if they created no partition, remove {}",
         dir.display(),
         paths(evidence)
@@ -36,9 +36,8 @@ pub enum Incomplete {
     /// Partition directories have records, but the metadata neither has nor has deleted their partitions.
     #[error(
         "there are records in {}, but the metadata log in {} has no such partition: it is truncated, is older than \
-        the records, or belongs to another node. Restore it from a backup, or move what does not belong here out of \
-        the log \
-        directory; 'klamm dump-segment' reads the records there",
+        the records, or belongs to another node. Move what does not belong here out of \
+        the log directory; 'klamm dump-segment' reads the records there",
         paths(dirs),
         metadata.display()
     )]
@@ -67,8 +66,8 @@ pub enum Incomplete {
     )]
     NoLogDirectory { empty: Vec<PathBuf>, absent: Vec<AbsentDirectory> },
     #[error(
-        "{} is missing or has no directory.id, so the owner of this directory is unknown. Restore it from a backup, or \
-        write it by hand with the lines version=1, cluster.id=ID (as in another directory of this node, if it has one), \
+        "{} is missing or has no directory.id, so the owner of this directory is unknown. Write \
+        it by hand with the lines version=1, cluster.id=ID (as in another directory of this node, if it has one), \
         node.id={node_id} and directory.id={}",
         file.display(),
         directory_id.as_deref().unwrap_or("ID (from the broker's registration in the metadata log)")
@@ -84,21 +83,29 @@ pub enum Incomplete {
     )]
     Unlocated { partitions: Vec<TopicPartition>, directories: Vec<Uuid> },
     /// Partition directories are missing or empty, although checkpoints show that they had records.
-    #[error(
-        "records are lost: {} had records, but is now missing or empty. Restore from a backup what is missing. To \
-        continue with \
-        empty partitions, whose offsets begin at 0 again, remove {}",
-        paths(dirs),
-        paths(checkpoints)
-    )]
+    #[error("records are lost: {} had records, but is now missing or empty", paths(dirs))]
     PartitionsLost { dirs: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
     /// Partition directories are missing, and so are the files that would show whether they had records.
+    #[error("{} is missing, and so are the checkpoints, as in an incomplete copy", paths(dirs))]
+    PartitionsNotCopied { dirs: Vec<PathBuf> },
+    /// A broker of a cluster has lost partition directories, and no other replica of those is in sync.
     #[error(
-        "{} is missing, and so are the checkpoints, as in an incomplete copy. Copy the log directory again. To continue \
-        with empty partitions, whose offsets begin at 0 again, create an empty directory for each",
+        "{} is missing or half repaired, and was the last in-sync replica: as the leader, it would make the others drop \
+        their records. If you have moved it aside, move it back",
         paths(dirs)
     )]
-    PartitionsNotCopied { dirs: Vec<PathBuf> },
+    LeaderLost { dirs: Vec<PathBuf> },
+}
+
+impl Incomplete {
+    /// For lost partitions. It is advised last, because no copy fits a partition whose offsets are used again.
+    pub(super) fn how_to_give_up(&self) -> String {
+        let step = match self {
+            Self::PartitionsLost { checkpoints, .. } => format!("remove {}", paths(checkpoints)),
+            _ => "create an empty directory for each".to_owned(),
+        };
+        format!("To continue with empty partitions, whose offsets begin at 0 again, {step}")
+    }
 }
 
 fn paths(paths: &[PathBuf]) -> String {

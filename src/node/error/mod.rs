@@ -10,8 +10,9 @@ use klamm_net::listener::BindError;
 use klamm_protocol::ErrorCode;
 use klamm_server::connection_limits::InvalidOverride;
 use klamm_server::{BrokerError, ListenerTlsError, SaslConfigError};
+use klamm_storage::advice::{Loss, Place, Role, advice};
 use klamm_storage::{DirectoryError, StorageError, rescue};
-use klamm_types::print_duration;
+use klamm_types::{print_duration, suggest};
 use thiserror::Error;
 
 pub(crate) use self::incomplete::Incomplete;
@@ -99,12 +100,25 @@ pub enum StartError {
 impl StartError {
     /// Adds the command that gets the records out of the node's `dirs`, if they may be beyond repair.
     pub(crate) fn with_way_out(self, dirs: &[PathBuf]) -> Self {
+        let place = Place { dirs: dirs.to_vec(), ..Place::default() };
         let way_out = match &self {
             Self::NoLeader(_)
             | Self::Controller(ControllerError::OtherVoters { .. } | ControllerError::OtherBrokers { .. }) => {
                 rescue::after_lost_majority(dirs)
             }
-            error if error.is_damage() => format!("Otherwise {}", rescue::after_damage(dirs)),
+            Self::Incomplete(
+                lost @ (Incomplete::PartitionsLost { .. } | Incomplete::PartitionsNotCopied { .. }),
+            ) => {
+                format!("{}. {}", advice(Loss::Partitions, &place), lost.how_to_give_up())
+            }
+            Self::Incomplete(lost @ Incomplete::LeaderLost { .. }) => format!(
+                "{}; {} elects one that may lack the last records. {}",
+                advice(Loss::Partitions, &Place { role: Role::Replica { is_tiered: false }, ..place }),
+                suggest!("cluster elect-leaders TOPIC:PARTITION --unclean --execute -b HOST:PORT"),
+                lost.how_to_give_up()
+            ),
+            Self::Controller(ControllerError::Damaged { .. }) => advice(Loss::Unrepairable, &place),
+            error if error.is_damage() => format!("Otherwise {}", advice(Loss::Unrepairable, &place)),
             _ => return self,
         };
         Self::WithWayOut { error: Box::new(self), way_out }

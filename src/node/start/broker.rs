@@ -9,6 +9,7 @@ use klamm_server::{BrokerOptions, RunningBroker, crash_detector, leaderless, obs
 use klamm_storage::{Checkpoint, LogDirectories, OffsetCheckpoints};
 use tokio::sync::watch;
 
+use super::lost_replicas::LostReplicas;
 use super::metadata::{Opened, registration};
 use crate::error::StartError;
 use crate::lifecycle::{self, Registration};
@@ -107,7 +108,12 @@ async fn register(opened: &Opened) -> Result<Option<Registration>, StartError> {
     if opened.is_alone {
         return Ok(opened.config.quorum.is_some().then(|| registration(opened)));
     }
-    let registration = registration(opened);
+    let mut registration = registration(opened);
+    let lost = LostReplicas::find(&opened.directories);
+    if !lost.is_empty() {
+        // As after a crash, the controller then prefers the other eligible replicas.
+        registration.previous_broker_epoch = -1;
+    }
     let Opened { controller, config, clock, calls, .. } = opened;
     tokio::select! {
         registered = lifecycle::register(controller, &registration, config, &**clock) => registered?,
@@ -115,5 +121,6 @@ async fn register(opened: &Opened) -> Result<Option<Registration>, StartError> {
             return Err(StartError::Internal("the controller thread has stopped".to_owned()));
         }
     };
+    lost.check(&controller.image(), opened.node_id)?;
     Ok(Some(registration))
 }

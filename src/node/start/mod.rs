@@ -9,6 +9,7 @@ mod cluster_id;
 mod directories;
 mod exposure;
 mod listeners;
+mod lost_replicas;
 mod metadata;
 mod quorum;
 mod review;

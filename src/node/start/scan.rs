@@ -9,7 +9,8 @@ use klamm_storage::checkpoint::{
     parse_partition_metadata,
 };
 use klamm_storage::disk::read_small;
-use klamm_storage::log_files::{Suffix, parse_file_name};
+use klamm_storage::listing::{Listing, Role};
+use klamm_storage::log_files::Suffix;
 use klamm_storage::{DirKind, DirectoryError, Disk, OffsetCheckpoints, PartitionDir, StorageError};
 use klamm_types::{METADATA_TOPIC, Offset, Order as _, TopicPartition, Uuid};
 
@@ -104,8 +105,8 @@ impl DirectoryScan {
 
 /// Whether any segment of the partition is non-empty.
 pub(super) fn has_records(disk: &dyn Disk, dir: &Path) -> Result<bool, StorageError> {
-    for entry in disk.list(dir).map_err(unreadable(dir))? {
-        if let Some((_, Suffix::Log)) = parse_file_name(&entry.name) {
+    for entry in Listing::read(disk, dir).map_err(unreadable(dir))?.entries {
+        if let Role::Current(_, Suffix::Log) = entry.role {
             let path = dir.join(&entry.name);
             if disk.stat(&path).map_err(unreadable(&path))?.is_some_and(|stat| stat.len > 0) {
                 return Ok(true);
