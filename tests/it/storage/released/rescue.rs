@@ -76,3 +76,12 @@ fn the_backup_of_the_seventh_release_restores_and_continues() {
     let records = sample.records("restored", 1);
     assert_eq!((records.len(), &records), (81, &sample.records("data", 1)));
 }
+
+#[test]
+fn a_copy_fills_the_gap_that_a_repair_of_the_seventh_release_has_left() {
+    let sample = Sample::unpack();
+    sample.output_of("verify --repair data --from copy");
+    sample.assert_lacks_only_the_repaired_batch("data");
+    sample.output_of("verify --repair data --from rescued");
+    assert_eq!(sample.records("data", 1), sample.records("rescued", 1));
+}

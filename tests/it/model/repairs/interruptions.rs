@@ -1,0 +1,101 @@
+//! A repair from a copy is killed, loses the power or runs out of space, and is repeated.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use klamm_cli_base::exit::Exit;
+use klamm_cli_base::output::Output;
+use klamm_cli_inspect::verify::repair_from;
+use klamm_storage::Disk;
+use klamm_storage::disk::{create_dir_durably, read_small, replace_file};
+use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
+
+use super::logs::{History, Template, entries_in};
+use super::{assert_intact, harm};
+use crate::support::random::{Random, is_whole};
+use crate::support::stored::files_in;
+
+struct Scene {
+    history: History,
+    dir: PathBuf,
+    copy: PathBuf,
+}
+
+impl Scene {
+    fn on_faulty_disk(&self) -> Arc<FaultyDisk> {
+        let disk = FaultyDisk::new();
+        for (path, bytes) in files_in(&self.dir) {
+            create_dir_durably(&*disk, path.parent().unwrap()).unwrap();
+            replace_file(&*disk, &path, &bytes).unwrap();
+        }
+        disk.restart(Survival::Everything)
+    }
+
+    fn repair(&self, disk: &Arc<FaultyDisk>) -> anyhow::Result<Exit> {
+        let disk: Arc<dyn Disk> = disk.clone();
+        repair_from(&disk, &self.dir, std::slice::from_ref(&self.copy), &mut Output::discard())
+    }
+
+    fn content(&self, disk: &FaultyDisk, extension: &str) -> Vec<u8> {
+        let mut paths = disk.files(&self.dir.join("t-0"));
+        paths.retain(|path| path.extension().is_some_and(|it| it == extension));
+        paths.sort();
+        paths.iter().flat_map(|path| read_small(disk, path).unwrap().unwrap()).collect()
+    }
+
+    fn assert_repeatable(&self, disk: &Arc<FaultyDisk>, aborts: &[u8], when: &str) {
+        eprintln!("{when}");
+        assert_eq!(self.repair(disk).unwrap(), Exit::Done);
+        assert_intact(disk.clone(), &self.dir);
+        assert_eq!(entries_in(self.content(disk, "log").into()), self.history.entries);
+        assert_eq!(self.content(disk, "txnindex"), aborts);
+    }
+}
+
+fn check(damage: impl Fn(&Path, &mut Random)) {
+    let (template, home, mut random) = (Template::new(), tempfile::tempdir().unwrap(), Random::new());
+    let history = History::generate(&mut random);
+    let scene = Scene { history, dir: home.path().join("d"), copy: home.path().join("copy") };
+    for dir in [&scene.dir, &scene.copy] {
+        template.write(dir, "t", &scene.history.entries, &scene.history.bases, 0);
+    }
+    let aborts = scene.content(&scene.on_faulty_disk(), "txnindex");
+    damage(&scene.dir.join("t-0"), &mut random);
+    let disk = scene.on_faulty_disk();
+    disk.record();
+    assert_eq!(scene.repair(&disk).unwrap(), Exit::Done);
+    let mut chosen = |count: usize| -> Vec<usize> {
+        if is_whole() { (0..count).collect() } else { (0..3).map(|_| random.below(count)).collect() }
+    };
+    let points = disk.crash_points();
+    for point in chosen(points.len()).into_iter().map(|slot| &points[slot]) {
+        for survival in [Survival::Everything, Survival::Nothing, Survival::Seeded(point.change)] {
+            scene.assert_repeatable(&point.restart(survival), &aborts, &format!("{point:?}, {survival:?}"));
+        }
+    }
+    for call in chosen(disk.calls() as usize) {
+        let full = scene.on_faulty_disk();
+        full.fail_call(call as u64 + 1, Failure::ENOSPC);
+        drop(scene.repair(&full));
+        scene.assert_repeatable(
+            &full.restart(Survival::Everything),
+            &aborts,
+            &format!("{:?}", full.failed_call()),
+        );
+    }
+}
+
+#[test]
+fn the_repair_of_damaged_segments_can_be_repeated() {
+    check(|folder, random| {
+        (0..2).for_each(|_| _ = harm(folder, random));
+        super::repair(folder.parent().unwrap(), &[]);
+        (0..3).for_each(|_| _ = harm(folder, random));
+    });
+}
+
+#[test]
+fn the_repair_of_a_lost_folder_can_be_repeated() {
+    check(|folder, _| fs::remove_dir_all(folder).unwrap());
+}
