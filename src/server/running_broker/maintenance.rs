@@ -70,7 +70,11 @@ impl RunningBroker {
     /// Stops retention, expiry and compaction in the broker of a command, unless it has stored records.
     pub fn hold_unless_written(&self) {
         let core = &self.broker.core;
-        let is_written = |it: &Arc<Partition>| !it.id().topic.is_internal() && core.has_appended_to(it);
+        let is_written = |partition: &Arc<Partition>| {
+            let topic = &partition.id().topic;
+            // A shipper writes to the topic of the positions before it checks its arguments.
+            !topic.is_internal() && topic.as_str() != POSITIONS_TOPIC && core.has_appended_to(partition)
+        };
         if !core.partitions.all().iter().any(is_written) {
             core.has_only_readers.store(true, Ordering::Relaxed);
         }

@@ -104,7 +104,7 @@ impl OpenTransaction {
             ),
             Ok(()) => warn!("{lost}. It is aborted, as the transaction log says"),
             Err(error) => {
-                error!("{lost}. It stays open until the next start: cannot write a marker: {error}")
+                error!("{lost}. It stays open until the next start: cannot write a marker: {error}");
             }
         }
     }

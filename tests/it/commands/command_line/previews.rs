@@ -184,6 +184,7 @@ fn a_rejected_change_applies_no_retention() {
         "topics create grouped",
         "restore source other --as grouped --execute",
         "produce grouped < app.log",
+        "produce grouped missing.log --resume",
         "consume missing -g g -e",
     ] {
         shell.run(&format!("klamm {line} -d d")).failed(1);
