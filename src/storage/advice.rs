@@ -5,8 +5,10 @@
 
 use std::path::{Path, PathBuf};
 
+use klamm_config::Tiering;
 use klamm_types::{METADATA_TOPIC, Suggestion, shell_word, suggest};
 
+use crate::options::LogOptions;
 use crate::rescue;
 
 /// What is damaged.
@@ -71,6 +73,10 @@ impl Place {
         Self { role, dirs: vec![log_directory_of(folder).to_owned()], folders: vec![folder.to_owned()] }
     }
 
+    pub(crate) fn of_log(folder: &Path, options: &LogOptions) -> Self {
+        Self::of_partition(folder, Role::of(options.is_replicated, options.tiering == Tiering::On))
+    }
+
     /// For a log directory that the caller reaches only through its broker.
     pub fn unknown() -> Self {
         Self { dirs: vec![PathBuf::from("DIR")], ..Self::default() }
@@ -129,7 +135,7 @@ pub fn advice(loss: Loss, place: &Place) -> String {
     if place.role == Role::OneOfSeveralDisks {
         return format!(
             "{text}. DIR is the node's directory with the metadata log; if that is lost, {}",
-            rescue::after_damage(&place.dirs)
+            for_unrepairable(place)
         );
     }
     text
@@ -148,7 +154,11 @@ fn for_replica(loss: Loss, place: &Place, is_tiered: bool) -> String {
         place.repair_from_copy()
     );
     // A leader without its records would make the other replicas drop theirs.
-    let start = "start this node once another replica is the leader, from which it fetches the records";
+    let start = format!(
+        "start this node once another replica is the leader, from which it fetches the records (if none is in sync, {} \
+         elects one that may lack the last records)",
+        suggest!("cluster elect-leaders TOPIC:PARTITION --unclean --execute -b HOST:PORT")
+    );
     if loss == Loss::Partitions {
         return format!("{text}. Otherwise {start}");
     }
@@ -171,6 +181,10 @@ fn for_unrepairable(place: &Place) -> String {
     }
     text +=
         &format!(". If it names lost records, {} then takes them from a backup", restored.repair_from_copy());
+    text += &format!(
+        ". If whole partitions are lost, run {} before both",
+        suggest!("restore BACKUP -d {} --execute", restored.dirs[0].display())
+    );
     if matches!(place.role, Role::Replica { .. }) {
         text += ". If the other nodes of the cluster run, move this node's directories aside instead, and start it empty \
                  (see docs/servers/changing-nodes.md)";

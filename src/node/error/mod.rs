@@ -12,7 +12,7 @@ use klamm_server::connection_limits::InvalidOverride;
 use klamm_server::{BrokerError, ListenerTlsError, SaslConfigError};
 use klamm_storage::advice::{Loss, Place, Role, advice};
 use klamm_storage::{DirectoryError, StorageError, rescue};
-use klamm_types::{print_duration, suggest};
+use klamm_types::print_duration;
 use thiserror::Error;
 
 pub(crate) use self::incomplete::Incomplete;
@@ -112,9 +112,8 @@ impl StartError {
                 format!("{}. {}", advice(Loss::Partitions, &place), lost.how_to_give_up())
             }
             Self::Incomplete(lost @ Incomplete::LeaderLost { .. }) => format!(
-                "{}; {} elects one that may lack the last records. {}",
+                "{}. {}",
                 advice(Loss::Partitions, &Place { role: Role::Replica { is_tiered: false }, ..place }),
-                suggest!("cluster elect-leaders TOPIC:PARTITION --unclean --execute -b HOST:PORT"),
                 lost.how_to_give_up()
             ),
             Self::Controller(ControllerError::Damaged { .. }) => advice(Loss::Unrepairable, &place),

@@ -215,7 +215,7 @@ impl Log {
         }
         let why = "a transaction's marker may be lost, so backups and mirrors stop here";
         let lost = from..self.segments[slot + 1].base;
-        Err(Damage::new(DamageKind::Missing, &self.location.dir, lost, why).into())
+        Err(self.damage(DamageKind::Missing, lost, why).into())
     }
 
     /// Called before the log is truncated to `offset`.
@@ -393,7 +393,7 @@ impl Log {
             }
             if transaction.outcome == TransactionOutcome::Unknown {
                 let why = format!("{}, so its records are withheld", transaction.describe_unknown());
-                tracing::error!("{}", Damage::new(DamageKind::Corrupt, &self.location.dir, loss..loss, why));
+                tracing::error!("{}", self.damage(DamageKind::Corrupt, loss..loss, why));
             }
             known.transactions.push(transaction.clone());
         }
@@ -410,6 +410,6 @@ impl Log {
         );
         let file =
             self.location.file(self.segments[self.segment_slot(marker)].base, Suffix::TransactionIndex);
-        Damage::new(DamageKind::Corrupt, &self.location.dir, offset..offset, why).in_file(file)
+        self.damage(DamageKind::Corrupt, offset..offset, why).in_file(file)
     }
 }

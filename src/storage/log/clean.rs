@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::{CopyMode, Log};
-use crate::damage::{Damage, DamageKind};
+use crate::damage::DamageKind;
 use crate::error::StorageError;
 use crate::log_files::LogLocation;
 use crate::options::CompactionRules;
@@ -161,7 +161,7 @@ impl Log {
             let gap = end..pair[1].base;
             if self.is_lost(&gap) {
                 let why = "a segment is missing or truncated";
-                return Err(Damage::new(DamageKind::Missing, &self.location.dir, gap, why).into());
+                return Err(self.damage(DamageKind::Missing, gap, why).into());
             }
         }
         Ok(())

@@ -330,7 +330,8 @@ fn log_missing_dir(context: &LogDirContext, dir: &Path, partition: &TopicPartiti
     let lost = checkpointed(Checkpoint::LogStartOffset)..checkpointed(Checkpoint::RecoveryPoint);
     if !lost.is_empty() && dir.ends_with(partition.to_string()) {
         let why = "the partition's directory is missing and was replaced by an empty log";
-        tracing::error!("{}", Damage::new(DamageKind::Missing, dir, lost, why));
+        // It needs no advice: a node that has the only replica does not start without it.
+        tracing::error!("{}", Damage::new(DamageKind::Missing, dir, lost, why).description());
     }
 }
 

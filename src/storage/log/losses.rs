@@ -1,9 +1,13 @@
 //! Lost segments that startup found. The files that show the loss are preserved until the segments are restored, a
 //! repair accepts the loss, or the log no longer includes their offsets.
 
+use std::ops::Range;
+
 use klamm_types::Offset;
 
 use super::Log;
+use crate::advice::Place;
+use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
 use crate::recovery::{LostStart, remove_indexes};
 
@@ -13,6 +17,26 @@ impl Log {
         let losses = self.losses.as_ref()?;
         let inside = losses.orphans.iter().copied().find(|base| *base >= self.log_start_offset);
         losses.start.as_ref().map(|lost| lost.offset).or(inside)
+    }
+
+    /// The last offset of the last lost segment. `None` also for a tiered log, whose tier has its segments.
+    pub fn last_lost_offset(&self) -> Option<Offset> {
+        let losses = self.losses.as_ref().filter(|_| !self.is_tiered())?;
+        let base = losses.orphans.last().copied().or(losses.start.as_ref().map(|lost| lost.offset))?;
+        let next = self.segments.iter().find(|segment| segment.base > base)?;
+        (next.base > self.start_before_losses()).then(|| next.base + -1)
+    }
+
+    /// The records below this offset were deleted on purpose.
+    pub fn start_before_losses(&self) -> Offset {
+        let lost = self.losses.as_ref().and_then(|losses| losses.start.as_ref());
+        lost.map_or(self.log_start_offset, |lost| lost.offset)
+    }
+
+    /// With the advice for this log.
+    pub(super) fn damage(&self, kind: DamageKind, offsets: Range<Offset>, why: impl Into<String>) -> Damage {
+        let dir = &self.location.dir;
+        Damage::new(kind, dir, offsets, why).in_place(Place::of_log(dir, &self.options))
     }
 
     /// The entry for `log-start-offset-checkpoint`: set if the log is tiered or starts after its first segment's base

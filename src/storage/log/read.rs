@@ -8,7 +8,7 @@ use std::ops::Range;
 use klamm_types::Offset;
 
 use super::Log;
-use crate::damage::{Damage, DamageKind};
+use crate::damage::DamageKind;
 use crate::disk::Region;
 use crate::error::{ReadError, StorageError};
 use crate::scan::ScannedBatch;
@@ -163,7 +163,7 @@ impl Log {
     fn log_gap(&self, slot: usize, gap: Range<Offset>) {
         if !self.may_have_gaps() && !self.segments[slot].has_logged_gap.replace(true) {
             let why = "a reader skips a gap in a log that was never compacted";
-            tracing::error!("{}", Damage::new(DamageKind::Missing, &self.location.dir, gap, why));
+            tracing::error!("{}", self.damage(DamageKind::Missing, gap, why));
         }
     }
 

@@ -10,7 +10,7 @@ use klamm_types::{LeaderEpoch, Offset};
 
 use super::files::{Files, remove_indexes};
 use super::{LoadedLog, LogLoader, transactions};
-use crate::advice::{Loss, Place, Role, advice};
+use crate::advice::{Loss, Place, advice};
 use crate::damage::{Damage, DamageKind, describe_offsets};
 use crate::disk::replace_file;
 use crate::error::StorageError;
@@ -193,8 +193,7 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
 }
 
 fn place_of(loader: &LogLoader<'_>) -> Place {
-    let role = Role::of(loader.options.is_replicated, loader.options.tiering == Tiering::On);
-    Place::of_partition(&loader.location.dir, role)
+    Place::of_log(&loader.location.dir, loader.options)
 }
 
 /// Whether the log should continue after flushed offsets that it has lost.

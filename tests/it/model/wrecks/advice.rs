@@ -47,13 +47,13 @@ impl User {
         is_taken
     }
 
-    /// Whether nothing is left to do but to start the node after the others, so that it fetches what it lacks.
-    pub fn is_told_to_start_last(&self) -> bool {
+    /// Whether nothing is left to do but to start the node, so that it fetches what it lacks.
+    pub fn is_told_to_start(&self) -> bool {
         let has_command = self
             .commands()
             .iter()
             .any(|it| !self.steps.contains(it) && (it.contains("--from") || it.contains("mv ")));
-        self.advice.contains("start this node once another replica is the leader") && !has_command
+        self.advice.contains("start this node") && !has_command
     }
 
     /// `failure` is the output that shows that the directory does not work yet.
@@ -109,7 +109,8 @@ impl User {
             || (command.starts_with("klamm transactions") && command.contains("--execute"))
             || command.starts_with("klamm verify --repair ");
         let lacks_copy = command.contains(FROM_COPY) && self.copies.is_empty();
-        if !mends || lacks_copy || command.contains(" DIR") || command.contains("--last-replica") {
+        if !mends || lacks_copy || [" DIR", " BACKUP", "--last-replica"].iter().any(|it| command.contains(it))
+        {
             return None;
         }
         let from: String = self.copies.iter().map(|copy| format!(" --from {copy}")).collect();

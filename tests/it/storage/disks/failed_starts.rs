@@ -117,8 +117,10 @@ async fn a_partition_whose_directory_is_gone_is_created_anew_only_on_request() {
     assert!(disks.start_error(&["a", "b"]).await.contains(&disks.shown(&directory)));
     disks.remove("b/other-7");
     fs::create_dir(disks.path(&directory)).unwrap();
-    let message = disks.start_error(&["a", "b"]).await;
-    message.split_once(", remove ").unwrap().1.split(", ").for_each(|file| fs::remove_file(file).unwrap());
+    let dirs = ["-d", &disks.shown("a"), "-d", &disks.shown("b")];
+    let message = run(klamm().args(["serve", "--listen", "127.0.0.1:0"]).args(dirs)).failed(1);
+    let files = message.trim_end().split_once(", remove ").unwrap().1;
+    files.split(", ").for_each(|file| fs::remove_file(file).unwrap());
     assert_eq!(disks.records(&["a", "b"], 2).await.concat().len(), 1);
 }
 
