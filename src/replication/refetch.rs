@@ -1,9 +1,10 @@
-//! Fetches a compacted log again, when its follower was away for longer than `delete.retention.ms`.
+//! Fetches a log again, when its follower has lost a segment, or was away for longer than `delete.retention.ms`.
 //!
-//! The leader may have removed tombstones and transaction markers that the follower never got. The follower would keep the
-//! deleted records, and the producer's next marker would decide the transaction. So it fills a second log beside its own,
-//! from the leader's log start offset, and swaps the two when that has reached the high watermark. Until then its own log is
-//! unchanged, and an unclean election can still fall back on it.
+//! In the second case, the leader may have removed tombstones and transaction markers that the follower never got. The follower
+//! would keep the deleted records, and the producer's next marker would decide the transaction.
+//!
+//! The follower fills a second log beside its own, from the leader's log start offset, and swaps the two when that has reached the
+//! high watermark. Until then its own log is unchanged, and an unclean election can still fall back on it.
 
 use std::sync::Arc;
 
@@ -23,13 +24,19 @@ pub(super) struct Refetch {
     log: Option<Log>,
     directory: Arc<LogDirectory>,
     leader_epoch: LeaderEpoch,
-    /// The leader has lost records to damage, which the follower's own log may still have.
-    has_fillers: bool,
+    /// The leader may have lost records to damage, which the follower's own log still has.
+    keeps_own_log: bool,
     /// When the last response was appended.
     taken_ms: i64,
 }
 
 impl Partition {
+    /// Asks the leader for the end of a segment that this log has lost. A fetch from `own` would put the replica into the ISR.
+    pub(super) fn position_of_loss(&self, own: FetchPosition) -> Option<FetchPosition> {
+        let fetch_offset = self.peek_log(Log::last_lost_offset)?;
+        Some(FetchPosition { fetch_offset, last_fetched_epoch: LeaderEpoch::UNKNOWN, ..own })
+    }
+
     /// Whether `sent` has holes in which the leader may have removed tombstones or markers. `begun_ms` is when the
     /// follower began to fill an empty log, if it knows.
     pub(super) fn may_miss_tombstones(
@@ -59,21 +66,23 @@ impl Refetch {
         now_ms: i64,
     ) -> Result<Self, StorageError> {
         let log = directory.create_replacement(&partition.lock().log, random::id(), now_ms)?;
+        let has_loss = partition.peek_log(Log::last_lost_offset).is_some();
         let mut refetch = Self {
             log: Some(log),
             directory,
             leader_epoch: requested.leader_epoch,
-            has_fillers: false,
+            keeps_own_log: has_loss,
             taken_ms: now_ms,
         };
         if let Some(log) = &mut refetch.log {
             log.begin_replacing(&partition.lock().log, leader_start, now_ms)?;
         }
-        warn!(
-            partition = %partition.id(), offset = %requested.fetch_offset,
-            "the replica was behind for longer than delete.retention.ms, and the leader has compacted what it missed: \
-             fetching the log again"
-        );
+        let cause = if has_loss {
+            "the replica has lost a segment"
+        } else {
+            "the replica was behind for longer than delete.retention.ms, and the leader has compacted what it missed"
+        };
+        warn!(partition = %partition.id(), offset = %requested.fetch_offset, "{cause}: fetching the log again");
         Ok(refetch)
     }
 
@@ -97,7 +106,7 @@ impl Refetch {
     ) -> Result<bool, PartitionError> {
         let Some(log) = &mut self.log else { return Ok(false) };
         self.taken_ms = now_ms;
-        self.has_fillers |= batches(sent.bytes).map_while(Result::ok).any(|batch| is_filler(&batch.header));
+        self.keeps_own_log |= batches(sent.bytes).map_while(Result::ok).any(|batch| is_filler(&batch.header));
         let segments = log.segment_count();
         append_to(log, sent, self.leader_epoch, now_ms)?;
         let has_caught_up = log.log_end_offset() >= sent.high_watermark;
@@ -130,10 +139,10 @@ impl Refetch {
         let mut own = partition.replace_log(&mut locked, log);
         drop(locked);
         partition.notify_all();
-        if self.has_fillers {
+        if self.keeps_own_log {
             warn!(
                 partition = %partition.id(),
-                "the log was fetched again; the leader has lost records, so the earlier log is kept in {}", own.dir().display()
+                "the log was fetched again; the leader may have lost records, so the earlier log is kept in {}", own.dir().display()
             );
             return Ok(());
         }

@@ -49,6 +49,8 @@ impl Partition {
             return Err(PartitionError::NotLeader);
         };
         let mut outcome = read_log(log, spec, start, log.log_end_offset())?;
+        // The follower deletes the records below this offset, and may have the last copy of those that this log has lost.
+        outcome.log_start_offset = log.start_before_losses();
         if outcome.is_remote {
             return Err(
                 ReadError::NotLocal { requested: spec.from, start: log.local_log_start_offset() }.into()

@@ -9,7 +9,7 @@ mod disk_jobs;
 mod log_starts;
 mod responses;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use std::time::Duration;
 use klamm_config::BrokerConfig;
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 use klamm_protocol::messages::fetch_request::FetchRequest;
-use klamm_storage::LogDirectory;
+use klamm_storage::{Log, LogDirectory};
 use klamm_types::{Backoff, BrokerId, Clock, LeaderEpoch, Offset, duration_of_ms};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -120,8 +120,10 @@ pub(super) struct ReplicaFetcher {
     delayed: HashMap<Key, Duration>,
     /// Consecutive leadership errors per partition.
     leader_mismatches: HashMap<Key, u32>,
-    /// The compacted partitions whose logs are being fetched again. A log is not `Sync` without a lock.
+    /// The partitions whose logs are being fetched again. A log is not `Sync` without a lock.
     refetches: HashMap<Key, Mutex<Refetch>>,
+    /// The partitions whose logs had lost segments when they were added, unless the leader lacks those offsets too.
+    with_losses: HashSet<Key>,
     /// When the fetcher began to fill the logs that were empty.
     begun_ms: HashMap<Key, i64>,
     /// When the last fetch was sent. Its response may be as old, if the process was suspended since.
@@ -153,6 +155,7 @@ impl ReplicaFetcher {
             delayed: HashMap::new(),
             leader_mismatches: HashMap::new(),
             refetches: HashMap::new(),
+            with_losses: HashSet::new(),
             begun_ms: HashMap::new(),
             requested_ms: 0,
             is_disconnected: false,
@@ -229,12 +232,16 @@ impl ReplicaFetcher {
                     if self.must_wait_for_quota(&partition) {
                         self.delay(key);
                     }
+                    if partition.peek_log(Log::last_lost_offset).is_some() {
+                        self.with_losses.insert(key);
+                    }
                     self.partitions.insert(key, partition);
                 }
                 Command::End(key) => {
                     self.delayed.remove(&key);
                     self.leader_mismatches.remove(&key);
                     self.refetches.remove(&key);
+                    self.with_losses.remove(&key);
                     self.begun_ms.remove(&key);
                     self.log_starts.forget(&key);
                     self.session.forget(key);
@@ -335,7 +342,8 @@ impl ReplicaFetcher {
             let partition = self.partitions.get(key).filter(|_| !self.disk_jobs.has(key))?;
             let own = partition.position()?;
             let again = self.refetches.get(key).and_then(|refetch| refetch.lock().position(own));
-            Some((again.unwrap_or(own), partition.id().clone()))
+            let lost = self.with_losses.get(key).and_then(|_| partition.position_of_loss(own));
+            Some((again.or(lost).unwrap_or(own), partition.id().clone()))
         };
         let mut request = self.session.request(self.leader, positions);
         if self.session.is_empty() {

@@ -44,8 +44,17 @@ impl ReplicaFetcher {
         let code = ErrorCode::from_wire(data.error_code);
         let refetch =
             self.refetches.remove(&key).map(Mutex::into_inner).filter(|it| it.position(requested).is_some());
+        let is_about_loss =
+            self.with_losses.contains(&key) && partition.position_of_loss(requested) == Some(requested);
         let outcome = match (code, refetch) {
             (ErrorCode::None, Some(refetch)) => Ok(self.refetch(refetch, partition, requested, data)),
+            (ErrorCode::None, None) if is_about_loss => {
+                Ok(self.begin_refetch(&partition, requested, &fetched_data(&data)).unwrap_or(Next::BackOff))
+            }
+            (ErrorCode::OffsetOutOfRange, None) if is_about_loss => {
+                self.with_losses.remove(&key);
+                Ok(Next::Fetch)
+            }
             (ErrorCode::None, None) => self.follow(partition, requested, data),
             // The error says nothing about the partition's own log, which is fetched next.
             (ErrorCode::OffsetOutOfRange, Some(_)) => Ok(Next::BackOff),
@@ -122,13 +131,9 @@ impl ReplicaFetcher {
             }));
         }
         if self.must_refetch(&partition, &requested, &sent, now_ms)?
-            && let Some(directory) = self.context.directory_of(&partition)
+            && let Some(next) = self.begin_refetch(&partition, requested, &sent)
         {
-            let start = sent.log_start_offset;
-            return Ok(disk_job(move || {
-                let refetch = Refetch::begin(&partition, directory, &requested, start, now_ms)?;
-                Ok(Next::Refetch(Box::new(refetch)))
-            }));
+            return Ok(next);
         }
         if !sent.bytes.is_empty() && partition.may_sync_to_append() {
             return Ok(disk_job(move || append(partition, &requested, &data, now_ms)));
@@ -155,6 +160,23 @@ impl ReplicaFetcher {
             return Ok(false);
         }
         partition.may_miss_tombstones(requested, sent, self.begun_ms.get(&key).copied(), now_ms)
+    }
+
+    /// `None` if the partition's log directory is offline.
+    fn begin_refetch(
+        &self,
+        partition: &Arc<Partition>,
+        requested: FetchPosition,
+        sent: &FetchedData<'_>,
+    ) -> Option<Next> {
+        let directory = self.context.directory_of(partition)?;
+        let partition = Arc::clone(partition);
+        let start = sent.log_start_offset;
+        let now_ms = self.context.clock().now_ms();
+        Some(disk_job(move || {
+            let refetch = Refetch::begin(&partition, directory, &requested, start, now_ms)?;
+            Ok(Next::Refetch(Box::new(refetch)))
+        }))
     }
 
     fn refetch(
