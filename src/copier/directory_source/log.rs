@@ -6,13 +6,13 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Buf as _, Bytes};
 use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Batch, BatchError, BatchHeader, DecompressionLimits, batches};
-use klamm_storage::fillers::{fill_with_markers, new_marker};
+use klamm_storage::fillers::{fill_with_markers, fillers, new_marker};
 use klamm_storage::gaps::is_filler;
 use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
-use super::survey::{Survey, with_epochs};
+use super::survey::{GAP_MAX, Survey, with_epochs};
 use crate::ReadError;
 
 pub(super) const READ_BYTES: usize = 1 << 20;
@@ -80,6 +80,14 @@ impl StoredLog {
             epochs: Some(epochs.into()),
             ..Self::whole(topic_id, reader, offsets.start..end)
         })
+    }
+
+    /// Begins a salvaged log with empty batches for its lost first segments. A later start would pass the loss off as a deletion,
+    /// and no repair could fill it.
+    pub fn begin_with_loss(&mut self, lost: &Range<Offset>) {
+        if lost.end == self.offsets.start && lost.end - lost.start <= GAP_MAX {
+            self.offsets.start = lost.start;
+        }
     }
 
     pub fn skips_damage(&self) -> bool {
@@ -314,7 +322,8 @@ impl StoredLog {
             newest = newest.max(found.map(|found| found.timestamp_ms));
         }
         let Some(newest) = newest.map(|ms| ms.min(self.until_ms.unwrap_or(ms))) else { return Ok(None) };
-        let first = self.header_at(self.offsets.start)?.map(|header| header.max_timestamp_ms);
+        let start = self.parts().next().map_or(self.offsets.start, |(_, offsets)| offsets.start);
+        let first = self.header_at(start)?.map(|header| header.max_timestamp_ms);
         Ok(Some((first.filter(|ms| *ms >= 0).unwrap_or(newest), newest)))
     }
 
@@ -368,6 +377,9 @@ impl Batches {
 
     /// Whole batches: at most `bytes_max`, but at least one. `None` at the end.
     pub(super) fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Bytes>, ReadError> {
+        if let Some(bytes) = self.lost_start() {
+            return Ok(Some(bytes));
+        }
         loop {
             let Some((cursor, end)) = &mut self.cursor else {
                 let Some((reader, offsets)) = self.log.parts().find(|(_, it)| it.end > self.next) else {
@@ -407,6 +419,17 @@ impl Batches {
                 Err(error) => return Err(error.into()),
             }
         }
+    }
+
+    /// See [`StoredLog::begin_with_loss`].
+    fn lost_start(&mut self) -> Option<Bytes> {
+        let epochs = self.log.epochs.as_deref()?;
+        let end = self.log.pieces.first()?.offsets.start.min(self.log.offsets.end);
+        if self.next >= end {
+            return None;
+        }
+        let first = std::mem::replace(&mut self.next, end);
+        Some(fillers(first, end + -1, epochs).concat().into())
     }
 
     pub(super) fn next_batch(&mut self) -> Result<Option<Batch>, ReadError> {

@@ -277,7 +277,8 @@ fn log_of(
         let offsets = directory.copied_offsets(partition, &reader)?;
         return Ok(Some(StoredLog::whole(id, reader, offsets)));
     }
-    let at_ends = Vec::from_iter(reader.damage_at_start()?.into_iter().chain(reader.damage_at_end()?));
+    let at_start = reader.damage_at_start()?;
+    let at_ends = Vec::from_iter(at_start.clone().into_iter().chain(reader.damage_at_end()?));
     let reader = reader.for_salvage()?;
     let mut offsets = directory.copied_offsets(partition, &reader)?;
     if !directory.is_replicated(partition) {
@@ -289,5 +290,11 @@ fn log_of(
         directory.report(Finding::without_remedy(severity, damage));
     };
     at_ends.iter().for_each(report);
-    Ok(Some(StoredLog::salvaged(id, reader, offsets, report)?))
+    // The other damage at the start is a wrong checkpoint.
+    let lost_segments = at_start.filter(|damage| damage.file.starts_with(reader.dir()));
+    let mut log = StoredLog::salvaged(id, reader, offsets, report)?;
+    if let Some(damage) = lost_segments {
+        log.begin_with_loss(&damage.offsets);
+    }
+    Ok(Some(log))
 }
