@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use anyhow::anyhow;
 use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
-use klamm_log_reader::verify::{MatchedCopy, RepairTarget, Taken};
+use klamm_log_reader::verify::{Lack, MatchedCopy, RepairTarget, Taken};
 use klamm_storage::StorageError;
-use klamm_types::Offset;
+use klamm_types::{Offset, suggest};
 
 use super::named_copy::{NamedCopy, may_be_same_topic};
 use super::repair_session::{Options, Session};
@@ -32,8 +32,11 @@ impl Copies {
     pub(super) fn restore(&mut self, session: &mut Session<'_>, output: &mut Output) -> anyhow::Result<()> {
         let Some((first, further)) = self.list.split_first() else { return Ok(()) };
         let targets = self.targets(session)?;
+        // A log that no repair may change is no target, but may be what the copies were named for.
+        let has_all =
+            session.found.iter().flat_map(|one| &one.outcomes).all(|log| !log.losses.needs_operator);
         let compare_all = || {
-            if session.round == 0 {
+            if session.round == 0 && has_all {
                 self.list.iter().try_for_each(|copy| copy.require_any(&targets))?;
             }
             further.iter().try_for_each(|copy| self.compare(copy, &targets).map(drop))?;
@@ -73,9 +76,10 @@ impl Copies {
             let is_longer = may_be_same_topic(target, &log) && log.log.log_end_offset()? > target.end;
             if is_longer && !target.may_continue && !target.is_replica {
                 compared.warnings.push(format!(
-                    "{}: {name} also has offsets from {} on, which are not taken: nothing shows that this log had them",
+                    "{}: {name} also has offsets from {} on, which are not taken: nothing shows that this log had them. {}",
                     dir.display(),
-                    target.end
+                    target.end,
+                    copy.how_to_read(&target.partition, target.end)
                 ));
             }
             let may_gain = target.has_holes || (is_longer && target.may_continue);
@@ -130,7 +134,7 @@ fn take(
         let taken = session.take(matched)?;
         report::done(&taken.done, session.options.shown, output)?;
         copy.check()?;
-        warn_of_rest(name, target, &taken, output);
+        warn_of_rest(copy, target, &taken, output);
         has_taken |= !taken.done.is_empty();
         if taken.batches > 0 && compared.with_lost_start.contains(&target.dir) {
             output.warn(format_args!(
@@ -143,12 +147,19 @@ fn take(
     }
     if has_taken {
         output.info(format_args!("if records at the restored offsets were erased, but not in {name}, they are back: erase them again"));
+    } else if session.round == 0 && compared.matched.is_empty() {
+        output.info(format_args!(
+            "nothing is taken from {name}. Offsets before the start of a log count as deleted, and gaps in its compacted part \
+             as compaction; {} copies all records into a new directory",
+            suggest!("restore COPY -d DIR --execute")
+        ));
     }
     session.verify_changes(output);
     Ok(())
 }
 
-fn warn_of_rest(name: &str, target: &RepairTarget, taken: &Taken, output: &mut Output) {
+fn warn_of_rest(copy: &NamedCopy, target: &RepairTarget, taken: &Taken, output: &mut Output) {
+    let name = &copy.name;
     let dir = near(&target.dir);
     let dir = dir.display();
     for (offsets, why) in &taken.lacking {
@@ -157,6 +168,10 @@ fn warn_of_rest(name: &str, target: &RepairTarget, taken: &Taken, output: &mut O
             offsets.start,
             offsets.end + -1
         ));
+    }
+    let withheld = taken.lacking.iter().find(|(_, why)| !matches!(why, Lack::Absent | Lack::Damaged(_)));
+    if let Some((offsets, _)) = withheld {
+        output.info(copy.how_to_read(&target.partition, offsets.start));
     }
     if taken.may_lack_tombstones {
         output.warn(format_args!(

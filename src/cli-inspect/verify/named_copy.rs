@@ -13,7 +13,7 @@ use klamm_log_reader::verify::{LogCopy, RepairTarget};
 use klamm_log_reader::{DirectoryReader, LogReader, PartitionFiles};
 use klamm_storage::PartitionDir;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
-use klamm_types::{Offset, TopicPartition};
+use klamm_types::{Offset, TopicPartition, suggest};
 
 pub(super) struct NamedCopy {
     pub(super) name: String,
@@ -147,6 +147,21 @@ impl NamedCopy {
         }
         ensure!(targets.is_empty(), "{} has none of the partitions that are being repaired", self.name);
         Ok(())
+    }
+
+    /// For the records from `offset` on that the repair does not take.
+    pub(super) fn how_to_read(&self, partition: &TopicPartition, offset: Offset) -> String {
+        let command = match self.partition {
+            Some(_) => suggest!("consume {} -o {} -e", self.name, offset).without_target(),
+            None => suggest!(
+                "consume {}:{} -o {} -e -d {}",
+                partition.topic,
+                partition.partition,
+                offset,
+                self.name
+            ),
+        };
+        format!("{command} prints the copy's records")
     }
 
     /// Fails if its store is away.

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use klamm_log_reader::State;
-use klamm_log_reader::verify::{KnownMetadata, Severity};
+use klamm_log_reader::verify::{KnownMetadata, LogOutcome, Remedy, Severity};
 use klamm_storage::advice::{Loss, Place, Role, advice};
+use klamm_types::abbreviated_list;
 
 use super::report::near;
 use super::{Checked, Pass};
@@ -31,9 +32,33 @@ pub(super) fn messages(checked: &[Checked], pass: &Pass) -> Vec<String> {
             messages.push(format!("if a disk is lost for good, {}", advice(Loss::Unrepairable, &place)));
         } else if node.iter().any(|one| one.damage > 0) {
             messages.extend(for_damage(node, known.as_deref(), &place, pass.is_for_repair));
+        } else if !pass.is_last_replica {
+            messages.extend(for_repaired_replicas(node, place));
         }
     }
     messages
+}
+
+/// Before version 0.6.0, a repair gave a replica empty batches. They are no damage if the other replicas have them too.
+fn for_repaired_replicas(node: &[&Checked], place: Place) -> Option<String> {
+    let logs = node.iter().flat_map(|one| &one.outcomes);
+    let repaired =
+        logs.filter(|log| log.counts.fillers > 0 && matches!(log.losses.role, Role::Replica { .. }));
+    let folders: Vec<PathBuf> = repaired.map(folder_of).collect();
+    if folders.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "there are empty batches in place of lost records in {}. If another replica has those, {}",
+        abbreviated_list(folders.iter().map(|folder| folder.display())),
+        advice(Loss::Records, &Place { folders: folders.clone(), ..place })
+    ))
+}
+
+/// `mv` cannot move the working directory by the name ".".
+fn folder_of(log: &LogOutcome) -> PathBuf {
+    let folder = near(&log.dir);
+    if folder.file_name().is_some() { folder } else { log.dir.clone() }
 }
 
 fn directory_of(one: &Checked) -> &Path {
@@ -51,6 +76,9 @@ fn for_damage(
     is_repaired: bool,
 ) -> Vec<String> {
     let damage = || node.iter().flat_map(|one| &one.findings).filter(|it| it.severity == Severity::Damage);
+    if damage().any(|finding| finding.remedy == Remedy::LostMetadataEnd) {
+        return vec![advice(Loss::Unrepairable, place)];
+    }
     let mut folders: BTreeMap<Role, Vec<PathBuf>> = BTreeMap::new();
     let is_repairable = !is_repaired && damage().any(|finding| finding.remedy.is_repairable());
     for log in node.iter().flat_map(|one| &one.outcomes) {
@@ -58,7 +86,7 @@ fn for_damage(
         if losses.are_left_to_replicas
             || (!is_repaired && !losses.needs_operator && !losses.certain.is_empty())
         {
-            folders.entry(losses.role).or_default().push(near(&log.dir));
+            folders.entry(losses.role).or_default().push(folder_of(log));
         }
     }
     let for_records = |(role, folders)| advice(Loss::Records, &Place { role, folders, ..place.clone() });
@@ -74,6 +102,9 @@ fn for_damage(
         for role in replicas.map(|count| Role::of(count > 1, false)).collect::<BTreeSet<Role>>() {
             messages.push(advice(Loss::Partitions, &Place { role, ..place.clone() }));
         }
+    }
+    if damage().any(|finding| finding.remedy == Remedy::NeedsMetadata) {
+        messages.push(advice(Loss::Partitions, &Place { role: Role::OneOfSeveralDisks, ..place.clone() }));
     }
     if messages.is_empty() {
         messages.push(advice(if is_repairable { Loss::Files } else { Loss::Unrepairable }, place));

@@ -86,6 +86,8 @@ impl<'a> Session<'a> {
                         RepairTarget::of_missing(&self.disk, partition, &info, known)
                     }),
                 );
+            } else if one.is_whole {
+                own = RepairTarget::of_checkpointed(&self.disk, &info, &one.outcomes);
             }
             // A directory without segments can be both missing and verified, which tells more.
             own.extend(one.outcomes.iter().filter_map(|log| RepairTarget::of(&self.disk, log, &info, known)));

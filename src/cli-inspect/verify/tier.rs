@@ -28,6 +28,10 @@ pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec
         let is_tiered = directory.image().is_some_and(|it| it.is_tiered(partition.topic.as_str()));
         let Some(key) = directory.tier_key(&partition).filter(|_| is_tiered) else { continue };
         let Some((log, tier)) = files.log(&partition)?.zip(directory.named_tier()?) else { continue };
+        // A corrupt checkpoint has a finding of its own.
+        if log.leader_epochs().is_err() {
+            continue;
+        }
         let log = log.of_topic(directory.cleanup_policy(&partition.topic), true);
         let remedy = Remedy::Manual("see 'A log that does not fit its tier' in the manual");
         findings.extend(

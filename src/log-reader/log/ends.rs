@@ -166,7 +166,7 @@ impl LogReader {
     /// Detects a missing or empty last segment after an unclean shutdown, when no checkpoint covers it.
     fn lost_last_segment(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
         let Some((directory, _)) = &self.log_dir else { return Ok(None) };
-        let next = end.map_or(self.start, |end| end.next.max(self.start));
+        let next = end.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start));
         let last = self.files(Suffix::TimeIndex)?.into_iter().max();
         let Some(base) = last.filter(|base| *base >= next || end.is_none()) else { return Ok(None) };
         let was_written = has_time_entries(&*self.source, base);
@@ -191,7 +191,7 @@ impl LogReader {
     /// Compares `end` with the recovery point and the producer snapshots, and checks the trailing bytes.
     fn early_end(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
         let Some((directory, partition)) = &self.log_dir else { return Ok(None) };
-        let next = end.map_or(self.start, |end| end.next.max(self.start));
+        let next = end.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start));
         let torn = end.and_then(|end| end.torn.as_ref());
         let snapshot = self.files(Suffix::Snapshot)?.into_iter().max().unwrap_or_default();
         let known = directory.recovery_point(partition);

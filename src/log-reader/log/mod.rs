@@ -159,12 +159,23 @@ impl LogReader {
     }
 
     pub fn log_start_offset(&self) -> Result<Offset, StorageError> {
-        Ok(self.segment_with(Offset::ZERO)?.map_or(self.start, |first| first.base.max(self.start)))
+        Ok(self
+            .segment_with(Offset::ZERO)?
+            .map_or_else(|| self.start_without_segments(), |first| first.base.max(self.start)))
+    }
+
+    /// The checkpoint omits a start that a segment's name showed. Without the leader epochs, trimmed offsets would count as lost.
+    fn start_without_segments(&self) -> Offset {
+        if self.log_dir.is_none() || self.is_tiered {
+            return self.start;
+        }
+        let epochs = self.leader_epochs().unwrap_or_default();
+        epochs.first().map_or(self.start, |(_, start)| self.start.max(*start))
     }
 
     /// The offset after the last complete batch.
     pub fn log_end_offset(&self) -> Result<Offset, StorageError> {
-        Ok(self.end()?.map_or(self.start, |end| end.next.max(self.start)))
+        Ok(self.end()?.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start)))
     }
 
     /// The offsets before the first segment that Kafka has moved to remote storage. Empty if there are none.

@@ -402,7 +402,8 @@ impl<'a> CrossCheck<'a> {
     fn assigned(&mut self) {
         const RENAME: &str = "rename the folder to its partition before the next start, which deletes it";
         const LOST: &str = "name a copy with --from before the next start, which refuses to begin or creates an empty folder";
-        const COPY: &str = "the next start creates it, and fetches the records from the leader";
+        const COPY: &str =
+            "the next start creates it, and fetches the records if another replica is the leader";
         let Some(known) = self.known else { return };
         let locations = self.node.locations();
         for (one, missing) in self.node.missing(known) {

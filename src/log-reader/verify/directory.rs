@@ -271,7 +271,12 @@ impl Plan {
                     // Only the next cleaning is sure to rewrite that file in an older broker.
                     let is_stale = name == CLEANER_OFFSET_FILE
                         && info.meta.as_ref().is_some_and(MetaProperties::is_from_zookeeper);
-                    let finding = Finding::damage(info.path().join(name), what, Remedy::WriteCheckpoint);
+                    let remedy = if info.lacks_metadata(known) {
+                        Remedy::NeedsMetadata
+                    } else {
+                        Remedy::WriteCheckpoint
+                    };
+                    let finding = Finding::damage(info.path().join(name), what, remedy);
                     findings.push(if is_stale { finding.with_severity(Severity::Note) } else { finding });
                 }
             }

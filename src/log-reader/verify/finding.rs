@@ -105,6 +105,8 @@ pub enum Remedy {
     },
     /// The metadata log has lost its end. Nothing of the node is repaired by what is left of it.
     LostMetadataEnd,
+    /// Only the metadata log, which is on another disk, shows whether a partition is lost.
+    NeedsMetadata,
 }
 
 impl Remedy {
@@ -144,6 +146,7 @@ impl Remedy {
                 | Self::DirectorySkipped
                 | Self::FixedAtStartup
                 | Self::Unread
+                | Self::NeedsMetadata
                 | Self::Missing { .. }
                 | Self::RebuildTimeRanges
         );
@@ -175,6 +178,7 @@ impl fmt::Display for Remedy {
             Self::NeedsOperator => f.write_str("recovery would truncate the log here; --repair does not change it"),
             Self::DirectorySkipped => f.write_str("--repair does not change this folder, because of its other damage"),
             Self::FixedAtStartup => f.write_str("the next start fixes it"),
+            Self::NeedsMetadata => f.write_str("--repair needs the directory with the metadata log too"),
             Self::Unread => f.write_str("it was not read"),
             Self::Truncate => f.write_str("recovery truncates the log here"),
             Self::RemoveRange { end, first, last } if last < first => {

@@ -192,6 +192,11 @@ impl DirectoryInfo {
         assigned.is_some() && assigned == meta.directory_id
     }
 
+    /// Whether its node has a metadata log, which is not `known`.
+    pub(super) fn lacks_metadata(&self, known: Option<&KnownMetadata>) -> bool {
+        known.is_none() && self.meta.as_ref().is_some_and(|meta| !meta.is_from_zookeeper())
+    }
+
     pub(super) fn severity(&self) -> Severity {
         if self.state == State::Clean { Severity::Damage } else { Severity::Note }
     }

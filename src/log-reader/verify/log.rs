@@ -460,7 +460,8 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
         let severity =
             if was_flushed || is_all || was_written { Severity::Damage } else { context.severity_of_files() };
         let path = context.path(base, Suffix::Log);
-        let finding = Finding::damage(path, "it is missing, but its indexes are not", Remedy::Manual(ADVICE));
+        let remedy = if is_all { Remedy::LostMetadataEnd } else { Remedy::Manual(ADVICE) };
+        let finding = Finding::damage(path, "it is missing, but its indexes are not", remedy);
         findings.push(finding.of(base).with_severity(severity));
     }
 }

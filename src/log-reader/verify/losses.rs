@@ -63,7 +63,7 @@ impl Losses {
                 self.corrupt_base_offsets.extend(finding.offset);
             }
             Remedy::SetLeaderEpoch(epoch) => {
-                self.leader_epochs.extend(place_of(finding).map(|place| (place, epoch)))
+                self.leader_epochs.extend(place_of(finding).map(|place| (place, epoch)));
             }
             _ => {}
         }
@@ -89,9 +89,8 @@ impl LogOutcome {
         if self.kind == DirKind::Stray || partition.topic.as_str() == METADATA_TOPIC {
             return Role::Standalone;
         }
-        let meta = info.and_then(|info| info.meta.as_ref());
         let is_replicated = match known {
-            None if meta.is_some_and(|meta| !meta.is_from_zookeeper()) => return Role::OneOfSeveralDisks,
+            None if info.is_some_and(|info| info.lacks_metadata(known)) => return Role::OneOfSeveralDisks,
             None => false,
             Some(known) if known.is_unreadable => known.is_in_cluster(),
             Some(known) => known.partition(partition).is_some_and(|it| it.assigned.len() > 1),

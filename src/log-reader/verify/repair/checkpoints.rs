@@ -63,16 +63,13 @@ impl CheckedLog<'_> {
     }
 }
 
-/// Rewrites the checkpoints that `findings` name, or that disagree with the repaired logs.
-pub fn repair_checkpoints(
-    disk: &dyn Disk,
-    info: &DirectoryInfo,
+fn checked_logs<'a>(
     was_clean: bool,
     findings: &[Finding],
-    logs: &[LogOutcome],
+    logs: &'a [LogOutcome],
     repaired: &BTreeSet<PathBuf>,
     known: Option<&KnownMetadata>,
-) -> Result<Vec<RepairAction>, StorageError> {
+) -> Vec<CheckedLog<'a>> {
     let foreign = findings.iter().filter(|finding| finding.remedy == Remedy::ForeignSegment);
     let foreign: BTreeSet<&Path> = foreign.filter_map(|finding| finding.file.parent()).collect();
     let mut current = Vec::new();
@@ -89,12 +86,31 @@ pub fn repair_checkpoints(
             keeps_entries: foreign.contains(&*log.dir) || log.losses.are_left_to_replicas,
         });
     }
+    current
+}
+
+/// Rewrites the checkpoints that `findings` name, or that disagree with the repaired logs.
+pub fn repair_checkpoints(
+    disk: &dyn Disk,
+    info: &DirectoryInfo,
+    was_clean: bool,
+    findings: &[Finding],
+    logs: &[LogOutcome],
+    repaired: &BTreeSet<PathBuf>,
+    known: Option<&KnownMetadata>,
+) -> Result<Vec<RepairAction>, StorageError> {
+    let current = checked_logs(was_clean, findings, logs, repaired, known);
     let files: [(&str, &Offsets, NewEntry<'_>); 4] = [
         (RECOVERY_POINT_FILE, &info.recovery_points, CheckedLog::recovery_point),
         (HIGH_WATERMARK_FILE, &info.high_watermarks, CheckedLog::high_watermark),
         (LOG_START_OFFSET_FILE, &info.log_starts, CheckedLog::log_start_offset),
         (CLEANER_OFFSET_FILE, &info.cleaned, CheckedLog::cleaner_point),
     ];
+    let present: BTreeSet<&TopicPartition> = current.iter().map(|log| log.partition).collect();
+    let may_be_lost = |partition: &TopicPartition| match known {
+        Some(known) => known.missing.contains(partition),
+        None => info.lacks_metadata(known) && !present.contains(partition),
+    };
     let mut done = Vec::new();
     for (name, old, new_entry) in files {
         let path = info.path().join(name);
@@ -111,7 +127,7 @@ pub fn repair_checkpoints(
             fresh.extend(entry.map(|offset| (log.partition, offset)));
         }
         // Retain the entries of missing partitions, as evidence that they existed.
-        let lost = known.iter().flat_map(|known| &known.missing).filter_map(|lost| old.get_key_value(lost));
+        let lost = old.iter().filter(|(partition, _)| may_be_lost(partition));
         fresh.extend(lost.map(|(partition, offset)| (partition, *offset)));
         let is_same = fresh.iter().map(|(partition, offset)| (*partition, offset)).eq(&old);
         let is_named = findings.iter().any(|one| one.file == path && one.remedy == Remedy::WriteCheckpoint);

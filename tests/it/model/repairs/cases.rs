@@ -98,8 +98,9 @@ fn a_batch_that_the_leader_epochs_contradict_is_not_taken() {
 #[test]
 fn a_backup_fills_the_gaps_of_a_partial_restore() {
     let mut user = with_backup();
-    user.run("mv d wreck; rm wreck/t-0/*2.log wreck/__cluster_metadata-0/*.log", 0);
-    user.hears("klamm verify --repair wreck", 3, &["klamm verify --repair wreck-restored --from COPY"]);
+    user.run("mv d wreck; rm wreck/t-0/*00.log wreck/__cluster_metadata-0/*.log", 0);
+    user.run(r"sed -i 's/20\.2/20.X/' wreck/t-0/*2.log", 0);
+    user.hears("klamm verify wreck", 3, &["klamm verify --repair wreck-restored --from COPY"]);
     user.run("klamm restore wreck -d d --execute --partial", 3);
     user.run(REPAIR, 0);
     user.sees(READ, ALL);
@@ -150,7 +151,8 @@ fn a_replica_gets_no_empty_batch_unless_it_is_the_last() {
         }
         user.run(&format!("diff -r d last && klamm verify --repair d --from {other:?}"), 0);
         user.sees("klamm consume d/t-0 -e", "one two six");
-        user.run("klamm verify --repair last --last-replica && klamm verify last", 0);
+        user.run("klamm verify --repair last --last-replica", 0);
+        user.hears("klamm verify last", 0, &["If another replica has those"]);
     }
 }
 
@@ -176,4 +178,92 @@ fn the_last_in_sync_replica_does_not_lead_without_its_folder() {
     user.run(&format!("klamm verify --repair {own:?} --from {other:?} --last-replica"), 0);
     nodes.start_one(0);
     assert_eq!(nodes.output_of(&["consume", "t", "-e"], ""), "one\n");
+}
+
+#[test]
+fn a_follower_that_has_lost_a_segment_fetches_its_log_again_and_a_leader_trims_no_follower() {
+    let mut nodes = Nodes::start();
+    let replicas = format!("{}:{}", nodes.nodes[0].id, nodes.nodes[1].id);
+    let config = ["--config", "segment.ms=1", "--config", "min.insync.replicas=2"];
+    nodes.output_of(
+        &[&["topics", "create", "t", "--replica-assignment", &replicas], &config[..]].concat(),
+        "",
+    );
+    for word in ["one\n", "two\n", "six\n"] {
+        nodes.output_of(&["produce", "t"], word);
+    }
+    let (own, other) = (nodes.dir(0), nodes.dir(1));
+    let mut user = User::after("true");
+    nodes.stop(0);
+    user.run(&format!("rm {own:?}/t-0/*01.log"), 0);
+    nodes.start_one(0);
+    // This waits for both replicas.
+    nodes.output_of(&["produce", "t"], "ten\n");
+    user.sees(&format!("klamm consume {own:?}/t-0 -e"), "one two six ten");
+    user.run(&format!("ls {own:?}/t-0.*-stray/*02.log"), 0);
+
+    nodes.stop(0);
+    nodes.stop(1);
+    user.run(&format!("rm {other:?}/t-0/*00.*"), 0);
+    nodes.start_one(1);
+    nodes.start_one(0);
+    nodes.output_of(&["produce", "t"], "new\n");
+    nodes.stop(0);
+    user.sees(&format!("klamm consume {own:?}/t-0 -e"), "one two six ten new");
+}
+
+#[test]
+fn a_start_on_the_damaged_directory_does_not_prevent_the_repair() {
+    let mut user = with_backup();
+    user.run("echo new | klamm produce t -d d", 0);
+    user.run("klamm offsets trim t:0=2 --execute -d d && klamm backup safe -d d", 0);
+    for harm in [r"sed -i 's/0\.2/0.X/' d/t-0/*4.log", "rm -r d/t-0"] {
+        user.run(
+            &format!("{harm}; rm d/.kafka_cleanshutdown d/re*-checkpoint; echo x | klamm produce u -d d"),
+            0,
+        );
+        user.run(REPAIR, 0);
+        user.sees(READ, "20.1 20.2 0.1 0.2 new");
+    }
+}
+
+#[test]
+fn the_gap_of_an_earlier_repair_is_filled_also_if_the_log_starts_inside_a_batch() {
+    let mut user = with_backup();
+    user.run("klamm offsets trim t:0=1 --execute -d d && rm d/t-0/*00.* && klamm verify --repair d", 0);
+    user.run(REPAIR, 0);
+    user.sees(READ, "40.2 20.1 20.2 0.1 0.2");
+}
+
+#[test]
+fn a_disk_without_the_metadata_log_keeps_the_signs_of_a_lost_folder() {
+    let mut user = with_backup();
+    user.run("echo x | klamm produce u -d d; mv d/__cluster_metadata-0 .; rm -r d/t-0 d/u-0/*.index", 0);
+    user.hears("klamm verify --repair d", 3, &["klamm verify --repair d DIR --from COPY"]);
+    user.run("grep 't 0 6' d/recovery-point-offset-checkpoint", 0);
+}
+
+#[test]
+fn a_broker_in_zookeeper_mode_gets_a_folder_and_a_first_segment_back() {
+    let mut user = with_backup();
+    user.run(
+        "klamm topics create u -p 2 -d d && echo x | klamm produce u:1 -d d && klamm backup safe -d d",
+        0,
+    );
+    user.run(r"printf 'version=0\nbroker.id=1\n' > d/meta.properties; rm -r d/__cluster_metadata-0 d/u-1 d/t-0/*00.*", 0);
+    user.run(REPAIR, 0);
+    user.sees(&format!("{READ} && klamm consume u -e -d d"), &format!("{ALL} x"));
+}
+
+#[test]
+fn a_compacted_partition_gets_a_folder_although_no_record_may_return() {
+    let config = "--config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
+    let mut user =
+        User::after(&format!("klamm topics create t {config} -d d; echo k:v | klamm produce t -K: -d d"));
+    user.run(
+        "klamm backup safe -d d; for v in 1 2 3; do echo x:$v | klamm produce t -K: -d d; done; rm -r d/t-0",
+        0,
+    );
+    user.hears(REPAIR, 3, &["deleted keys could return", "'klamm consume t:0 -o 0 -e -d safe'"]);
+    user.sees(&format!(r"echo y:v | klamm produce t -K: -d d && {READ} -f '%o\n'"), "4");
 }

@@ -136,7 +136,10 @@ impl<'a> Filling<'a> {
         }
         // The log may have had no record there that it still needs.
         let is_complete = progress.next == hole.offsets.end && !hole.is_repaired;
-        let is_empty_log = hole.is_first && hole.is_last && progress.lacking.is_empty();
+        // Without a folder, the rest of the repair could not leave a gap for what must not return.
+        let is_withheld = !self.matched.target.is_replica
+            && progress.lacking.iter().any(|(_, lack)| *lack == Lack::MayBeDeleted);
+        let is_empty_log = hole.is_first && hole.is_last && (progress.lacking.is_empty() || is_withheld);
         if !progress.taken.is_empty() || is_complete || is_empty_log {
             self.finish(hole, &progress)?;
         }
@@ -168,8 +171,7 @@ impl<'a> Filling<'a> {
     /// Takes the draft, which is moved to `hole` unless that has batches already. `first` is the offset of its first batch.
     fn draft_at(&mut self, hole: &Hole, first: Offset, progress: &Progress) -> io::Result<Draft<'a>> {
         let target = &self.matched.target;
-        let base = hole.segment.map_or(hole.offsets.start.min(first), |segment| segment.base);
-        let mut draft = self.draft.take().map_or_else(|| Draft::begin(&*target.disk, self.dir, base), Ok)?;
+        let mut draft = self.draft.take().map_or_else(|| self.begin_draft(hole, first), Ok)?;
         if progress.taken.is_empty() {
             draft.replace(&hole.bytes)?;
         }
@@ -178,6 +180,21 @@ impl<'a> Filling<'a> {
             store_log_start(&*target.disk, &target.dir, &target.partition, hole.offsets.start)?;
         }
         Ok(draft)
+    }
+
+    fn begin_draft(&self, hole: &Hole, first: Offset) -> io::Result<Draft<'a>> {
+        let target = &self.matched.target;
+        let disk = &*target.disk;
+        let base = hole.segment.map_or(hole.offsets.start, |segment| segment.base).min(first);
+        // A first segment without records must give way if the batches need another base offset.
+        let recreated = (target.was_restarted && target.segments.is_empty()).then_some(Offset::ZERO);
+        let old_base = hole.segment.map(|segment| segment.base).or(recreated);
+        if let Some(old_base) = old_base.filter(|old_base| hole.is_first && *old_base != base) {
+            let path = log_path(self.dir, old_base);
+            remove_indexes(disk, &path)?;
+            disk.remove_file(&path)?;
+        }
+        Draft::begin(disk, self.dir, base)
     }
 
     fn append(&mut self, hole: &Hole, part: &Part, bytes: &[u8], progress: &mut Progress) -> io::Result<()> {

@@ -32,7 +32,7 @@ pub(super) struct Hole {
     /// The leader epochs of the batches around it.
     pub(super) epoch_before: Option<LeaderEpoch>,
     pub(super) epoch_after: Option<LeaderEpoch>,
-    /// No segment precedes it, so it may begin inside a batch.
+    /// No segment with records precedes or contains it, so it may begin inside a batch.
     pub(super) is_first: bool,
     /// No segment or batch follows it.
     pub(super) is_last: bool,
@@ -80,10 +80,20 @@ impl Holes {
         if search.next < search.end || is_first {
             search.add(search.end.max(search.next), Hole { is_first, is_last: true, ..Hole::default() });
         }
+        if let Some(hole) = search.holes.first_mut() {
+            hole.is_first |= hole.is_repaired
+                && hole.bytes.start == 0
+                && hole.ends_segment()
+                && hole.segment == target.segments.first().copied();
+        }
+        let mut epochs = target.files().leader_epochs().unwrap_or_default();
+        if target.was_restarted {
+            epochs.retain(|(_, start)| *start < target.end);
+        }
         Ok(Self {
             list: search.holes,
             compacted_end: if search.is_compacted { search.compacted_end } else { Offset::ZERO },
-            epochs: target.files().leader_epochs().unwrap_or_default(),
+            epochs,
         })
     }
 

@@ -1,11 +1,14 @@
 //! What the log directory and the metadata log say about a log that is to get batches from a copy.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_storage::DirKind;
 use klamm_storage::backup::Marker;
 use klamm_storage::disk::Disk;
+use klamm_storage::kept::KEPT_SUFFIX;
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 
 use crate::verify::info::{DirectoryInfo, KnownMetadata, Offsets, compaction_state};
@@ -25,6 +28,8 @@ pub struct RepairTarget {
     pub end: Offset,
     /// A crash may have taken records after `end`.
     pub may_continue: bool,
+    /// A broker has begun its last leader epoch at `end`, after the later records were lost.
+    pub(super) was_restarted: bool,
     /// It has lost records, or has empty batches in their place.
     pub has_holes: bool,
     pub high_watermark: Option<Offset>,
@@ -67,6 +72,7 @@ impl RepairTarget {
             start: listed(&info.log_starts),
             end: recovery_point.max(high_watermark).unwrap_or_default(),
             may_continue: !is_end_certain && !is_backup,
+            was_restarted: false,
             has_holes: true,
             high_watermark,
             leader_epoch: registered.map(|registered| registered.leader_epoch),
@@ -94,12 +100,54 @@ impl RepairTarget {
         }
         target.start = Some(log.start_before_losses());
         target.end = log.losses.offsets.iter().map(|lost| lost.end).fold(log.end, Offset::max);
-        target.has_holes = !log.losses.offsets.is_empty() || log.counts.fillers > 0;
+        target.losses = log.losses.clone();
+        // Without the metadata log, this is no finding, because the records may be in remote storage.
+        if known.is_none() && info.state() == State::Clean {
+            target.losses.offsets.splice(..0, log.missing_at_start.clone());
+        }
+        target.has_holes = !target.losses.offsets.is_empty() || log.counts.fillers > 0;
         // After a crash, a replica fetches the rest of its log from the leader.
         target.may_continue &= !target.is_replica;
         target.segments.clone_from(&log.segments);
-        target.losses = log.losses.clone();
+        if log.is_only_copy && !Marker::is_unopened_in(&**disk, info.path()) {
+            target.note_restart();
+        }
         Some(target)
+    }
+
+    /// For the folders that a broker in ZooKeeper mode has lost, which only its checkpoints show. The other `logs` of their
+    /// topics have the topic IDs.
+    pub fn of_checkpointed(disk: &Arc<dyn Disk>, info: &DirectoryInfo, logs: &[LogOutcome]) -> Vec<Self> {
+        if info.state() != State::Clean || info.lacks_metadata(None) {
+            return Vec::new();
+        }
+        let current = logs.iter().filter(|log| log.kind == DirKind::Current);
+        let dirs: BTreeMap<_, _> =
+            current.filter_map(|log| Some((log.partition.as_ref()?, &log.dir))).collect();
+        let target_of = |lost: &TopicPartition| {
+            let (_, sibling) = dirs.iter().find(|(partition, _)| partition.topic == lost.topic)?;
+            let topic_id = Some(stored_topic_id(disk, sibling)?);
+            Some(Self { topic_id, ..Self::of_missing(disk, lost, info, None)? })
+        };
+        info.partitions().filter(|partition| !dirs.contains_key(partition)).filter_map(target_of).collect()
+    }
+
+    /// A broker that starts on a damaged log leaves one that looks whole: it cuts the log and saves the rest, or creates a
+    /// lost folder empty.
+    fn note_restart(&mut self) {
+        let Some(last) = self.segments.last() else { return };
+        let is_empty = self.end == Offset::ZERO && last.bytes == 0;
+        let rests = [
+            format!("{}.{}{KEPT_SUFFIX}", file_name(last.base, Suffix::Log), last.bytes),
+            format!("{}{KEPT_SUFFIX}", file_name(self.end, Suffix::Log)),
+        ];
+        let is_cut = rests.iter().any(|name| matches!(self.disk.stat(&self.dir.join(name)), Ok(Some(_))));
+        self.was_restarted = is_empty || is_cut;
+        self.may_continue |= self.was_restarted;
+        if is_empty {
+            self.start = None;
+            self.segments.clear();
+        }
     }
 
     /// `None` if no segment is left.
