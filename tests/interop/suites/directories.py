@@ -350,6 +350,35 @@ def repaired_in_zookeeper_mode(world):
     kafka.kill()
 
 
+def repaired_from_a_backup(world):
+    folder = world.folder / "from-backup"
+    wreck = folder / "1"
+    shutil.copytree(CLEAN, wreck)
+    klamm_out("backup", folder / "backup", "-d", wreck)
+    topics = sorted(path.name.removesuffix("-0") for path in CLEAN.glob("[a-z]*-0") if any(log.stat().st_size for log in path.glob("*.log")))
+
+    def read(*target):
+        return {topic: klamm_out("consume", f"{topic}:0", "-e", "-f", "%o %k %s\n", *target) for topic in topics}
+
+    for number, topic in enumerate(topics):
+        segment = max((wreck / f"{topic}-0").glob("*.log"), key=lambda path: path.stat().st_size)
+        if number % 3 == 0:
+            shutil.rmtree(segment.parent)
+        elif number % 3 == 1:
+            segment.unlink()
+        else:
+            data = bytearray(segment.read_bytes())
+            data[-2] ^= 0xFF
+            segment.write_bytes(data)
+    expect("exit code of verify", run_klamm("verify", wreck)[0], 3)
+    klamm_out("verify", "--repair", wreck, "--from", folder / "backup")
+    kafka = KafkaBroker(folder, "--standalone", "--adopt", *KEEP, "--set", "log.cleaner.enable=false")
+    world.running.append(kafka)
+    expect("the committed records", read("-b", kafka.bootstrap), read("-d", CLEAN))
+    kafka.stop()
+    klamm_out("verify", wreck)
+
+
 def cases(world, book):
     book.case("klamm refuses the directory of a running Kafka", refused_while_kafka_runs, world)
     book.case("Kafka refuses the directory of a running klamm", kafka_refused_while_klamm_runs, world)
@@ -359,6 +388,7 @@ def cases(world, book):
     book.case("groups and a shipper go on in Kafka, on a directory that commands have created", created_by_commands, world)
     book.case("Kafka recovers and writes a promoted mirror", promoted_mirror, world)
     book.case("Kafka 2.8 in ZooKeeper mode starts on its repaired directory", repaired_in_zookeeper_mode, world)
+    book.case("Kafka serves its directory after a repair from a backup", repaired_from_a_backup, world)
     world.kafkas = set()
     book.case("topics, settings, groups and snapshots over two disks, from Kafka to klamm and back, twice", there_and_back, world)
     book.case("a directory whose quorum has other voters is refused", other_voters, world)
