@@ -59,16 +59,14 @@ pub fn run(
     let has_lost_records = original.intact_in(&shell.path(&dir)) != original.records;
     others.truncate(wreck.copies.len());
     let mut user = User::new(&dir, others);
-    let starts_last = loop {
+    let must_fetch = loop {
         let output = user.run(shell, &format!("klamm verify -q {dir}"))?;
-        if output.code == 0 || user.is_told_to_start_last() {
+        if output.code == 0 || user.is_told_to_start() {
             break output.code != 0;
         }
         user.follow_advice(shell, &output)?;
     };
-    let started =
-        if starts_last { start_last(shell, id, &user) } else { shell.must("start 1 2 3").map(drop) };
-    started.and_then(|()| rejoin(shell)).map_err(|violation| violation.with(&user.said))?;
+    start(shell, id).and_then(|()| rejoin(shell)).map_err(|violation| violation.with(&user.said))?;
     let reading = Reading::of(shell, "$at", &user.said)?;
     shell.run("kill -9 ${nodes[@]}; wait")?;
     reading.require(&original.records, "the cluster hides a record that two replicas had", |it| {
@@ -79,22 +77,23 @@ pub fn run(
         reading.require(&original.records, "a replica is in sync with a hole", |it| intact.contains(it))?;
     }
     tally.count_if(Effect::RejoinedAfterMove, has_lost_records && user.has_run("mv "));
-    tally.count_if(Effect::RejoinedAfterRepair, has_lost_records && !starts_last && user.has_run("--from"));
+    tally.count_if(Effect::RejoinedAfterRepair, has_lost_records && !must_fetch && user.has_run("--from"));
     Ok(())
 }
 
-fn start_last(shell: &mut Shell, id: usize, user: &User) -> Result<(), Violation> {
-    shell.must(&format!("start {}", "1 2 3".replace(&id.to_string(), "")))?;
-    let topics = TOPICS.join(" ");
-    if user.said.contains("--unclean") {
-        shell.run(&format!("klamm cluster elect-leaders {topics} --unclean --execute $at"))?;
+/// The user does not wait for another leader. So the damaged node may refuse to start, if it says how to get one.
+fn start(shell: &mut Shell, id: usize) -> Result<(), Violation> {
+    let output = shell.run(&format!("start {} {id}", "1 2 3".replace(&id.to_string(), "")))?;
+    if output.code == 0 {
+        return Ok(());
     }
-    // Only a leader answers.
-    let output = shell.run(&format!("klamm offsets get {topics} $at > /dev/null"))?;
-    if output.code != 0 {
-        return Err(Violation::new("the advice waits for a leader in vain", &output));
+    if !output.stderr.contains("--unclean --execute") {
+        return Err(Violation::new("a broker does not start", &output));
     }
-    shell.must(&format!("start {id}"))?;
+    shell.must(&format!(
+        "klamm cluster elect-leaders {} --unclean --execute $at && start {id}",
+        TOPICS.join(" ")
+    ))?;
     Ok(())
 }
 

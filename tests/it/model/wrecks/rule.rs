@@ -11,7 +11,6 @@ use std::sync::LazyLock;
 use regex::Regex;
 
 use super::super::check::Violation;
-use super::super::segments::segments;
 use super::super::shell::{Output, Shell};
 use super::advice::User;
 use super::copies::UserCopy;
@@ -47,8 +46,10 @@ impl Reading {
 
     /// Whether a message has its partition and its offset.
     fn names(&self, record: &Record) -> bool {
-        static RANGES: LazyLock<Regex> =
-            LazyLock::new(|| Regex::new(r"offsets? (?:from )?(\d+)(?: to (\d+)|( on))?").unwrap());
+        static RANGES: LazyLock<Regex> = LazyLock::new(|| {
+            Regex::new(r"(?:offsets? |(?:offsets|records) from )(\d+)(?: to (\d+)|( on| to the segment))?")
+                .unwrap()
+        });
         let lines = self.said.lines().filter(|line| line.contains(&record.partition));
         lines.flat_map(|line| RANGES.captures_iter(line)).any(|range| {
             let number = |group| range.get(group).and_then(|it| it.as_str().parse::<i64>().ok());
@@ -85,8 +86,8 @@ pub struct Owed<'a> {
     pub in_wreck: Records,
     in_tier: Records,
     copies: Vec<UserCopy>,
-    /// The partitions that still had a segment.
-    with_segments: Vec<&'static str>,
+    /// The partitions that still had a folder.
+    with_folders: Vec<&'static str>,
 }
 
 impl<'a> Owed<'a> {
@@ -96,8 +97,8 @@ impl<'a> Owed<'a> {
         if wreck.harms.contains(&Harm::AdoptedSegments) {
             in_wreck.extend(records_in(&dir, "adopted-0"));
         }
-        let with_segments = PARTITIONS.into_iter().filter(|it| !segments(&dir.join(it)).is_empty()).collect();
-        Self { original, wreck, in_wreck, in_tier: original.in_bucket("tier/"), copies, with_segments }
+        let with_folders = PARTITIONS.into_iter().filter(|it| dir.join(it).exists()).collect();
+        Self { original, wreck, in_wreck, in_tier: original.in_bucket("tier/"), copies, with_folders }
     }
 
     pub fn check(&self, shell: &mut Shell, user: &User, tally: &mut Tally) -> Result<(), Violation> {
@@ -141,11 +142,18 @@ impl<'a> Owed<'a> {
 
     fn may_stay_in_copy(&self, record: &Record, user: &User, reading: &Reading) -> bool {
         let Wreck { was_killed, writes_first, ref harms, .. } = *self.wreck;
-        let left = || self.in_wreck.iter().filter(|it| it.partition == record.partition);
-        let is_at_start = left().all(|it| it.offset > record.offset);
-        let is_at_end = left().all(|it| it.offset < record.offset);
+        let is_at_end =
+            !self.in_wreck.iter().any(|it| it.partition == record.partition && it.offset > record.offset);
         // Nothing shows that the log of a node that did not shut down was ever longer.
-        if was_killed && is_at_end && self.with_segments.contains(&&*record.partition) {
+        if was_killed && is_at_end && self.with_folders.contains(&&*record.partition) {
+            return true;
+        }
+        // Recovery rebuilds the indexes and snapshots that would show a segment to be foreign.
+        if was_killed
+            && writes_first
+            && harms.contains(&Harm::ForeignSegment)
+            && record.partition == "orders-1"
+        {
             return true;
         }
         let reasons = [
@@ -153,8 +161,8 @@ impl<'a> Owed<'a> {
             record.partition == "state-0",
             // Recovery has cut the log at its first damage, as Kafka's does, and new records have the offsets.
             was_killed && writes_first,
-            // A restored log does not know that its source began earlier or ended later.
-            user.has_run("klamm restore") && (is_at_start || is_at_end),
+            // A restored log does not know that its source ended later.
+            user.has_run("klamm restore") && is_at_end,
             // The mark of an earlier shutdown says where the log ended.
             was_killed && is_at_end && harms.contains(&Harm::RepeatedCopy),
         ];
