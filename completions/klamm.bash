@@ -5943,7 +5943,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__verify)
-            opts="-d -b -q -j -F -X -h --dir --bootstrap --against --against-config --overlap --records --all --json --repair --quiet --threads --timeout --command-config --help"
+            opts="-d -b -q -j -F -X -h --dir --bootstrap --against --against-config --overlap --records --all --json --repair --from --last-replica --quiet --threads --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5970,6 +5970,10 @@ _klamm() {
                     return 0
                     ;;
                 --against-config)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --from)
                     COMPREPLY=()
                     return 0
                     ;;

@@ -416,6 +416,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand verify" -s d -l dir -d 'A lo
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s b -l bootstrap -d 'Compare the replicas in this cluster: bootstrap servers, or @NAME' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l against -d 'Compare the topics with those of this cluster or log directory; TOPIC=NAME if it has a topic under another name' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l against-config -d 'Client properties for the cluster of --against, to which -F and -X do not apply' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -l from -d 'Take lost records from this backup, bucket, log directory or partition directory; repeat for several copies' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s j -l threads -d 'The number of threads [default: the number of cores]; with -b, the number of partitions compared concurrently [default: 8]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l timeout -d 'With -b, fail if a broker does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
@@ -425,6 +426,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand verify" -l records -d 'Compa
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l all -d 'Also compare the topics\' settings, the groups\' offsets and settings, ACLs and quotas'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l json -d 'Print one JSON object per line: a finding, or the summary of a directory'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -l repair -d 'Repair what can be repaired, saving removed data in .kept files. The directories must not be in use'
+complete -c klamm -n "__fish_klamm_using_subcommand verify" -l last-replica -d 'Also repair a replica whose lost records no other replica has. If one has them, this replica hides them while it leads'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s q -l quiet -d 'Do not show notes; with -b, do not show partitions without differences'
 complete -c klamm -n "__fish_klamm_using_subcommand verify" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s p -l partitions -d 'Only these partitions: 0,2-4' -r
