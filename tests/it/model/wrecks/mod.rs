@@ -25,9 +25,6 @@ use crate::support::random::{Random, is_whole};
 
 /// The wrecks of the seeds below this are known to pass.
 const SAMPLE_SEEDS: usize = 60;
-/// Except for this one: without a metadata log, a restore copies the corrupt base offset of a compacted log's last batch, and its
-/// result does not verify.
-const FAILING_SEED: u64 = 30;
 
 /// It continues after a failure, because one fault would hide all others.
 fn run_wrecks(wrecks: impl Iterator<Item = Wreck>) -> Tally {
@@ -72,8 +69,7 @@ fn set_up(setting: Setting) -> (Shell, Original) {
 #[test]
 fn the_advice_leads_out_of_a_sample_of_wrecks() {
     let mut reported = Wreck::reported();
-    let mut seeded =
-        Vec::from_iter((0..SAMPLE_SEEDS as u64).filter(|seed| *seed != FAILING_SEED).map(Wreck::of_seed));
+    let mut seeded = Vec::from_iter((0..SAMPLE_SEEDS as u64).map(Wreck::of_seed));
     if !is_whole() {
         let mut random = Random::new();
         // Each setting needs its own original.
