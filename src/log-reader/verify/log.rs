@@ -377,10 +377,10 @@ fn suggests_tiering(listed_start: Offset, first_base: Offset, state: State) -> b
 fn load_epochs(context: &mut Context, findings: &mut Findings) -> io::Result<()> {
     context.epochs = read_epochs(context, findings)?;
     if let Some((_, start)) = context.epochs.as_ref().and_then(|epochs| epochs.first())
-        && (context.state != State::Clean || context.is_metadata_log())
+        && (context.state != State::Clean || context.is_metadata_log() || context.segments.is_empty())
     {
         // Records were deleted, but the log start offset was not checkpointed before the crash. That of the metadata
-        // log never is.
+        // log never is, nor one that the name of a lost segment showed.
         context.log_start = context.log_start.max(*start);
     }
     Ok(())
