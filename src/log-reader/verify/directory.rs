@@ -355,7 +355,9 @@ impl CheckpointCheck<'_> {
         let state = self.info.state();
         // After a power failure the high watermark may exceed the log end offset, but the log still has a segment.
         let is_gone = log.last_segment.is_none() && log.is_only_copy && state != State::Running;
-        let flushed = flushed.max(high_watermark.filter(|_| is_gone));
+        // A clean shutdown has flushed everything, also if the recovery point is lost.
+        let is_only_sign = state == State::Clean && flushed.is_none();
+        let flushed = flushed.max(high_watermark.filter(|_| is_gone || is_only_sign));
         let Some(flushed) = flushed.filter(|flushed| *flushed > log.end) else { return };
         let (base, bytes) = log.last_segment.unwrap_or((log.end, 0));
         let what = format!(

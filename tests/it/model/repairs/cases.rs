@@ -267,3 +267,12 @@ fn a_compacted_partition_gets_a_folder_although_no_record_may_return() {
     user.hears(REPAIR, 3, &["deleted keys could return", "'klamm consume t:0 -o 0 -e -d safe'"]);
     user.sees(&format!(r"echo y:v | klamm produce t -K: -d d && {READ} -f '%o\n'"), "4");
 }
+
+#[test]
+fn the_high_watermark_shows_a_lost_end_if_the_recovery_point_is_lost_too() {
+    let mut user = with_backup();
+    user.run("rm d/t-0/*4.* d/recovery-point-offset-checkpoint", 0);
+    user.hears("klamm verify d", 3, &["--from COPY"]);
+    user.run(REPAIR, 0);
+    user.sees(READ, ALL);
+}
