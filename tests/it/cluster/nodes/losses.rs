@@ -43,6 +43,8 @@ async fn with_two_stopped_replicas(values: &[&str]) -> Nodes {
 async fn a_follower_saves_the_committed_records_that_its_leader_has_lost() {
     let mut nodes = with_two_stopped_replicas(&["first", "second"]).await;
     fs::remove_dir_all(nodes.dir(0).join("t-0")).unwrap();
+    // Without a folder, the last in-sync replica does not start.
+    fs::create_dir(nodes.dir(0).join("t-0")).unwrap();
     nodes.start_all();
     nodes.until_logged(1, "the leader lacks committed records").await;
     assert!(["first", "second"].iter().all(|value| has_kept(&nodes.dir(1).join("t-0"), value)));
