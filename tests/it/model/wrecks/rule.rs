@@ -148,12 +148,9 @@ impl<'a> Owed<'a> {
         if was_killed && is_at_end && self.with_folders.contains(&&*record.partition) {
             return true;
         }
-        // Recovery rebuilds the indexes and snapshots that would show a segment to be foreign.
-        if was_killed
-            && writes_first
-            && harms.contains(&Harm::ForeignSegment)
-            && record.partition == "orders-1"
-        {
+        // Indexes and snapshots show a segment to be foreign. Recovery rebuilds them, and a tiered log deletes the old ones.
+        let lacks_signs = (was_killed && writes_first) || self.in_tier.contains(record);
+        if lacks_signs && harms.contains(&Harm::ForeignSegment) && record.partition == "orders-1" {
             return true;
         }
         let reasons = [
