@@ -129,7 +129,7 @@ pub(super) fn load(
     };
     let (epochs, is_readable) =
         if files.has_epochs { LeaderEpochs::load(location)? } else { (LeaderEpochs::default(), true) };
-    let log_start_offset = start_of(&segments, options, hints);
+    let log_start_offset = start_of(&segments, &epochs, options, hints);
     let had_no_segment = segments.is_empty();
     if had_no_segment {
         segments.push(Segment::create(location, log_start_offset, 0, None, now_ms)?);
@@ -185,12 +185,15 @@ pub(super) fn load(
 
 /// If the start of a tiered log is in doubt, it is too low: a higher one would delete records in the tier (KAFKA-15351), whose
 /// manifest corrects it. The leader epochs prove nothing, because recovery and Apache Kafka rebuild them from the local segments.
-fn start_of(segments: &[Segment], options: &LogOptions, hints: &OpenHints) -> Offset {
+fn start_of(segments: &[Segment], epochs: &LeaderEpochs, options: &LogOptions, hints: &OpenHints) -> Offset {
     let checkpointed = hints.log_start_offset.unwrap_or_default();
-    match segments.first() {
-        Some(first) if options.tiering != Tiering::On => first.base.max(checkpointed),
-        _ => checkpointed,
+    if options.tiering == Tiering::On {
+        return checkpointed;
     }
+    // Without segments, an earlier start would make deleted records count as lost, and a repair would bring them back.
+    let by_epochs =
+        epochs.entries().first().map(|(_, start)| *start).filter(|start| *start < hints.recovery_point);
+    segments.first().map(|first| first.base).or(by_epochs).unwrap_or_default().max(checkpointed)
 }
 
 struct LogLoader<'a> {

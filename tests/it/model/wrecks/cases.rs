@@ -244,7 +244,8 @@ fn a_log_that_has_lost_all_segments_keeps_its_start() {
     user.run(r"klamm offsets trim t:0=20 --execute -d d; printf '0\n0\n' > d/log-start-offset-checkpoint; rm d/t-0/0*", 0);
     user.hears("klamm restore d -d new --execute --partial", 3, &["offsets 20 to 29"]);
     user.run("cp -a d filled; klamm verify --repair filled", 0);
-    for dir in ["new", "d", "filled"] {
+    user.run("cp -a d started; echo x | klamm produce u -d started", 0);
+    for dir in ["new", "d", "filled", "started"] {
         user.sees(
             &format!("klamm verify --repair {dir} --from safe > /dev/null && klamm count t -d {dir}"),
             "10",
