@@ -135,9 +135,12 @@ impl Present {
 }
 
 impl TargetSnapshot {
-    pub(super) async fn step(&self, stored: StoredTopic) -> anyhow::Result<Step> {
+    pub(super) async fn step(&self, mut stored: StoredTopic) -> anyhow::Result<Step> {
         let name = stored.name().clone();
         let present = self.present.get(stored.name());
+        if let Some(present) = present.filter(|_| self.verbatim.is_some()) {
+            stored.skip_losses_at(present.offsets.iter().map(|offsets| offsets.end));
+        }
         let in_source = stored.topic.replication_factor;
         let mut step = Step {
             action: Action::Reject,

@@ -90,6 +90,14 @@ impl StoredLog {
         }
     }
 
+    /// Undoes [`Self::begin_with_loss`] if a target ends among those empty batches, which differ from its last one.
+    pub(super) fn skip_loss_at(&mut self, target_end: Offset) {
+        let Some(first) = self.pieces.first().filter(|_| self.epochs.is_some()) else { return };
+        if self.offsets.start < target_end && target_end <= first.offsets.start {
+            self.offsets.start = first.offsets.start;
+        }
+    }
+
     pub fn skips_damage(&self) -> bool {
         self.interrupted.is_some()
     }

@@ -8,7 +8,7 @@ mod survey;
 use std::collections::BTreeMap;
 
 pub use committed::{CommittedRecords, Totals};
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Offset, TopicName, TopicPartition};
 pub use log::{Piece, StoredLog};
 pub use reading::DirectorySource;
 pub use survey::GAP_MAX;
@@ -61,6 +61,14 @@ impl StoredTopic {
 
     pub fn cut(&mut self, until_ms: Option<i64>) -> Result<(), ReadError> {
         until_ms.map_or(Ok(()), |until_ms| self.logs.iter_mut().try_for_each(|log| log.cut(until_ms)))
+    }
+
+    /// Leaves out lost first segments for the partitions of a target that end in them.
+    pub fn skip_losses_at(&mut self, target_ends: impl Iterator<Item = i64>) {
+        for (log, end) in self.logs.iter_mut().zip(target_ends) {
+            log.skip_loss_at(Offset(end));
+        }
+        self.clamp();
     }
 
     /// Lets groups that are behind the start of a partition read the older records that a target has from `start` on.

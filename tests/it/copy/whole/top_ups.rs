@@ -51,6 +51,24 @@ fn a_top_up_from_a_damaged_directory_keeps_the_lost_segment_for_its_groups() {
 }
 
 #[test]
+fn a_target_that_ends_in_the_lost_segments_of_its_source_stays_writable() {
+    let home = Home::new();
+    for (days, word, target) in [(30, "a", "behind"), (20, "b", "adjacent")] {
+        home.produce(&format!("t --timestamp -{days}d -d d"), word);
+        home.run(&format!("restore d --execute -d {target}")).succeeded();
+    }
+    home.produce("t -d d", "c");
+    (0..2).for_each(|base| fs::remove_file(home.path(&format!("d/t-0/{base:020}.log"))).unwrap());
+    let refusal = home.run("restore d --execute --partial -d behind").failed(1);
+    assert!(refusal.contains("neither has offsets 1 to 1 of t-0"), "{refusal}");
+    home.run("restore d --execute --partial -d adjacent").failed(3);
+    for (target, words) in [("behind", "a new"), ("adjacent", "a b c new")] {
+        home.produce(&format!("t -d {target}"), "new");
+        assert_eq!(home.values(&format!("t -d {target}")), words);
+    }
+}
+
+#[test]
 fn only_an_empty_partition_takes_a_start_after_its_end() {
     let home = Home::new();
     home.produce("t -d d", "a b");
