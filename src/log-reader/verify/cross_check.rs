@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
-use klamm_storage::log_files::{Suffix, parse_file_name};
+use klamm_storage::listing::Listing;
+use klamm_storage::log_files::Suffix;
 use klamm_storage::{DirKind, OffsetCheckpoints, PartitionDir};
 use klamm_types::{METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid, abbreviated_to};
 
@@ -137,8 +138,7 @@ impl DirectoryListing {
 
 /// An unreadable directory is reported with its log.
 fn lacks_segments(disk: &dyn Disk, dir: &Path) -> bool {
-    let Ok(entries) = disk.list(dir) else { return false };
-    !entries.iter().any(|entry| matches!(parse_file_name(&entry.name), Some((_, Suffix::Log))))
+    Listing::read(disk, dir).is_ok_and(|listing| listing.bases(Suffix::Log).is_empty())
 }
 
 impl Node {
