@@ -15,7 +15,6 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::holes::{Hole, Holes};
 use super::parts::{Part, Parts};
 use super::{Lack, LogCopy, RepairTarget};
-use crate::LogReader;
 use crate::log::is_last_batch_of;
 
 /// How far a copy is the same log.
@@ -112,10 +111,8 @@ struct Comparison<'a> {
 
 impl Comparison<'_> {
     fn first_difference(&mut self, copy: &LogCopy) -> Result<Option<Difference>, StorageError> {
-        let start = self.target.start.unwrap_or_default();
-        let mut offset = self.target.segments.first().map_or(start, |first| first.base.min(start));
-        let reader = self.target.reader().map(LogReader::for_salvage).transpose()?;
-        let mut own_parts = Parts::new(reader.as_ref(), offset)?;
+        let mut offset = self.target.first_offset();
+        let mut own_parts = self.target.parts(offset)?;
         let mut other_parts = Parts::new(Some(&copy.log), offset)?;
         while offset < self.target.end.max(self.holes.offsets().end) {
             let (own, other) = (own_parts.at(offset)?, other_parts.at(offset)?);

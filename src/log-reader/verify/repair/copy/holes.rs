@@ -57,11 +57,10 @@ pub(super) struct Holes {
 
 impl Holes {
     pub(super) fn find(target: &RepairTarget) -> Result<Self, StorageError> {
-        let start = target.start.unwrap_or_default();
         let mut search = Search {
             target,
             holes: Vec::new(),
-            next: target.segments.first().map_or(start, |first| first.base.min(start)),
+            next: target.first_offset(),
             end: if target.may_continue { OPEN_END } else { target.end },
             epoch: None,
             compacted_end: target.compaction.cleaner_point.unwrap_or_default(),

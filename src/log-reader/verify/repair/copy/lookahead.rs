@@ -16,9 +16,8 @@ use klamm_storage::gaps::lacks_records;
 use klamm_types::{Offset, ProducerId};
 
 use super::holes::Hole;
-use super::parts::{Content, Part, Parts};
+use super::parts::{Content, Part};
 use super::{MatchedCopy, OPEN_END};
-use crate::LogReader;
 
 /// Bounds the table of deleted keys to about 100 MB, like the cleaner's. Further tombstones count as unknown ones.
 const DELETED_KEYS_MAX: usize = 3_500_000;
@@ -132,8 +131,7 @@ impl<'a> Search<'a> {
     fn run(mut self) -> Result<Lookahead, StorageError> {
         let MatchedCopy { target, holes, copy, agreement } = self.matched;
         let mut offset = holes.offsets().start;
-        let reader = target.reader().map(LogReader::for_salvage).transpose()?;
-        let mut own_parts = Parts::new(reader.as_ref(), offset)?;
+        let mut own_parts = target.parts(offset)?;
         let mut other_parts = agreement.parts(copy, offset)?;
         let needed_end = holes.offsets().end.max(holes.compacted_end);
         while offset < needed_end || (offset < OPEN_END && !self.open.is_empty()) {

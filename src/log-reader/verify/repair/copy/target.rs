@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_storage::DirKind;
 use klamm_storage::backup::Marker;
 use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::{DirKind, StorageError};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 
-use crate::verify::info::{DirectoryInfo, KnownMetadata, Offsets, compaction_state};
+use super::parts::Parts;
+use crate::verify::info::{DirectoryInfo, KnownMetadata, compaction_state};
 use crate::verify::log::LogOutcome;
 use crate::verify::losses::Losses;
 use crate::{CompactionState, LogReader, SegmentFile, State};
@@ -57,9 +58,8 @@ impl RepairTarget {
             return None;
         }
         let dir = info.path().join(partition.to_string());
-        let listed = |offsets: &Offsets| offsets.as_ref()?.get(partition).copied();
-        let recovery_point = listed(&info.recovery_points);
-        let high_watermark = listed(&info.high_watermarks);
+        let recovery_point = info.recovery_point(partition);
+        let high_watermark = info.high_watermarks.as_ref().and_then(|marks| marks.get(partition).copied());
         let is_end_certain = info.state() == State::Clean && recovery_point.is_some();
         // The lists of a backup describe only the batches that its runs have copied.
         let is_backup = Marker::is_unopened_in(&**disk, info.path());
@@ -69,7 +69,7 @@ impl RepairTarget {
             topic_id: topic.map(|topic| topic.id).or_else(|| stored_topic_id(disk, &dir)),
             dir,
             partition: partition.clone(),
-            start: listed(&info.log_starts),
+            start: info.log_start(partition),
             end: recovery_point.max(high_watermark).unwrap_or_default(),
             may_continue: !is_end_certain && !is_backup,
             was_restarted: false,
@@ -150,9 +150,18 @@ impl RepairTarget {
         }
     }
 
-    /// `None` if no segment is left.
-    pub(super) fn reader(&self) -> Option<LogReader> {
-        (!self.segments.is_empty()).then(|| self.files())
+    /// Its start, or the base offset of a first segment that begins with deleted records.
+    pub(super) fn first_offset(&self) -> Offset {
+        let start = self.start.unwrap_or_default();
+        self.segments.first().map_or(start, |first| first.base.min(start))
+    }
+
+    /// Reads what is left of it.
+    pub(super) fn parts(&self, from: Offset) -> Result<Parts, StorageError> {
+        if self.segments.is_empty() {
+            return Parts::new(None, from);
+        }
+        Parts::new(Some(&self.files().for_salvage()?), from)
     }
 
     /// For its small files, which may outlast its segments.
