@@ -67,7 +67,7 @@ impl Copies {
         let mut compared = Compared::default();
         for target in targets {
             let (name, dir) = (&copy.name, near(&target.dir));
-            let Some(log) = copy.log(target, self.is_last_replica)? else {
+            let Some(mut log) = copy.log(target)? else {
                 if target.has_holes {
                     compared.warnings.push(format!("{}: {name} has no copy of this log", dir.display()));
                 }
@@ -85,6 +85,9 @@ impl Copies {
             let may_gain = target.has_holes || (is_longer && target.may_continue);
             if !may_gain {
                 continue;
+            }
+            if !self.is_last_replica {
+                log.high_watermark = copy.high_watermark(target, &log.log);
             }
             let mut completed = target.clone();
             if target.start.is_none() {
@@ -104,7 +107,7 @@ impl Copies {
     fn original_start(&self, target: &RepairTarget) -> anyhow::Result<Offset> {
         let mut start = Offset::ZERO;
         for copy in &self.list {
-            if let Some(found) = copy.log(target, true)? {
+            if let Some(found) = copy.log(target)? {
                 start = start.max(copy.original_start(&target.partition, &found.log)?);
             }
         }

@@ -62,12 +62,8 @@ impl NamedCopy {
         Ok(copy)
     }
 
-    /// `None` if the copy lacks the partition. With `takes_uncommitted`, its high watermark is ignored.
-    pub(super) fn log(
-        &self,
-        target: &RepairTarget,
-        takes_uncommitted: bool,
-    ) -> anyhow::Result<Option<LogCopy>> {
+    /// `None` if the copy lacks the partition. It is without its [`Self::high_watermark`], which costs a checkpoint read.
+    pub(super) fn log(&self, target: &RepairTarget) -> anyhow::Result<Option<LogCopy>> {
         let partition = &target.partition;
         let log = match &self.directory {
             Some(directory) => directory.log(partition)?,
@@ -84,8 +80,7 @@ impl NamedCopy {
         if target.has_holes && !self.location.is_bucket() {
             log = log.for_salvage()?;
         }
-        let high_watermark = if takes_uncommitted { None } else { self.high_watermark(target, &log) };
-        Ok(Some(LogCopy { name: self.name.clone(), log, topic_id, high_watermark }))
+        Ok(Some(LogCopy { name: self.name.clone(), log, topic_id, high_watermark: None }))
     }
 
     fn detached_log(&self, partition: &TopicPartition) -> Option<LogReader> {
@@ -99,7 +94,7 @@ impl NamedCopy {
     }
 
     /// `None` if all records of the copy are committed.
-    fn high_watermark(&self, target: &RepairTarget, log: &LogReader) -> Option<Offset> {
+    pub(super) fn high_watermark(&self, target: &RepairTarget, log: &LogReader) -> Option<Offset> {
         let partition = &target.partition;
         let image = self.directory.as_ref().and_then(Directory::image);
         let registered =
@@ -140,8 +135,7 @@ impl NamedCopy {
     pub(super) fn require_any(&self, targets: &[RepairTarget]) -> anyhow::Result<()> {
         for target in targets {
             // For a log with holes, the comparison gives the better message.
-            if self.log(target, true)?.is_some_and(|log| target.has_holes || may_be_same_topic(target, &log))
-            {
+            if self.log(target)?.is_some_and(|log| target.has_holes || may_be_same_topic(target, &log)) {
                 return Ok(());
             }
         }
