@@ -144,8 +144,10 @@ impl FromStr for TransactionStart {
 
 pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exit> {
     // The start of a directory's broker ends the transactions whose outcomes are proven.
-    let were_open =
-        args.connection.dir.as_deref().map(|dir| open_in_files(dir, &args.transactions)).unwrap_or_default();
+    let were_open = match &args.connection.dir {
+        Some(dir) if args.execute => open_in_files(dir, &args.transactions),
+        _ => Vec::new(),
+    };
     with_source(&args.connection, args.execute, output, async |source, output| {
         let mut selected = Vec::new();
         let mut failed = false;
