@@ -33,6 +33,10 @@ def command(*words, check=True):
     return done.stdout
 
 
+def command_failure(args: tuple[object, ...], code: int | None, err: bytes) -> Mismatch:
+    return Mismatch(f"klamm {' '.join(map(str, args))}: exit {code}\n    {shorten(err.decode(errors='replace'))}")
+
+
 class Loopback:
     """All on 127.0.0.1, each node with three ports."""
 
@@ -190,6 +194,8 @@ class Node:
         self.ready = threading.Event()
         self.is_paused = False
         self.is_filled = False
+        # Further variables, for klamm alone.
+        self.klamm_env = {}
 
     def start(self):
         """Does not wait: a node is ready when the cluster has it."""
@@ -201,7 +207,8 @@ class Node:
             self.process = subprocess.Popen(
                 [*cluster.network.inside(self.number), cluster.binary or klamm(), "serve", "-d", self.directory, "--node", str(self.number),
                  "--listen", cluster.network.listener(self.number), "--quorum", cluster.quorum, *settings],
-                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True, env=cluster.env)
+                stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True,
+                env={**(cluster.env or os.environ), **self.klamm_env})
         self.ready = threading.Event()
         threading.Thread(target=self.await_ready, args=(self.process, self.ready), daemon=True).start()
 
@@ -279,9 +286,8 @@ class Node:
         return [f"fault: node {self.number}: {' '.join(lines[at:at + 2])}" for at, line in enumerate(lines) if FAULTS.search(line)]
 
     def log_bytes(self, partition):
-        """The folder's segments, one behind the other; None where it has no such folder."""
-        segments = sorted((self.directory / partition).glob("*.log"))
-        return b"".join(segment.read_bytes() for segment in segments) if segments else None
+        """The folder's segments, one behind the other."""
+        return b"".join(segment.read_bytes() for segment in sorted((self.directory / partition).glob("*.log")))
 
 
 class Cluster:
@@ -336,12 +342,14 @@ class Cluster:
                 raise Mismatch(node.exit_report())
 
     def run(self, *args, given=None, seconds=60, bootstrap=None):
-        """One of our commands among the clients: exit code, stdout, stderr."""
+        """One of our commands among the clients: exit code, stdout, stderr. A crash fails the case."""
         words = [*self.network.inside(CLIENTS), klamm(), *map(str, args), "-b", bootstrap or self.bootstrap]
         try:
             done = subprocess.run(words, input=given, stdin=subprocess.DEVNULL if given is None else None, capture_output=True, timeout=seconds)
         except subprocess.TimeoutExpired:
             return None, b"", f"not within {seconds} s".encode()
+        if done.returncode < 0 or b"panicked" in done.stderr:
+            raise command_failure(args, done.returncode, done.stderr)
         return done.returncode, done.stdout, done.stderr
 
     def ask(self, *args, seconds=30):
@@ -350,14 +358,14 @@ class Cluster:
         return [json.loads(line) for line in out.splitlines()] if code == 0 else None
 
     def must(self, *args, seconds=60, **options):
-        """A command that must succeed in the end; one that is misspelt never does."""
+        """A command that must succeed in the end; one that is misspelt, or has found damage, is not repeated."""
         deadline = time.monotonic() + PATIENCE
         while True:
             code, out, err = self.run(*args, seconds=seconds, **options)
             if code == 0:
                 return out
-            if code == 2 or time.monotonic() > deadline:
-                raise Mismatch(f"klamm {' '.join(map(str, args))}: exit {code}\n    {shorten(err.decode(errors='replace'))}")
+            if code in (2, 3) or time.monotonic() > deadline:
+                raise command_failure(args, code, err)
             time.sleep(0.5)
 
     def partitions(self, *topics):
