@@ -5,7 +5,9 @@ log as it stands in the end. `violations()` says what must not be, a line each, 
 
     lost-write             acknowledged, and not in the log though later records are; `unseen` at the log's end
     duplicate              one record at two offsets, by one producer id and epoch: a client that takes a new epoch and sends
-                           anew what it has no answer for (librdkafka #4953) has nobody to tell it; such are counted
+                           anew what it has no answer for (librdkafka #4953) has nobody to tell it. Such are counted; they
+                           must be few, and the first copy must not be the acknowledged one
+    given-up               a producer has given up records, or (`fatal`) could not go on at all
     nonmonotonic-send      records of one producer are in another order than they were sent in
     moved-write            acknowledged at one offset, and found at another
     offset-gap             offsets of the log are not 0, 1, 2, …
@@ -13,9 +15,10 @@ log as it stands in the end. `violations()` says what must not be, a line each, 
     inconsistent-offsets   two readers saw different records at one offset
     nonmonotonic-poll      a reader of its own choice went back, or (`poll-skip`) jumped
     unread-commit          a group committed an offset, and nobody of it had read what is below
-    nonmonotonic-commit    a commit that was acknowledged or seen is gone or smaller at a later look. A replaced coordinator
-                           of Apache Kafka answers until it learns that, so with `has_stale_reads`, only the last look must have
-                           all acknowledged commits
+    nonmonotonic-commit    a commit that was acknowledged or seen is gone or smaller at a later look. A replaced coordinator,
+                           of klamm as of Apache Kafka, answers with its old offsets until it learns that. So only the last look
+                           must have all acknowledged commits
+    unwatched              a group's watcher has seen no commit of a partition
     said                   what a client itself says must not happen
 """
 
@@ -25,6 +28,8 @@ from typing import Any
 
 SHIFT = 40
 SHOWN = 5
+# A new epoch repeats only the batches in flight, but after an outage those hold the records of several seconds.
+SENT_AGAIN_MAX, SENT_AGAIN_SHARE_MAX = 1_000, 0.02
 
 
 def value(identity, number):
@@ -37,14 +42,12 @@ def name(record):
 
 
 class History:
-    def __init__(self, strict: Container[int] = (), has_stale_reads: bool = False) -> None:
+    def __init__(self, strict: Container[int] = ()) -> None:
         self.strict = strict
-        self.has_stale_reads = has_stale_reads
         self.sent_again = 0
         self.sent: dict[int, int] = {}
         self.acknowledged: dict[int, dict[int, int]] = defaultdict(dict)
         self.given_up = 0
-        self.ended: list[str] = []
         self.log: dict[int, list[int]] = defaultdict(list)
         self.epochs: dict[int, dict[int, tuple[int, int]]] = defaultdict(dict)
         self.readers: list[tuple[str, Any, bool]] = []
@@ -62,7 +65,7 @@ class History:
             elif words[0] == "-":
                 self.given_up += 1
             elif words[0] == "~":
-                self.ended.append(" ".join(words[1:]))
+                self.found.append(f"fatal: {title} could not go on: {' '.join(words[2:])}")
             elif words[0] == "=":
                 self.sent[int(words[1])] = int(words[2])
 
@@ -85,9 +88,10 @@ class History:
                 self.commits[group].append((float(words[1]), int(words[2]), int(words[3])))
 
     def watcher(self, group, title, lines):
+        looks = self.looks[group]
         for words in split(lines, self.found, title):
             if words[0] == "o":
-                self.looks[group].append((float(words[1]), int(words[2]), int(words[3])))
+                looks.append((float(words[1]), int(words[2]), int(words[3])))
 
     def whole_log(self, reads):
         """The final read: (partition, offset, record) in the order of each partition, with its producer's id and epoch."""
@@ -112,6 +116,10 @@ class History:
             found += self.group_violations(group, events)
         for group in self.looks:
             found += self.commit_violations(group)
+        if self.given_up:
+            found.append(f"given-up: {self.given_up} records were never acknowledged")
+        if self.sent_again > max(SENT_AGAIN_MAX, SENT_AGAIN_SHARE_MAX * self.acknowledged_count()):
+            found.append(f"duplicate: {self.sent_again} records were sent again under new epochs")
         return found
 
     def log_violations(self, partition):
@@ -139,6 +147,8 @@ class History:
                 yield f"moved-write: partition {partition} has {name(record)} at {place}, acknowledged at {offset}"
 
     def is_sent_again(self, partition, producer, earlier, later):
+        if self.acknowledged[partition].get(self.log[partition][earlier]) == earlier:
+            return False
         epochs = self.epochs[partition].get(earlier), self.epochs[partition].get(later)
         return None not in epochs and producer not in self.strict and epochs[0][0] == epochs[1][0] and epochs[0][1] < epochs[1][1]
 
@@ -178,19 +188,21 @@ class History:
                 yield f"unread-commit: group {group} committed {partition}:{end}, and nobody read {missing[:SHOWN]} ({len(missing)})"
 
     def commit_violations(self, group):
-        """Each look must find at least what was acknowledged, or seen by a look, before it began."""
+        """Each look must find at least what an earlier one saw, and the last one what was acknowledged before it began."""
         events = sorted([(time, 0, partition, offset) for time, partition, offset in self.commits[group]]
                         + [(time, 1, partition, offset) for time, partition, offset in self.looks[group]])
         known, seen = defaultdict(lambda: -1), defaultdict(lambda: -1)
         last_looks = {partition: time for time, is_look, partition, _ in events if is_look}
         for time, is_look, partition, offset in events:
             if is_look:
-                may_be_stale = self.has_stale_reads and time < last_looks[partition]
+                may_be_stale = time < last_looks[partition]
                 least = seen[partition] if may_be_stale else known[partition]
                 if offset < least:
                     yield f"nonmonotonic-commit: group {group} had {partition}:{least}, and {offset} was seen at {time:.3f}"
                 seen[partition] = max(seen[partition], offset)
             known[partition] = max(known[partition], offset)
+        if unwatched := [partition for partition in self.log if seen[partition] < 0]:
+            yield f"unwatched: no commit of group {group} was seen in partitions {unwatched}"
 
 
 def split(lines, found, title):
@@ -224,14 +236,17 @@ PLANTED = {
     "poll-skip": dict(reader=["r 0 0 1 0\n", "r 0 2 1 2\n"]),
     "unread-commit": dict(member=["r 0 0 1 0\n", "c 1.0 0 3\n"]),
     "nonmonotonic-commit": dict(member=["r 0 0 1 0\n", "r 0 1 1 1\n", "c 1.0 0 2\n"], watcher=["o 2.0 0 1\n"]),
+    "unwatched": dict(watcher=[]),
+    "given-up": dict(producer=["- 0 1 3 _MSG_TIMED_OUT\n"]),
+    "fatal": dict(producer=["~ 1 OUT_OF_ORDER_SEQUENCE_NUMBER\n"]),
     "said": dict(reader=["! something\n", "r 0 0 1 0\n", "r 0 1 1 1\n", "r 0 2 1 2\n"]),
 }
 
 
-def planted(log=(), acknowledged=(), reader=None, member=(), watcher=(), **options):
+def planted(log=(), acknowledged=(), producer=(), reader=None, member=(), watcher=None, **options):
     """A sound history of three records of producer 1, and what is planted into it."""
     history = History(**options)
-    history.producer("producer", ["+ 0 0 1 0\n", "+ 0 1 1 1\n", "+ 0 -1 1 2\n", "= 1 10\n", "+ 0 9"])
+    history.producer("producer", ["+ 0 0 1 0\n", "+ 0 1 1 1\n", "+ 0 -1 1 2\n", *producer, "= 1 10\n", "+ 0 9"])
     sound = [(0, 0, 0, (7, 0)), (0, 1, 1, (7, 0)), (0, 2, 2, (7, 0))]
     history.whole_log([(partition, offset, (1 << SHIFT) + number, *epoch) for partition, offset, number, *epoch in [*sound, *log]])
     for identity, partition, offset, number in acknowledged:
@@ -239,7 +254,8 @@ def planted(log=(), acknowledged=(), reader=None, member=(), watcher=(), **optio
     if reader:
         history.reader("reader", reader)
     history.member("group", "member", member)
-    history.watcher("group", "watcher", watcher)
+    if watcher is not None:
+        history.watcher("group", "watcher", watcher)
     return history.violations()
 
 
@@ -251,10 +267,14 @@ def self_test():
     wrong = [f"in a sound history: {violation}" for violation in [*sound, *planted(log=again, acknowledged=[(1, 0, 3, 2)])]]
     if not planted(log=again, strict={1}):
         wrong.append("a strict producer's duplicate under a new epoch is not found")
+    if not planted(log=again, acknowledged=[(1, 0, 2, 2)]):
+        wrong.append("a duplicate of an acknowledged record under a new epoch is not found")
+    if not planted(log=[(0, 3 + at, 2, (7, 1 + at)) for at in range(SENT_AGAIN_MAX + 1)]):
+        wrong.append("duplicates under new epochs have no limit")
     member = PLANTED["nonmonotonic-commit"]["member"]
     for offsets, is_stale in (([1, 2], True), ([1, 1], False), ([2, 1, 2], False)):
         watcher = [f"o {2 + at} 0 {offset}\n" for at, offset in enumerate(offsets)]
-        if bool(planted(member=member, watcher=watcher, has_stale_reads=True)) == is_stale or not planted(member=member, watcher=watcher):
+        if bool(planted(member=member, watcher=watcher)) == is_stale:
             wrong.append(f"the looks {offsets} after a commit of 2 are misjudged")
     for rule, plant in PLANTED.items():
         found = {violation.split(":", 1)[0] for violation in planted(**plant)}

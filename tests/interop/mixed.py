@@ -3,6 +3,7 @@
 Clients use a plaintext listener; `Layout.security` is what the nodes use among themselves."""
 
 import contextlib
+import os
 import random
 import subprocess
 import threading
@@ -106,8 +107,9 @@ class MixedNode(Node):
         command = self.program.command(self.properties, "" if is_formatted else self.cluster.id)
         with open(self.out, "a") as log:
             log.write(f"---- start of {self.program}, {time.strftime('%T')}\n")
+        env = {**os.environ, **self.klamm_env} if isinstance(self.program, Klamm) else None
         self.process = subprocess.Popen([*self.cluster.network.inside(self.number), *command], stdin=subprocess.DEVNULL,
-                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True)
+                                        stdout=subprocess.PIPE, stderr=subprocess.STDOUT, start_new_session=True, env=env)
         self.ready = threading.Event()
         threading.Thread(target=self.keep_log, args=(self.process.stdout, self.program.ready, self.ready), daemon=True).start()
 
@@ -133,6 +135,7 @@ class MixedCluster(Cluster):
 
     def __init__(self, folder: Path, first: Program, layout: Layout, count: int, settings: Sequence[str], **options: Any) -> None:
         self.first, self.layout, self.id = first, layout, random_id()
+        self.is_formatted = False
         super().__init__(folder, count, settings=settings, **options)
         self.brokers = [node for node in self.nodes.values() if node.is_broker]
         self.controllers = [node for node in self.nodes.values() if node.is_voter]
@@ -141,13 +144,18 @@ class MixedCluster(Cluster):
     def make_node(self, number: int) -> MixedNode:
         return MixedNode(self, number, self.first)
 
-    def start(self, seconds: float = PATIENCE) -> None:
+    def format(self) -> None:
         # On two busy cores, six JVMs can take longer to start than the minute that Kafka allows by default.
         registration = f"initial.broker.registration.timeout.ms={PATIENCE * 1000}"
         common = [registration, *self.settings, *self.quorum_settings(), *self.security_settings()]
         for node in self.nodes.values():
             node.properties.write_text("".join(f"{line}\n" for line in [*self.node_settings(node), *common]))
         self.first.format(list(self.nodes.values()), is_first=True)
+        self.is_formatted = True
+
+    def start(self, seconds: float = PATIENCE) -> None:
+        if not self.is_formatted:
+            self.format()
         super().start(seconds)
 
     def node_settings(self, node: MixedNode) -> list[str]:

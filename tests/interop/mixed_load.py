@@ -120,8 +120,7 @@ class Load(Clients):
             judged.member(group, f"member-{group}", self.lines(f"member-{group}"))
             judged.watcher(group, f"watcher-{group}", self.lines(f"watcher-{group}"))
         print(f"        {judged.acknowledged_count():,} records acknowledged, {sum(map(len, judged.log.values())):,} in the log", flush=True)
-        refused = [f"given-up: {judged.given_up} records were refused"] if judged.given_up else []
-        return [*judged.violations(), *refused, *(f"ended: a producer could not go on: {why}" for why in judged.ended)]
+        return judged.violations()
 
     def close(self) -> None:
         super().close()

@@ -11,8 +11,8 @@ A line on stdin ends each in order; a producer then waits for what it has sent, 
 
     + PARTITION OFFSET ID NUMBER  acknowledged (offset -1: the broker had it already)
     - PARTITION ID NUMBER WHY     given up: it may be there or not
-    ~ ID WHY                      the producer could not go on; what it had not heard of may be there or not. Another one
-                                  goes on under the next id, ten larger
+    ~ ID WHY                      the producer could not go on, and gives up what it has not heard of. Another one goes on
+                                  under the next id, ten larger
     r PARTITION OFFSET ID NUMBER  read
     a PARTITION                   assigned to this member
     c TIME PARTITION OFFSET       a commit was acknowledged before TIME
@@ -53,6 +53,8 @@ COMMON = {
 # Reading from where nothing is any more is a loss, and is said.
 READING = {**COMMON, "auto.offset.reset": "error", "enable.auto.commit": False, "fetch.wait.max.ms": 100, "check.crcs": True}
 GONE = {KafkaError._AUTO_OFFSET_RESET, KafkaError.OFFSET_OUT_OF_RANGE, KafkaError._LOG_TRUNCATION, KafkaError._BAD_MSG}
+FENCED = {KafkaError._FENCED, KafkaError.PRODUCER_FENCED, KafkaError.INVALID_PRODUCER_EPOCH}
+TRANSACTION_TIMEOUT_SECONDS = 15
 
 ended = threading.Event()
 printing = threading.Lock()
@@ -85,10 +87,10 @@ def produce(bootstrap, topic, partitions, identity, rate, *words):
 
 
 class Life:
-    """A producer until it is told to end, or can go on no more: then what it had not heard of is nobody's."""
+    """A producer until it is told to end, or can go on no more."""
 
     def __init__(self, identity, number, options):
-        self.identity, self.number, self.lines, self.is_over = identity, number, [], False
+        self.identity, self.number, self.lines = identity, number, []
         self.producer = Producer({
             **COMMON, "enable.idempotence": True, "acks": "all", "request.timeout.ms": 10_000, "message.timeout.ms": 300_000,
             "retry.backoff.ms": 50, "retry.backoff.max.ms": 500, "linger.ms": 5, "queue.buffering.max.messages": 20_000,
@@ -100,7 +102,7 @@ class Life:
         if not error:
             offset = -1 if message.offset() is None else message.offset()
             self.lines.append(f"+ {message.partition()} {offset} {self.identity} {number}")
-        elif not self.is_over:
+        else:
             self.lines.append(f"- {message.partition()} {self.identity} {number} {error.name()}")
 
     def run(self, topic, partitions, rate):
@@ -116,7 +118,6 @@ class Life:
             left = self.producer.flush(300)
             self.tell(*([f"! {left} records have no answer"] if left else []))
         except KafkaException as error:
-            self.is_over = True
             say(f"~ {self.identity} {error.args[0]}")
             with contextlib.suppress(KafkaException):
                 self.producer.purge()
@@ -214,30 +215,34 @@ def group(bootstrap, topic, group_id, *words):
 
 
 def watch(bootstrap, topic, partitions, group_id):
-    """Each look with a consumer that knows nothing from before."""
+    """The last look begins after it was told to end."""
     consumer = Consumer({**READING, "bootstrap.servers": bootstrap, "group.id": group_id})
     asked = [TopicPartition(topic, partition) for partition in range(int(partitions))]
-    while not ended.is_set():
-        began = time.monotonic()
+    while True:
+        began, is_last = time.monotonic(), ended.is_set()
         try:
             found = consumer.committed(asked, timeout=20)
         except KafkaException as error:
             say(f"# {error.args[0]}")
             continue
         say(*(f"# {one.error}" if one.error else f"o {began} {one.partition} {max(one.offset, -1)}" for one in found))
-        ended.wait(0.3)
+        if is_last and not any(one.error for one in found):
+            break
+        time.sleep(0.3)
     consumer.close()
 
 
 class Transactor:
     """Up to four sends and polls make a transaction, and one of sixteen is aborted. Where the producer can do no more, another one
-    takes its transactional id."""
+    takes its transactional id. That must not happen, except as `excuse` says."""
 
     def __init__(self, bootstrap, topic, partitions, identity, options):
         self.topic, self.partitions, self.identity, self.number = topic, partitions, identity, 0
         self.rng = random.Random(identity)
+        self.reset()
         self.options = {
-            **COMMON, "bootstrap.servers": bootstrap, "transactional.id": f"transactor-{identity}", "transaction.timeout.ms": 15_000,
+            **COMMON, "bootstrap.servers": bootstrap, "transactional.id": f"transactor-{identity}",
+            "transaction.timeout.ms": TRANSACTION_TIMEOUT_SECONDS * 1_000,
             "retry.backoff.ms": 50, "retry.backoff.max.ms": 500, "linger.ms": 0, "error_cb": lambda error: say(f"# {error}"), **options,
         }
         self.reader = Consumer({**READING, "bootstrap.servers": bootstrap, "group.id": "unused", "isolation.level": "read_committed", **options})
@@ -251,8 +256,27 @@ class Transactor:
                 while not ended.is_set():
                     self.transaction(producer)
             except KafkaException as error:
-                say(f"# a producer could not go on: {error.args[0]}")
+                excuse = self.excuse(error.args[0])
+                say(f"# excused: {excuse}" if excuse else f"! the producer could not go on: {error.args[0]}")
+                self.reset()
         self.reader.close()
+
+    def reset(self) -> None:
+        self.began, self.is_aborting, self.has_written = time.monotonic(), False, False
+
+    def excuse(self, error: KafkaError) -> str | None:
+        if error.code() == KafkaError.INVALID_TXN_STATE and self.is_aborting and not self.has_written:
+            return "librdkafka aborted before the coordinator knew of the transaction (its #4849)"
+        if error.code() in FENCED and time.monotonic() - self.began > TRANSACTION_TIMEOUT_SECONDS:
+            return "the transaction had timed out"
+        return None
+
+    def delivered(self, error: KafkaError | None, _: object) -> None:
+        self.has_written |= error is None
+
+    def abort(self, producer: Producer) -> None:
+        self.is_aborting = True
+        self.patiently(producer.abort_transaction)
 
     def patiently(self, step):
         while True:
@@ -264,6 +288,7 @@ class Transactor:
                 say(f"# again: {error.args[0]}")
 
     def transaction(self, producer):
+        self.reset()
         producer.begin_transaction()
         say("b")
         end = "aborted"
@@ -274,7 +299,7 @@ class Transactor:
                 else:
                     say_records(self.reader.consume(500, 0.02))
             if self.rng.random() < 1 / 16:
-                self.patiently(producer.abort_transaction)
+                self.abort(producer)
             else:
                 end = "unknown"
                 self.patiently(producer.commit_transaction)
@@ -283,7 +308,7 @@ class Transactor:
             if not error.args[0].txn_requires_abort():
                 raise
             say(f"# to be aborted: {error.args[0]}")
-            self.patiently(producer.abort_transaction)
+            self.abort(producer)
             end = "aborted"
         finally:
             say(f"e {end}")
@@ -291,7 +316,7 @@ class Transactor:
     def send(self, producer):
         partition = self.rng.randrange(self.partitions)
         say(f"s {partition} {self.identity} {self.number}")
-        producer.produce(self.topic, value(self.identity, self.number), partition=partition)
+        producer.produce(self.topic, value(self.identity, self.number), partition=partition, on_delivery=self.delivered)
         self.number += 1
 
 

@@ -1,16 +1,18 @@
-"""A cluster of real processes that are killed, stopped, cut off from each other, filled up and wiped while clients
-work. Nothing that was acknowledged with acks=all is lost, doubled or out of order; readers see one log; commits never
+"""A cluster of real processes that are killed, stopped, cut off from each other, filled up, wiped and lose power while
+clients work. Nothing that was acknowledged with acks=all is lost, doubled or out of order; readers see one log; commits never
 go back; transactions are seen whole or not at all; in the end all replicas hold the same bytes, and `klamm verify` finds nothing.
 
 After each fault of the first case, all work must complete: see `convergence`. The same holds for those of `long_faults`, of which a
 sample has two.
 
+With --durable, it also holds when all nodes lose power and one its disk. `site_failures` has what holds without. A sample has one of the two.
+
 The same holds where some nodes run Apache Kafka, and a node's program is replaced as a further kind of fault. A sample leaves that out.
 
-The plan of faults follows from a seed, which is printed. For a longer run:
+Each kind of fault (`storms`) must take effect, except in a sample. The plan of faults follows from a seed, which is printed.
 
     SEED=7                the plan of an earlier run
-    CHAOS_FAULTS=100      faults of the first case (9), and of the mixed cluster (100)
+    CHAOS_FAULTS=100      faults of the first case (38, or 9 in a sample), of each site (10, or 2), and of the mixed cluster (100)
     CHAOS_KAFKA=3.9.1     the release of Kafka in the mixed cluster (4.4.0)
     CHAOS_KINDS=wipe,kill only these kinds of them
     CHAOS_ROUNDS=10       rounds of reassignments of the second
@@ -22,6 +24,7 @@ The plan of faults follows from a seed, which is printed. For a longer run:
 import collections
 import contextlib
 import functools
+import itertools
 import os
 import random
 import re
@@ -29,34 +32,40 @@ import shutil
 import subprocess
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
+import compacted
 import history
 import long_faults
+import replicas
+import site_failures
 import transacted
 from convergence import Convergence
-from harness import HERE, PEERS_HOME, Mismatch, expect, klamm, klamm_out, run_klamm, shorten, tail, wait_until
+from feeder import Feeder
+from harness import HERE, PEERS_HOME, Mismatch, World, klamm, shorten, tail, wait_until
 from history import History, value
-from mixed import Kafka, Klamm, Layout, MixedCluster
+from mixed import Layout, MixedCluster
 from nodes import CLIENTS, PATIENCE, Cluster
+from power import Power
+from storms import KAFKA, KLAMM, TOPIC, DurableStorm, MixedStorm, Storm
 from transacted import Transacted
 
-TOPIC = "stormy"
 TRANSACTED, TRANSACTED_PARTITIONS, TRANSACTORS = "transacted", 2, (21, 22, 23)
 KLAMM_PRODUCER = 9
-PYTHON_PRODUCERS = {1: (), 2: ("compression.codec=lz4", "linger.ms=20"), 3: ("compression.codec=zstd", "batch.num.messages=50")}
+# With one request in flight, librdkafka has no reason for a new epoch, so none of its duplicates is excused.
+STRICT_PRODUCER = 2
+PYTHON_PRODUCERS = {1: (), STRICT_PRODUCER: ("compression.codec=lz4", "linger.ms=20", "max.in.flight=1"),
+                    3: ("compression.codec=zstd", "batch.num.messages=50")}
 SETTINGS = ["min.insync.replicas=2", "default.replication.factor=3", "offsets.topic.num.partitions=4", "replica.lag.time.max.ms=5000",
             "transaction.state.log.num.partitions=4", "transaction.abort.timed.out.transaction.cleanup.interval.ms=1000",
-            "group.initial.rebalance.delay.ms=500", "log.retention.check.interval.ms=10000"]
-FAULTS = int(os.environ.get("CHAOS_FAULTS", "9"))
-MIXED_FAULTS = int(os.environ.get("CHAOS_FAULTS", "100"))
-KAFKA, KLAMM = Kafka(os.environ.get("CHAOS_KAFKA", "4.4.0")), Klamm()
+            "group.initial.rebalance.delay.ms=500", "log.retention.check.interval.ms=10000", "log.cleaner.backoff.ms=1000"]
+FAULTS = int(os.environ.get("CHAOS_FAULTS", "0"))
 SEED = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
 ROUNDS = int(os.environ.get("CHAOS_ROUNDS", "1"))
 RECORDS = int(os.environ.get("CHAOS_RECORDS", "0"))
 RATE = os.environ.get("CHAOS_RATE", "500")
-# Keys and values by offset.
-Records = dict[int, tuple[bytes, bytes]]
 
 
 class Clients:
@@ -67,6 +76,7 @@ class Clients:
         self.folder = cluster.folder / "clients"
         self.folder.mkdir()
         self.running = {}
+        self.feeders = {}
         self.titles = []
         self.locked_up = []
 
@@ -79,11 +89,15 @@ class Clients:
     def start(self, title, kind, *words, topic=TOPIC):
         self.spawn(title, [PEERS_HOME / "python/bin/python", HERE / "drivers/chaos_clients.py", kind, self.cluster.bootstrap, topic, *words])
 
+    def feed(self, title: str, line: Callable[[int], bytes], lines_per_second: int, *words: object) -> None:
+        self.spawn(title, [klamm(), "produce", *words, "-b", self.cluster.bootstrap, "--timeout", "120s", "-X", "delivery.timeout.ms=300000"])
+        self.feeders[title] = Feeder(self.running[title], line, lines_per_second)
+
     def start_all(self):
         for identity, words in PYTHON_PRODUCERS.items():
             self.start(f"producer-{identity}", "produce", self.partitions, identity, RATE, *words)
-        self.spawn("producer-klamm", [klamm(), "produce", TOPIC, "-p", 0, "--report", "-b", self.cluster.bootstrap, "--timeout", "120s", "-X", "delivery.timeout.ms=300000"])
-        self.feeder = Feeder(self.running["producer-klamm"].stdin)
+        self.feed("producer-klamm", functools.partial(value, KLAMM_PRODUCER), 500, TOPIC, "-p", 0, "--report")
+        self.feed("producer-compacted", compacted.line, compacted.LINES_PER_SECOND, compacted.TOPIC, *compacted.PRODUCE_FLAGS)
         self.start("reader", "read", self.partitions)
         self.join("group-1")
         self.join("group-2")
@@ -114,8 +128,8 @@ class Clients:
         process = self.running.pop(title)
         if title.startswith("own-"):
             process.terminate()
-        elif title == "producer-klamm":
-            self.feeder.end()
+        elif title in self.feeders:
+            self.feeders[title].end()
         elif process.poll() is None:
             process.stdin.write(b"end\n")
             process.stdin.close()
@@ -179,256 +193,6 @@ def locks_itself_up(process):
     return False
 
 
-class Feeder:
-    """Gives records to a `klamm produce`, one a line."""
-
-    def __init__(self, stdin):
-        self.stdin, self.number, self.over = stdin, 0, threading.Event()
-        self.thread = threading.Thread(target=self.run, daemon=True)
-        self.thread.start()
-
-    def run(self):
-        try:
-            while not self.over.wait(0.05):
-                lines = b"".join(value(KLAMM_PRODUCER, number) + b"\n" for number in range(self.number, self.number + 25))
-                self.number += 25
-                self.stdin.write(lines)
-                self.stdin.flush()
-            self.stdin.close()
-        except OSError:
-            pass
-
-    def end(self):
-        self.over.set()
-        self.thread.join(PATIENCE)
-
-
-class Storm:
-    """Faults, one after the other: which, where and for how long is the seed's."""
-
-    def __init__(self, cluster, rng):
-        self.cluster, self.rng = cluster, rng
-        self.began = time.monotonic()
-        self.counts = collections.Counter()
-        self.wrong = []
-        self.kinds = self.kinds_anywhere()
-        if not cluster.why_no_networks:
-            self.kinds += [self.cut_off, self.cut_from_nodes, self.mute, self.deaf, self.cut_pair, self.cut_and_kill]
-        if not cluster.why_no_disks:
-            self.kinds += [self.fill]
-        if wanted := os.environ.get("CHAOS_KINDS"):
-            self.kinds = [kind for kind in self.kinds if kind.__name__ in wanted.split(",")]
-
-    def kinds_anywhere(self):
-        return [self.kill, self.kill_leader, self.kill_controller, self.kill_two, self.kill_all, self.pause, self.pause_leader,
-                self.stop, self.roll, self.wipe]
-
-    def plan(self, count):
-        """Every kind before one comes again."""
-        kinds = []
-        while len(kinds) < count:
-            kinds += self.rng.sample(self.kinds, len(self.kinds))
-        return [(kind, self.rng.choice(list(self.cluster.nodes)), self.rng.uniform(0.2, 1) ** 2, self.rng.uniform(0.1, 2)) for kind in kinds[:count]]
-
-    def strike(self, kind, number, strength, gap):
-        self.counts[kind.__name__] += 1
-        kind(number, strength)
-        self.look_after()
-        time.sleep(gap)
-
-    def say(self, what):
-        print(f"        {time.monotonic() - self.began:6.1f} s  {what}", flush=True)
-
-    def hold(self, seconds):
-        time.sleep(seconds)
-
-    def look_after(self):
-        """Whoever ended without being told is a finding, and is started again."""
-        for node in self.cluster.nodes.values():
-            if not node.is_running():
-                self.wrong.append(node.exit_report())
-                node.start()
-
-    def others(self, number):
-        return [other for other in self.cluster.nodes if other != number]
-
-    def kill(self, number, strength, why=""):
-        node = self.cluster.nodes[number]
-        self.say(f"kill node {number}{why}, back after {4 * strength:.1f} s")
-        node.kill()
-        self.hold(4 * strength)
-        node.start()
-
-    def kill_leader(self, number, strength):
-        partition = self.rng.randrange(4)
-        self.kill(self.cluster.leader(TOPIC, partition) or number, strength, f", leader of partition {partition}")
-
-    def kill_controller(self, number, strength):
-        self.kill(self.cluster.active_controller() or number, strength, ", active controller")
-
-    def kill_two(self, number, strength):
-        other = self.rng.choice(self.others(number))
-        self.say(f"kill nodes {number} and {other}, back after {4 * strength:.1f} s")
-        for one in (number, other):
-            self.cluster.nodes[one].kill()
-        self.hold(4 * strength)
-        for one in (other, number):
-            self.cluster.nodes[one].start()
-
-    def kill_all(self, _, strength):
-        self.say("kill all nodes")
-        for node in self.cluster.nodes.values():
-            node.kill()
-        for node in self.rng.sample(list(self.cluster.nodes.values()), len(self.cluster.nodes)):
-            node.start()
-            self.hold(strength)
-
-    def pause(self, number, strength, why=""):
-        node = self.cluster.nodes[number]
-        self.say(f"stop node {number}{why} for {14 * strength:.1f} s")
-        node.pause()
-        self.hold(14 * strength)
-        node.resume()
-
-    def pause_leader(self, number, strength):
-        partition = self.rng.randrange(4)
-        self.pause(self.cluster.leader(TOPIC, partition) or number, strength, f", leader of partition {partition},")
-
-    def stop(self, number, strength, why=""):
-        node = self.cluster.nodes[number]
-        self.cluster.await_ready([number])
-        self.say(f"SIGTERM to node {number}{why}, back after {3 * strength:.1f} s")
-        self.end_in_order(node)
-        self.hold(3 * strength)
-        node.start()
-
-    def end_in_order(self, node):
-        code = node.stop()
-        if code != 0:
-            self.wrong.append(f"node {node.number} ended with {code} after SIGTERM: {tail(node.out, 2_000)}")
-
-    def roll(self, _, strength):
-        """As an administrator does it: the next one when this one is back."""
-        for number in self.cluster.nodes:
-            self.cluster.await_ready()
-            self.stop(number, 0, " of all")
-        self.cluster.await_ready()
-
-    def wipe(self, number, _):
-        """Only while every replica is in sync: one that has the only copy may not lose it."""
-        node = self.cluster.nodes[number]
-        self.cluster.await_ready()
-        self.cluster.await_whole()
-        self.say(f"kill node {number} and wipe its disk")
-        node.kill()
-        node.wipe()
-        node.start()
-        self.cluster.await_ready()
-        self.cluster.await_whole()
-        if number <= self.cluster.voters:
-            self.cluster.give_vote(number)
-
-    def fill(self, number, strength):
-        node = self.cluster.nodes[number]
-        self.say(f"fill the disk of node {number} for {8 * strength:.1f} s")
-        deadline = time.monotonic() + 8 * strength
-        while time.monotonic() < deadline and node.is_running():
-            node.fill()
-            time.sleep(0.2)
-        # Whether it has ended by then is its own affair: it may not have written anything.
-        code = node.process.poll()
-        node.kill()
-        node.drain()
-        self.say(f"room again; node {number} {'had not ended' if code is None else f'had ended with {code}'}")
-        node.start()
-
-    def cut(self, what, pairs, strength):
-        self.say(f"{what} for {14 * strength:.1f} s")
-        for sender, receiver in pairs:
-            self.cluster.network.cut(sender, receiver)
-        self.hold(14 * strength)
-        self.cluster.network.mend()
-
-    def cut_off(self, number, strength):
-        others = [*self.others(number), CLIENTS]
-        self.cut(f"cut node {number} off", [(number, other) for other in others] + [(other, number) for other in others], strength)
-
-    def cut_from_nodes(self, number, strength):
-        others = self.others(number)
-        self.cut(f"cut node {number} from the other nodes, not from clients", [(number, other) for other in others] + [(other, number) for other in others], strength)
-
-    def mute(self, number, strength):
-        self.cut(f"nothing from node {number} arrives at other nodes", [(number, other) for other in self.others(number)], strength)
-
-    def deaf(self, number, strength):
-        self.cut(f"nothing from other nodes arrives at node {number}", [(other, number) for other in self.others(number)], strength)
-
-    def cut_pair(self, number, strength):
-        other = self.rng.choice(self.others(number))
-        self.cut(f"cut nodes {number} and {other} from each other", [(number, other), (other, number)], strength)
-
-    def cut_and_kill(self, number, strength):
-        """While a node is alone, another one is killed: the first may know less than was acknowledged since."""
-        others = self.others(number)
-        victim = self.rng.choice(others)
-        self.say(f"cut node {number} from the other nodes, then kill node {victim}, back together after {10 * strength:.1f} s")
-        for other in others:
-            self.cluster.network.cut(number, other)
-            self.cluster.network.cut(other, number)
-        self.hold(5 * strength)
-        self.cluster.nodes[victim].kill()
-        self.hold(5 * strength)
-        self.cluster.network.mend()
-        self.cluster.nodes[victim].start()
-
-    def heal(self):
-        self.cluster.network.mend()
-        for node in self.cluster.nodes.values():
-            node.resume()
-            node.drain()
-        self.look_after()
-        self.cluster.await_ready()
-        self.cluster.await_whole()
-
-
-class MixedStorm(Storm):
-    """Both programs are among the voters at all times."""
-
-    def kinds_anywhere(self):
-        return [*super().kinds_anywhere(), self.replace, self.kill_and_replace, self.kill_and_replace]
-
-    def strike(self, kind, number, strength, gap):
-        """Kafka takes longer to start than a fault lasts, so most faults wait for it: otherwise it would hardly ever serve."""
-        if gap > 0.5:
-            self.cluster.await_ready()
-        super().strike(kind, number, strength, gap)
-
-    def replaceable(self, number):
-        """This node, unless it is the only voter with its program."""
-        node = self.cluster.nodes[number]
-        others = [voter for voter in self.cluster.controllers if voter is not node]
-        return self.rng.choice(others) if node.is_voter and all(voter.program != node.program for voter in others) else node
-
-    def start_other_program(self, node):
-        node.program = KLAMM if node.program == KAFKA else KAFKA
-        self.say(f"now {self.cluster.state()}")
-        node.start()
-
-    def replace(self, number, _):
-        node = self.replaceable(number)
-        self.cluster.await_ready([node.number])
-        self.say(f"SIGTERM to node {node.number}, to replace its program")
-        self.end_in_order(node)
-        self.start_other_program(node)
-
-    def kill_and_replace(self, number, strength):
-        node = self.replaceable(number)
-        self.say(f"kill node {node.number}, to replace its program after {4 * strength:.1f} s")
-        node.kill()
-        self.hold(4 * strength)
-        self.start_other_program(node)
-
-
 class Mover(threading.Thread):
     """Moves partitions from nodes to nodes, at random, as long as it is let."""
 
@@ -438,24 +202,37 @@ class Mover(threading.Thread):
         self.rng = random.Random(seed)
         self.over = threading.Event()
         self.done, self.refused, self.last = 0, 0, ""
+        self.error = None
 
     def run(self):
-        while not self.over.is_set():
-            self.move()
-            self.over.wait(1)
+        try:
+            while not self.over.is_set():
+                self.move()
+                self.over.wait(1)
+        except Exception as error:  # noqa: BLE001 `end` raises it
+            self.error = error
+
+    def assignment(self) -> dict[int, set[int]]:
+        return {partition: set(part["replicas"]) for (_, partition), part in (self.cluster.partitions(TOPIC) or {}).items()}
 
     def move(self):
-        moved = self.rng.sample(range(self.partitions), self.at_once)
-        targets = [f"{TOPIC}:{partition}={','.join(map(str, self.rng.sample(list(self.cluster.nodes), 3)))}" for partition in moved]
-        code, _, err = self.cluster.run("reassign", "run", *targets, seconds=PATIENCE)
-        if code == 0:
-            self.done += len(moved)
-        else:
+        """A partition counts as moved if it is described with other nodes than before."""
+        targets = {partition: self.rng.sample(list(self.cluster.nodes), 3) for partition in self.rng.sample(range(self.partitions), self.at_once)}
+        words = [f"{TOPIC}:{partition}={','.join(map(str, nodes))}" for partition, nodes in targets.items()]
+        before = self.assignment()
+        code, _, err = self.cluster.run("reassign", "run", *words, seconds=PATIENCE)
+        if code != 0:
             self.refused, self.last = self.refused + 1, err.decode(errors="replace")
+        elif before:
+            after = self.assignment()
+            self.done += sum(after.get(partition) == set(nodes) != before[partition] for partition, nodes in targets.items())
 
     def end(self):
+        wait_until(f"a partition has moved; {self.last}", lambda: self.done or self.error, PATIENCE)
         self.over.set()
         self.join(2 * PATIENCE)
+        if self.error:
+            raise self.error
         wait_until("no reassignment is under way", lambda: self.cluster.run("reassign", "status")[0] == 0, PATIENCE)
 
 
@@ -465,7 +242,17 @@ def mixed_cluster(folder, count, settings, **options):
     cluster = MixedCluster(folder, KAFKA, Layout(voters="dynamic"), count, settings, **options)
     for node in list(cluster.nodes.values())[1::2]:
         node.program = KLAMM
+    try:
+        cluster.format()
+    except BaseException:
+        cluster.close()
+        raise
     return cluster
+
+
+def durable_cluster(folder: Path, count: int, settings: list[str], **options: Any) -> Cluster:
+    """This is the setting of --durable."""
+    return Cluster(folder, count, settings=[*settings, "log.flush.interval.messages=1"], **options)
 
 
 def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster, make_storm=Storm, more_findings=lambda _: []):
@@ -477,19 +264,23 @@ def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster,
     # A disk gets about 10 MiB a minute, and a hundred faults can take an hour.
     disk_mib = int(os.environ.get("CHAOS_DISK_MIB", "512" if world.sample else "2048"))
     cluster = make_cluster(folder, count, settings=SETTINGS, disk_mib=disk_mib)
-    clients = None
+    clients = mover = None
     try:
         for missing, why in (("partitions of the network", cluster.why_no_networks), ("full disks", cluster.why_no_disks)):
             if why:
                 print(f"SKIPPED  {missing}: this machine cannot make them: {why}", flush=True)
+        power = Power(cluster, seed)
         cluster.start()
         cluster.must("topics", "create", TOPIC, "-p", partitions, "-r", 3, "--config", "min.insync.replicas=2", *cluster.topic_flags,
                      "--config", "segment.bytes=1048576")
-        cluster.must("topics", "create", TRANSACTED, "-p", TRANSACTED_PARTITIONS, "-r", 3, *cluster.topic_flags)
+        cluster.must("topics", "create", TRANSACTED, "-p", TRANSACTED_PARTITIONS, "-r", 3, *cluster.topic_flags, "--config", "segment.ms=5000")
+        compacted.create(cluster)
         clients = Clients(cluster, partitions)
         clients.start_all()
         wait_until("acknowledged records", lambda: clients.acknowledged() > 100, PATIENCE)
-        storm = make_storm(cluster, rng)
+        for topic in ("__consumer_offsets", "__transaction_state"):
+            cluster.must("configs", "set", f"topic:{topic}", *compacted.SETTINGS)
+        storm = make_storm(cluster, power, rng, world.sample is not None)
         mover = Mover(cluster, partitions, seed, moving)
         mover.start()
         storm_of(storm, clients)
@@ -497,10 +288,12 @@ def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster,
         storm.say("all nodes are back, and all replicas in sync")
         mover.end()
         storm.say("the last partition has moved")
-        wrong = storm.wrong + conclude(cluster, clients, storm, mover) + more_findings(cluster)
+        wrong = storm.findings() + conclude(cluster, clients, storm, mover) + more_findings(cluster)
         if wrong:
             raise findings(wrong, seed)
     finally:
+        if mover:
+            mover.over.set()
         if clients:
             clients.close()
         if "CHAOS_KEEP" in os.environ and cluster.disks:
@@ -526,18 +319,16 @@ def conclude(cluster, clients, storm, mover):
     violations = judged.violations()
     total = judged.acknowledged_count()
     print(f"        {total:,} records acknowledged, {judged.given_up} given up, {sum(map(len, judged.log.values())):,} in the log; "
-          f"{sum(storm.counts.values())} faults: {', '.join(f'{count} {kind}' for kind, count in sorted(storm.counts.items()))}; "
           f"{mover.done} partitions moved ({mover.refused} commands in vain); {len(violations)} violations", flush=True)
+    print(f"        {storm.tally()}", flush=True)
     if clients.locked_up:
         print(f"        locked up by librdkafka itself (#5476), and killed: {', '.join(clients.locked_up)}", flush=True)
     if judged.sent_again:
         print(f"        {judged.sent_again} records sent again by librdkafka under a new epoch", flush=True)
-    for why in judged.ended:
-        print(f"        a producer could not go on: {why}", flush=True)
     violations += transaction_violations(cluster, clients, [f"transactor-{identity}" for identity in TRANSACTORS])
-    if judged.given_up:
-        violations.append(f"given-up: {judged.given_up} records were not acknowledged within 300 s")
-    return violations + replicas(cluster)
+    count = clients.feeders["producer-compacted"].count
+    wait_until("the cleaner has removed a record", lambda: len(compacted.read(cluster)) < count, PATIENCE)
+    return violations + compacted.violations(count, compacted.read(cluster)) + replicas.stop_and_compare(cluster)
 
 
 def lag(cluster, group):
@@ -546,10 +337,10 @@ def lag(cluster, group):
 
 
 def judge(cluster, clients):
-    judged = History(strict={KLAMM_PRODUCER}, has_stale_reads=isinstance(cluster, MixedCluster))
+    judged = History(strict={KLAMM_PRODUCER, STRICT_PRODUCER})
     for identity in PYTHON_PRODUCERS:
         judged.producer(f"producer-{identity}", clients.lines(f"producer-{identity}"))
-    judged.sent[KLAMM_PRODUCER] = clients.feeder.number
+    judged.sent[KLAMM_PRODUCER] = clients.feeders["producer-klamm"].count
     # Its reports do not name the records; batches may be reported in another order than they were sent in.
     reported = [int(line.split()[2]) for line in clients.lines("producer-klamm") if line.endswith("\n")]
     known = iter(sorted(offset for offset in reported if offset >= 0))
@@ -592,6 +383,9 @@ def transaction_violations(cluster, clients, titles):
     violations = judged.violations()
     print(f"        transactions: {', '.join(f'{judged.count(end):,} {end}' for end in transacted.ENDS)}; "
           f"{judged.interleaved():,} with others' records between their own; {len(violations)} violations", flush=True)
+    excuses = collections.Counter(line[2:].strip() for title in titles for line in clients.lines(title) if line.startswith("# excused"))
+    for excuse, count in excuses.items():
+        print(f"        {count} fatal errors {excuse}", flush=True)
     if not judged.count(transacted.COMMITTED):
         violations.append("no transaction was committed")
     return violations
@@ -606,64 +400,14 @@ def markers_skipped_by_kafka(logs):
                 yield client, int(partition)
 
 
-def replicas(cluster):
-    """After a stop in order every directory is sound, and the logs of a partition are the same bytes. Each node trims and
-    compacts internal topics by itself, so those need only have the same records."""
-    found = []
-    assigned = {f"{topic}-{number}": part["replicas"] for (topic, number), part in (cluster.partitions() or {}).items()}
-    for node, code in cluster.stop_all().items():
-        if code != 0:
-            found.append(f"node {node.number} ended with {code} after SIGTERM: {tail(node.out, 2_000)}")
-    for node in cluster.nodes.values():
-        code, out, err = run_klamm("verify", node.directory, seconds=PATIENCE, env=cluster.env)
-        if code != 0:
-            found.append(f"verify of node {node.number}: exit {code}: {(out + err).decode(errors='replace')}")
-    found += cluster.faults()
-    for partition, numbers in assigned.items():
-        held = {number: cluster.nodes[number].log_bytes(partition) for number in numbers}
-        if None in held.values():
-            found.append(f"replicas of {partition}: nothing on nodes {[number for number, log in held.items() if log is None]}")
-        elif len(set(held.values())) > 1:
-            if not partition.startswith("_"):
-                found.append(f"replicas of {partition} differ: {differences(held)}")
-                continue
-            logs = [committed_records(cluster.nodes[number].directory / partition) for number in numbers]
-            if offsets := differing_offsets(logs, is_compacted=not partition.startswith("__share_group_state")):
-                found.append(f"replicas of {partition} differ at {len(offsets)} offsets from {offsets[0]}: {differences(held)}")
-    return found
-
-
-def committed_records(folder: Path) -> Records:
-    lines = klamm_out("consume", folder, "-e", "-f", "%o %k{hex} %s{hex}\\n", seconds=PATIENCE).splitlines()
-    return {int(offset): (key, held) for offset, key, held in (line.split(b" ") for line in lines)}
-
-
-def differing_offsets(logs: list[Records], is_compacted: bool) -> list[int]:
-    """Where the logs of an internal topic differ, but not by trimming or compaction. The last node to stop may have written alone."""
-    start = 0 if is_compacted else max(min(log, default=0) for log in logs)
-    end = min(max(log, default=-1) for log in logs)
-    records = {offset: record for log in logs for offset, record in log.items()}
-    needed = {key: offset for offset, (key, _) in sorted(records.items())}.values() if is_compacted else records
-    missing = {offset for offset in needed if start <= offset <= end and any(offset not in log for log in logs)}
-    changed = {offset for log in logs for offset, record in log.items() if record != records[offset]}
-    return sorted(missing | changed)
-
-
-def differences(held):
-    logs = list(held.values())
-    shortest = min(map(len, logs))
-    first = next((place for place in range(shortest) if len({log[place] for log in logs}) > 1), shortest)
-    return f"lengths {({number: len(log) for number, log in held.items()})}, the same up to byte {first}"
-
-
-def faults_with_convergence(storm, clients, count=FAULTS, kind=Convergence):
+def faults_with_convergence(storm, clients, count, kind=Convergence):
     with contextlib.closing(kind(storm.cluster)) as convergence:
         convergence.start()
         all_faults(storm, clients, count, after_each=convergence.await_all)
 
 
-def all_faults(storm, clients, count=FAULTS, after_each=lambda: None):
-    for turn, strike in enumerate(storm.plan(count)):
+def all_faults(storm, clients, count, after_each=lambda: None):
+    for turn, strike in enumerate(itertools.chain(storm.plan(count), storm.repetitions())):
         storm.strike(*strike)
         after_each()
         if turn % 5 == 4:
@@ -682,25 +426,33 @@ def bounces(storm, clients):
         turn += 1
 
 
+def site_without_durable(world: World, rounds: int) -> None:
+    print(f"        seed {SEED}", flush=True)
+    if wrong := site_failures.run(Path(os.environ.get("CHAOS_KEEP", world.folder)) / f"chaos-site-{SEED}", rounds, SEED):
+        raise findings(wrong, SEED)
+
+
 def sound_checker():
-    wrong = history.self_test() + transacted.self_test()
+    wrong = history.self_test() + transacted.self_test() + replicas.self_test() + compacted.self_test()
     if wrong:
         raise Mismatch("; ".join(wrong))
-    log = {0: (b"a", b"1"), 1: (b"b", b"1"), 2: (b"b", b"2"), 3: (b"c", b"1")}
-    for is_compacted, needed in ((True, [0, 2]), (False, [1, 2])):
-        shortened = [{offset: record for offset, record in log.items() if offset != lost} for lost in log]
-        expect("missing records", [at for other in shortened for at in differing_offsets([log, other], is_compacted)], needed)
-        expect("changed records", differing_offsets([log, log | {1: (b"b", b"x")}], is_compacted), [1])
 
 
 def cases(world, book):
     book.case("the checker finds every violation that is planted", sound_checker)
     if world.target != "klamm":
         return
-    book.case("faults of every kind lose, double and reorder nothing", run, world, "faults", 4, 6, 1, faults_with_convergence)
+    faults, site_faults = (FAULTS or count for count in ((9, 2) if world.sample else (38, 10)))
+    book.case("faults of every kind lose, double and reorder nothing", run, world, "faults", 4, 6, 1,
+              functools.partial(faults_with_convergence, count=faults))
     book.case("nor do bounces while 20 partitions are reassigned", run, world, "bounces", 5, 20, 20, bounces)
+    sites = [("nor do power failures of a durable site, with a lost disk", run, world, "durable", 4, 6, 1,
+              functools.partial(all_faults, count=site_faults), durable_cluster, DurableStorm),
+             ("after a site's power failure, what any replica has kept is served or saved", site_without_durable, world, site_faults)]
+    for site in world.some(sites, 1):
+        book.case(*site)
     for fault in world.sample.sample(long_faults.FAULTS, 2) if world.sample else long_faults.FAULTS:
         book.case(fault.__doc__, long_faults.run, Path(os.environ.get("CHAOS_KEEP", world.folder)), fault, SEED)
     if world.sample is None:
         book.case(f"nor do faults on a mixed cluster with {KAFKA}", run, world, "mixed", 4, 6, 1,
-                  functools.partial(all_faults, count=MIXED_FAULTS), mixed_cluster, MixedStorm)
+                  functools.partial(all_faults, count=FAULTS or 100), mixed_cluster, MixedStorm)

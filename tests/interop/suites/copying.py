@@ -24,7 +24,7 @@ from typing import Any
 
 from harness import HERE, KAFKA, PEERS_HOME, Book, Mismatch, World, build_java, expect, klamm, shorten, tail, wait_until
 from nodes import Cluster, Node
-from suites.chaos import replicas
+from replicas import stop_and_compare
 
 SOURCE, PARTITIONS, KEYS = "given", 4, 40
 COPIES = {"java": "copied-by-java", "librdkafka": "copied-by-librdkafka", "pipe": "copied-by-pipe"}
@@ -478,7 +478,7 @@ def conclude(storm: Storm, feeder: Feeder) -> list[str]:
     open_now = cluster.must("transactions", "list", "--json", *states).decode()
     if open_now:
         wrong.append(f"transactions that nobody ended: {open_now}")
-    return wrong + replicas(cluster)
+    return wrong + stop_and_compare(cluster)
 
 
 def listed(counts: Iterable[tuple[Any, int]]) -> str:

@@ -17,6 +17,7 @@ from convergence import TOPIC, Convergence
 from harness import KAFKA, PEERS_HOME, Book, KafkaBroker, KlammBroker, World, expect, klamm_out, wait_until
 from nodes import PATIENCE, Cluster, Node
 from stores import BUCKET, Machine, SeaweedFs, Store
+from storms import Kind, Storm
 from suites import chaos
 from suites.backup import FLAGS, librdkafka
 from suites.buckets import by_partition, offsets_of_group
@@ -178,8 +179,6 @@ def lost_cluster_is_rebuilt(world: World, store: Store) -> None:
 class TieredNode(Node):
     def log_bytes(self, partition: str) -> Any:
         """Replicas keep different parts of a tiered partition, so this reads both tiers."""
-        if partition.startswith("_"):
-            return super().log_bytes(partition)
         return klamm_out("consume", self.directory / partition, "-e", "--uncommitted", "-f", "%o %T %s\n", env=self.cluster.env, seconds=PATIENCE)
 
 
@@ -213,21 +212,25 @@ class TieredCluster(Cluster):
         return [f"verify of the tier: exit {code}: {(out + err).decode()}"] if code else []
 
 
-class TieredStorm(chaos.Storm):
-    def kinds_anywhere(self) -> list[Any]:
-        return [*super().kinds_anywhere(), self.kill_store, self.kill_store_and_leader]
+class TieredStorm(Storm):
+    def possible_kinds(self) -> list[Kind]:
+        return [*super().possible_kinds(), self.kill_store, self.kill_store_and_leader]
 
-    def kill_store(self, _: int, strength: float) -> None:
+    def kill_store(self, _: int, strength: float) -> bool:
+        """It always takes effect: the store serves before, and a segment is due each second."""
+        self.cluster.store.await_bucket()
         self.say(f"kill the store, back after {8 * strength:.1f} s")
         self.cluster.store.kill()
         time.sleep(8 * strength)
         self.cluster.store.start()
+        return True
 
-    def kill_store_and_leader(self, number: int, strength: float) -> None:
+    def kill_store_and_leader(self, number: int, strength: float) -> bool:
         self.say("kill the store")
         self.cluster.store.kill()
-        self.kill_leader(number, strength)
+        was_leader = self.kill_leader(number, strength)
         self.cluster.store.start()
+        return was_leader
 
     def heal(self) -> None:
         self.cluster.store.await_bucket()
