@@ -9,6 +9,7 @@ use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::mirror::MirrorState;
 use klamm_types::{BrokerId, LeaderEpoch, TopicName, Uuid};
 
+use super::election_history::{ElectionHistory, ElectionSafety};
 use super::mirror::Mirror;
 
 /// The directory of a replica that should not lead because its disk is full. No broker has it. Kafka's `LOST` would allow
@@ -47,6 +48,7 @@ pub struct PartitionRegistration {
     pub partition_epoch: i32,
     /// Set if the partition is or was a copy.
     pub mirror: Option<Mirror>,
+    pub elections: ElectionHistory,
 }
 
 /// The log directory of a replica, as its broker reports it.
@@ -76,8 +78,24 @@ impl PartitionRegistration {
         at.and_then(|at| self.directories.get(at)).copied().unwrap_or_default()
     }
 
+    /// The elections whose leaders may lack committed records of this replica. A member of the ISR has missed none.
+    pub fn elections_missed_by(&self, broker: i32) -> ElectionHistory {
+        if self.isr.contains(&broker) { ElectionHistory::default() } else { self.elections }
+    }
+
+    /// Notes the election of the current leader. Without the ELR, the last member of the ISR returns as a clean leader even after
+    /// a power failure, so only an election that `follows_leader` is known to be safe.
+    fn note_election(&mut self, follows_leader: bool) {
+        let safety = match self.leader_recovery_state {
+            LeaderRecoveryState::Recovering => ElectionSafety::Unclean,
+            LeaderRecoveryState::Recovered if follows_leader => ElectionSafety::Clean,
+            LeaderRecoveryState::Recovered => ElectionSafety::Unknown,
+        };
+        self.elections.note(self.leader_epoch, safety);
+    }
+
     pub(super) fn from_record(record: &PartitionRecord) -> Self {
-        Self {
+        let mut registration = Self {
             replicas: record.replicas.clone(),
             directories: record.directories.clone(),
             isr: record.isr.clone(),
@@ -90,7 +108,11 @@ impl PartitionRegistration {
             leader_epoch: record.leader_epoch,
             partition_epoch: record.partition_epoch,
             mirror: Mirror::read(&record.unknown_tags),
-        }
+            elections: ElectionHistory::default(),
+        };
+        // A snapshot does not tell how its leaders were elected.
+        registration.note_election(false);
+        registration
     }
 
     pub fn to_record(&self, topic_id: Uuid, partition_id: i32) -> PartitionRecord {
@@ -129,12 +151,14 @@ impl PartitionRegistration {
         if let Some(directories) = &change.directories {
             self.directories.clone_from(directories);
         }
-        if change.leader != NO_LEADER_CHANGE {
-            self.leader = change.leader;
-            self.leader_epoch = self.leader_epoch.saturating_add(1);
-        }
         if change.leader_recovery_state >= 0 {
             self.leader_recovery_state = recovery_state(change.leader_recovery_state);
+        }
+        if change.leader != NO_LEADER_CHANGE {
+            let follows_leader = self.leader >= 0;
+            self.leader = change.leader;
+            self.leader_epoch = self.leader_epoch.saturating_add(1);
+            self.note_election(follows_leader);
         }
         self.partition_epoch = self.partition_epoch.saturating_add(1);
     }
