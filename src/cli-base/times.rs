@@ -10,6 +10,8 @@ use klamm_query::times::{ParsedTime, Precision, TimeParser, YEARS};
 use klamm_types::UnitError;
 
 use crate::durations::parse_period;
+use crate::exit::usage;
+use crate::output::Output;
 use crate::zones;
 
 const TIME_FORMS: &str = "a date (2026-01-01), a time today (09:30), both (2026-01-01T09:30:00), in UTC unless \
@@ -38,6 +40,33 @@ pub fn try_utc(text: &str, now_ms: i64) -> Option<ParsedTime> {
 /// Parses a time that is local by default. A duration counts backward.
 pub fn parse_local(text: &str, now_ms: i64) -> Result<i64, String> {
     parse_backward(text, TimeParser { local: zones::local, is_local: true }, now_ms)
+}
+
+/// Parses `--since` and `--until`. A start in the future gets a warning, since it may be a time that was printed before midnight.
+pub fn parse_window(
+    since: Option<&str>,
+    until: Option<&str>,
+    now_ms: i64,
+    output: &mut Output,
+) -> anyhow::Result<(Option<i64>, Option<i64>)> {
+    let parse = |flag: &str, text: Option<&str>| {
+        let parsed = text.map(|text| parse_local(text, now_ms)).transpose();
+        parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
+    };
+    let since_ms = parse("since", since)?;
+    let until_ms = parse("until", until)?;
+    if since_ms.zip(until_ms).is_some_and(|(since_ms, until_ms)| until_ms < since_ms) {
+        return Err(usage("'--until' is before '--since', so no record would be selected"));
+    }
+    if since_ms.is_some_and(|since_ms| since_ms > now_ms) {
+        output.warn(format_args!(
+            "'--since' is in the future: it is {} now; 'yesterday 23:30' selects a time of the day before",
+            Timestamp::from_millisecond(now_ms)?
+                .to_zoned(zones::local_or_utc().clone())
+                .strftime("%F %H:%M %Z")
+        ));
+    }
+    Ok((since_ms, until_ms))
 }
 
 /// Whether a later run would get another result from `parse`, which is given the current time: as for `-15m`, `09:30` and `yesterday`.
@@ -158,12 +187,28 @@ mod tests {
 
     use super::*;
 
+    static BERLIN: LazyLock<TimeZone> =
+        LazyLock::new(|| TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap());
+    const IN_BERLIN: TimeParser = TimeParser { local: || &BERLIN, is_local: true };
+
     /// At noon on the day after the clocks were put forward.
     fn in_berlin(text: &str) -> Result<i64, String> {
-        static ZONE: LazyLock<TimeZone> =
-            LazyLock::new(|| TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap());
-        let now_ms = parse_utc("2026-03-30T10:00Z", 0).unwrap();
-        parse_backward(text, TimeParser { local: || &ZONE, is_local: true }, now_ms)
+        parse_backward(text, IN_BERLIN, parse_utc("2026-03-30T10:00Z", 0).unwrap())
+    }
+
+    #[test]
+    fn a_shown_time_is_read_back_at_any_hour_of_the_days_when_the_clocks_change() {
+        for eve in ["2026-03-28T21:30Z", "2026-10-24T21:30Z"] {
+            let start_ms = parse_utc(eve, 0).unwrap();
+            let hours = || (0..28).map(|hour| start_ms + hour * 3_600_000);
+            for time_ms in hours() {
+                let time = Timestamp::from_millisecond(time_ms).unwrap().to_zoned(BERLIN.clone());
+                for now_ms in hours() {
+                    let shown = zones::show_recent(&time, now_ms, "%T%.3f");
+                    assert_eq!(parse_backward(&shown, IN_BERLIN, now_ms), Ok(time_ms), "{shown} at {now_ms}");
+                }
+            }
+        }
     }
 
     #[test]

@@ -2,9 +2,9 @@
 
 use std::sync::{Once, OnceLock};
 
-use jiff::Timestamp;
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
 use klamm_query::times::{ParsedTime, Precision, TimeParser};
 
 use crate::exit::usage;
@@ -92,6 +92,28 @@ pub fn require_known() -> anyhow::Result<()> {
     REPLACED.get().map_or(Ok(()), |why| {
         Err(usage(format!("{why}, so nothing is deleted by a local time; correct TZ, or use '--time-zone'")))
     })
+}
+
+/// A local time as `--since` reads it back. `format` has a date and ends with a time of day. In the hour that is repeated when the
+/// clocks are put back, the offset follows.
+pub fn show(time: &Zoned, format: &str) -> String {
+    let offset = if is_repeated(time) { "%:z" } else { "" };
+    format!("{}{}", time.strftime(format), time.strftime(offset))
+}
+
+/// Like [`show`], for a `format` that has only a time of day. The date is added unless it is today's.
+pub fn show_recent(time: &Zoned, now_ms: i64, format: &str) -> String {
+    let now = Timestamp::from_millisecond(now_ms).unwrap_or_default();
+    let is_today = time.date() == time.time_zone().to_datetime(now).date();
+    // At the offset of a repeated time, today may be another day.
+    if is_today && !is_repeated(time) {
+        return time.strftime(format).to_string();
+    }
+    show(time, &format!("%F {format}"))
+}
+
+fn is_repeated(time: &Zoned) -> bool {
+    time.time_zone().to_ambiguous_timestamp(time.datetime()).is_ambiguous()
 }
 
 /// The parser for times that are in UTC, unless they or `--time-zone` name a zone.

@@ -225,7 +225,16 @@ pub(super) fn print(
     overviews: &[Overview],
     output: &mut Output,
 ) -> std::io::Result<()> {
+    const TIME_FORMAT: &str = "%FT%R";
     let zone = zones::local();
+    let show = |time: Timestamp| {
+        let time = time.to_zoned(zone.clone());
+        if output.is_terminal() {
+            zones::show(&time, TIME_FORMAT)
+        } else {
+            time.strftime(TIME_FORMAT).to_string()
+        }
+    };
     let mut table =
         Table::new(["TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE", "OLDEST", "RETENTION"]).with_whole_names();
     for (topic, overview) in topics.iter().zip(overviews) {
@@ -239,7 +248,7 @@ pub(super) fn print(
                 .size_bytes
                 .map(|size| ByteSize((size + overview.remote_bytes.unwrap_or(0)).unsigned_abs()).to_string())
                 .unwrap_or_default(),
-            oldest.map(|time| time.to_zoned(zone.clone()).strftime("%FT%R").to_string()).unwrap_or_default(),
+            oldest.map(show).unwrap_or_default(),
             overview.retention_text(),
         ]);
     }

@@ -172,11 +172,8 @@ fn draw_state(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
 
 /// Shows when the outage began, with the date if that was not today.
 fn draw_outage(silence: &Outage, line: Rect, buffer: &mut Buffer) {
-    let zone = zones::local();
-    let local = |ms| Timestamp::from_millisecond(ms).unwrap_or_default().to_zoned(zone.clone());
-    let since = local(silence.since_ms);
-    let is_today = since.date() == local(silence.until_ms).date();
-    let since = since.strftime(if is_today { "%H:%M:%S" } else { "%b %-d, %H:%M" });
+    let since = Timestamp::from_millisecond(silence.since_ms).unwrap_or_default();
+    let since = zones::show_recent(&since.to_zoned(zones::local().clone()), silence.until_ms, "%T");
     let message = format!("no broker has responded since {since}: {}", printable(&silence.why));
     write(buffer, line, &fit(&message, line.width), ALERT);
 }

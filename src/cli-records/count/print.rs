@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use jiff::{Timestamp, Zoned};
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::output::{Output, Table, columns_of, cut};
 use klamm_cli_base::render::{Group, Numbers, Statistic};
+use klamm_cli_base::zones;
 use klamm_json::write_string;
 use klamm_query::{Printed, tsv_cell};
 
@@ -64,7 +65,7 @@ impl Report<'_> {
         let mut line = Vec::new();
         self.each_row(groups, false, |row| {
             line.clear();
-            let time = self.per.map(|_| self.time(row.start_ms, "%FT%T%.f%:z").replace("+00:00", "Z"));
+            let time = self.per.map(|_| self.time(row.start_ms, with_offset));
             if self.is_json {
                 write_object(time.as_deref(), &row, &names, &mut line)?;
             } else {
@@ -137,20 +138,20 @@ impl Report<'_> {
         self.columns.iter().map(name).collect()
     }
 
-    fn time(&self, time_ms: i64, format: &str) -> String {
+    fn time(&self, time_ms: i64, show: impl Fn(&Zoned) -> String) -> String {
         let time = Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned(self.zone.clone()));
-        time.map_or_else(|_| time_ms.to_string(), |time| time.strftime(format).to_string())
+        time.map_or_else(|_| time_ms.to_string(), |time| show(&time))
     }
 
     /// A period, for a person.
     fn period(&self, start_ms: i64) -> Option<String> {
-        let time_format = self.per.map(|per| match per.as_millis() {
-            ms if ms.is_multiple_of(86_400_000) => "%F",
-            ms if ms.is_multiple_of(60_000) => "%F %R",
-            ms if ms.is_multiple_of(1_000) => "%F %T",
-            _ => "%F %T%.3f",
-        });
-        time_format.map(|format| self.time(start_ms, format))
+        let length_ms = self.per?.as_millis();
+        Some(self.time(start_ms, |start| match length_ms {
+            ms if ms.is_multiple_of(86_400_000) => start.date().to_string(),
+            ms if ms.is_multiple_of(60_000) => zones::show(start, "%F %R"),
+            ms if ms.is_multiple_of(1_000) => zones::show(start, "%F %T"),
+            _ => zones::show(start, "%F %T%.3f"),
+        }))
     }
 
     /// The period and the values, for a person.
@@ -218,6 +219,10 @@ impl Report<'_> {
         };
         labels.iter().zip(rows).map(line).collect()
     }
+}
+
+fn with_offset(time: &Zoned) -> String {
+    time.strftime("%FT%T%.f%:z").to_string().replace("+00:00", "Z")
 }
 
 fn rounded(mean: f64) -> String {

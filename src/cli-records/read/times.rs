@@ -1,12 +1,10 @@
 //! `--since` and `--until`, which `consume`, `tail`, `count` and `erase` share.
 
-use jiff::Timestamp;
 use klamm_cli_base::durations::refuse_ambiguous;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Filter;
-use klamm_cli_base::times::{is_relative, parse_local};
-use klamm_cli_base::zones;
+use klamm_cli_base::times::{is_relative, parse_local, parse_window};
 use klamm_types::{Clock as _, SystemClock};
 
 use super::flags::SELECTION_HEADING;
@@ -49,21 +47,8 @@ impl TimeFlags {
 
     pub(crate) fn parse(&self, output: &mut Output) -> anyhow::Result<Times> {
         let now_ms = SystemClock::new().now_ms();
-        let parse = |flag: &str, text: &Option<String>| {
-            let parsed = text.as_deref().map(|text| parse_local(text, now_ms)).transpose();
-            parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
-        };
-        let since_ms = parse("since", &self.since)?;
-        let until_ms = parse("until", &self.until)?;
-        if since_ms.zip(until_ms).is_some_and(|(since_ms, until_ms)| until_ms < since_ms) {
-            return Err(usage("'--until' is before '--since', so no record would be selected"));
-        }
-        if since_ms.is_some_and(|since_ms| since_ms > now_ms) {
-            output.warn(format_args!(
-                "'--since' is in the future: it is {} now; 'yesterday 23:30' selects a time of the day before",
-                Timestamp::from_millisecond(now_ms)?.to_zoned(zones::local_or_utc().clone()).strftime("%F %H:%M %Z")
-            ));
-        }
+        let (since_ms, until_ms) =
+            parse_window(self.since.as_deref(), self.until.as_deref(), now_ms, output)?;
         Ok(Times { since_ms, until_ms })
     }
 }
