@@ -59,12 +59,14 @@ pub(super) fn log(
         match step {
             Step::Entry { raw, is_intact } => {
                 log.entry(&raw, is_intact, &mut scratch)?;
-                log.dump.progress.iter().for_each(|bar| bar.inc(raw.bytes.len() as u64));
+                log.dump.progress.inc(raw.bytes.len() as u64);
             }
             Step::Unreadable(bytes) => log.unreadable(&bytes, &*file)?,
         }
     }
-    log.dump.lines.end(log.dump.output, target).map_err(DumpError::Output)?;
+    if log.dump.has_heading {
+        log.dump.lines.end(log.dump.output, target).map_err(DumpError::Output)?;
+    }
     let Log { order, seen, .. } = log;
     order.report(target, dump.output);
     if seen.has_record_without_key && target.is_renamed && !seen.is_damaged && !order.gaps.is_empty() {
@@ -121,7 +123,8 @@ impl Log<'_, '_> {
         if target.is_preallocated(&self.dump.disk, file, bytes) {
             return Ok(());
         }
-        if bytes.is_torn() && self.dump.max_bytes.is_none() {
+        if bytes.is_torn() && self.dump.max_bytes.is_none() && self.shows_unreadable() {
+            self.dump.heading(self.target).map_err(DumpError::Output)?;
             self.dump.lines.trailing(self.dump.output, target, bytes.count).map_err(DumpError::Output)?;
         }
         if bytes.is_tail && (file.len()? > end || self.coverage.is_active(target)) {
@@ -131,10 +134,25 @@ impl Log<'_, '_> {
         self.skip(bytes.position..end, bytes)
     }
 
+    /// Whether unreadable bytes get a line on stdout too. They begin a file's output only if they may have held offsets of the range.
+    fn shows_unreadable(&self) -> bool {
+        let wanted = self.dump.range.offsets();
+        let start = self.order.last_of_batch.map(Offset::next).or(self.target.segment());
+        let next_segment =
+            self.coverage.partition_dir_of(self.target).and_then(|(dir, base)| dir.logs_after(base).next());
+        let is_after = start.is_some_and(|start| wanted.end <= start);
+        let is_before = next_segment.is_some_and(|end| end <= wanted.start);
+        self.dump.has_heading || !(is_after || is_before)
+    }
+
     /// Reports bytes in which no records can be read.
     fn skip(&mut self, bytes: Range<u64>, why: &dyn std::fmt::Display) -> Result<(), DumpError> {
         self.damage(format_args!("{why}"));
         self.omit(SkipReason::Unreadable, bytes.end - bytes.start);
+        if !self.shows_unreadable() {
+            return Ok(());
+        }
+        self.dump.heading(self.target).map_err(DumpError::Output)?;
         self.dump.lines.unreadable(self.dump.output, self.target, bytes).map_err(DumpError::Output)
     }
 
@@ -212,6 +230,7 @@ impl Log<'_, '_> {
         let is_hidden = is_valid && self.dump.range.hides(&batch, scratch);
         let is_requested = self.dump.range.may_touch(&batch.header) && !is_hidden;
         if is_requested {
+            self.dump.heading(self.target).map_err(DumpError::Output)?;
             self.dump.lines.batch(self.dump.output, self.target, line).map_err(DumpError::Output)?;
         }
         if !is_valid && let Err(error) = batch.check_crc() {
@@ -324,17 +343,18 @@ impl Log<'_, '_> {
         if is_valid {
             self.seen.legacy(self.target.segment().unwrap_or(message.offset), message.offset);
         }
-        if !self.dump.range.has_legacy(message, scratch) {
-            return Ok(Ok(()));
+        let is_requested = self.dump.range.has_legacy(message, scratch);
+        if is_requested {
+            self.dump.heading(self.target).map_err(DumpError::Output)?;
+            self.dump
+                .lines
+                .legacy_batch(self.dump.output, self.target, position, message)
+                .map_err(DumpError::Output)?;
         }
-        self.dump
-            .lines
-            .legacy_batch(self.dump.output, self.target, position, message)
-            .map_err(DumpError::Output)?;
         if !is_valid {
             self.damage(format_args!("position {position}: CRC-32 mismatch"));
         }
-        if !self.dump.deep || (!is_valid && self.omit(SkipReason::Corrupt, 1)) {
+        if !is_requested || !self.dump.deep || (!is_valid && self.omit(SkipReason::Corrupt, 1)) {
             return Ok(Ok(()));
         }
         let mut printed = Ok(());

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use indicatif::ProgressBar;
 use klamm_cli_base::exit::{Exit, StdoutClosed};
-use klamm_cli_base::output::{Output, WhenClosed};
+use klamm_cli_base::output::{Output, WhenClosed, hint, takes_hints};
 use klamm_cli_base::render::Selection;
 use klamm_cli_base::schemas::Decoder;
 use klamm_log_reader::inspect::{Content, TransactionIndexFile};
@@ -35,14 +35,11 @@ pub(super) const LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes
 /// The size limit for checkpoints and other small files. A checkpoint has one line per partition.
 const SMALL_FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// Below this a progress bar would only flicker.
-const PROGRESS_BYTES_MIN: u64 = 64 << 20;
-
-/// A progress bar over all logs in `targets`, if they are large enough to need one.
-pub(super) fn progress(disk: &dyn Disk, targets: &[Target], output: &Output) -> Option<ProgressBar> {
+/// A progress bar over all logs in `targets`.
+pub(super) fn progress(disk: &dyn Disk, targets: &[Target], output: &Output) -> ProgressBar {
     let logs = targets.iter().filter(|target| target.content.holds_batches());
     let total: u64 = logs.filter_map(|log| disk.stat(&log.path).ok()?).map(|stat| stat.len).sum();
-    (total >= PROGRESS_BYTES_MIN).then(|| output.progress_bytes(total, "reading"))
+    output.progress_bytes(total, "reading")
 }
 
 /// One run of the command.
@@ -69,8 +66,11 @@ pub(super) struct Dump<'o> {
     /// Set in restore mode, where the output does not mark invalid or uncommitted records.
     pub(super) restore: Option<Restore>,
     pub(super) scratch: Scratch,
-    /// Shown only if stdout is not a terminal, where the output itself shows progress.
-    pub(super) progress: Option<ProgressBar>,
+    pub(super) progress: ProgressBar,
+    /// Whether the user has given a range. A log then gets its heading only with its first line.
+    is_narrowed: bool,
+    /// Whether the file that is being dumped has its heading.
+    pub(super) has_heading: bool,
     is_damaged: bool,
     has_failed: bool,
 }
@@ -111,7 +111,9 @@ impl<'o> Dump<'o> {
             selection: Selection::default(),
             restore: (json && deep && records.skip_metadata).then(Restore::default),
             scratch: Scratch::new(),
-            progress: None,
+            progress: ProgressBar::hidden(),
+            is_narrowed: false,
+            has_heading: false,
             is_damaged: false,
             has_failed: false,
         }
@@ -132,7 +134,10 @@ impl<'o> Dump<'o> {
     }
 
     pub(super) fn run(mut self, paths: &[PathBuf]) -> anyhow::Result<Exit> {
-        let mut found = Discovered::at(&self.disk, paths, self.only_batches, self.output);
+        let is_check = self.verify_index_only || self.index_sanity_check;
+        self.is_narrowed = self.offset_flag.is_some() || self.range != Range::default();
+        let only_batches = self.only_batches || (self.is_narrowed && !is_check);
+        let mut found = Discovered::at(&self.disk, paths, only_batches, self.output);
         if self.rejects_other_files {
             found.keep_logs(self.output);
         }
@@ -140,14 +145,15 @@ impl<'o> Dump<'o> {
         for path in &found.ignored {
             self.output.info(format_args!("Ignoring unknown file {}", path.display()));
         }
-        if !self.output.is_terminal() {
-            self.progress = progress(&*self.disk, &found.targets, self.output);
-        }
-        // With these two flags, it is a check.
-        if !self.verify_index_only && !self.index_sanity_check {
+        self.progress = progress(&*self.disk, &found.targets, self.output);
+        if !is_check {
             self.output.when_closed(WhenClosed::Stop);
         }
         StdoutClosed::ignore(self.all(&found, &ranges.unwrap_or_default()))?;
+        let has_other_files = found.targets.iter().any(|target| !target.content.holds_batches());
+        if self.is_narrowed && !is_check && has_other_files && takes_hints() {
+            self.output.info("a range narrows only logs; name the directory to leave out its other files");
+        }
         Ok(if self.is_damaged { Exit::Damage } else { Exit::failed_if(self.has_failed || found.has_failed) })
     }
 
@@ -155,14 +161,19 @@ impl<'o> Dump<'o> {
         let common = self.range;
         let range_of = |log: &Path| ranges.get(log).copied().unwrap_or(common);
         let mut coverage = Coverage::new(Arc::clone(&self.disk), &found.dirs, &found.targets);
+        let mut has_any_heading = false;
         for (index, target) in found.targets.iter().enumerate() {
             self.range = range_of(target.log());
-            self.lines.begin(self.output, target)?;
+            self.has_heading = false;
+            if !self.is_narrowed || !target.content.holds_batches() {
+                self.heading(target)?;
+            }
             let dumped = if target.content.holds_batches() {
                 batches::log(self, target, &found.targets[index + 1..], &mut coverage)
             } else {
                 self.content(target)
             };
+            has_any_heading |= self.has_heading;
             match dumped {
                 Err(DumpError::Output(error)) => return Err(error.into()),
                 Err(DumpError::Condition(error)) => return Err(error),
@@ -173,7 +184,12 @@ impl<'o> Dump<'o> {
                 Ok(()) => {}
             }
         }
-        self.progress.iter().for_each(ProgressBar::finish_and_clear);
+        self.progress.finish_and_clear();
+        if self.is_narrowed && !has_any_heading && !self.has_failed && !found.has_failed {
+            hint(
+                "no batch is in this range; '--summary' in its place shows each segment's offsets and times",
+            );
+        }
         if self.max_bytes.is_none() && self.position.is_none() {
             self.is_damaged |= coverage.report(|dir| range_of(dir).offsets(), self.output);
         }
@@ -183,6 +199,15 @@ impl<'o> Dump<'o> {
         self.selection.conditions.report(self.output);
         self.selection.conditions.report_mistakes(self.output);
         Ok(())
+    }
+
+    /// Prints the heading of the file that is being dumped, unless it has one.
+    pub(super) fn heading(&mut self, target: &Target) -> io::Result<()> {
+        if self.has_heading {
+            return Ok(());
+        }
+        self.has_heading = true;
+        self.lines.begin(self.output, target)
     }
 
     fn content(&mut self, target: &Target) -> Result<(), DumpError> {

@@ -35,7 +35,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Conditions;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
-use klamm_cli_base::times::parse_local;
+use klamm_cli_base::times::parse_window;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::ClientConfig;
 use klamm_storage::Disk;
@@ -63,6 +63,9 @@ const RECORD_FLAGS: [&str; 6] =
 /// snapshots, checkpoints, partition.metadata, meta.properties and quorum-state. A directory is expanded to all files in it. The
 /// default output matches kafka-dump-log, whose options are accepted. Nothing is locked or written, so the directory
 /// may be in use.
+///
+/// With a range (-o, --since, --until, --from, --to), a directory is expanded to its logs only, and a log that has nothing in the
+/// range prints nothing.
 ///
 /// Files with other names, pipes, and standard input (-) are recognized by their content. A pipe is first copied to a
 /// temporary file.
@@ -128,12 +131,12 @@ pub struct Args {
     #[arg(short = 'f', long, value_name = "FORMAT", group = "view", conflicts_with = "json")]
     format: Option<String>,
 
-    /// Print the bytes of one batch, with the name and value of each field, and mark its damage. --from or --position
-    /// selects the batch [default: the first damaged one, or else the first]
+    /// Print the bytes of one batch, with the name and value of each field, and mark its damage. -o, --since or --position
+    /// selects the batch; with the first two, a terminal shows its header and that record [default: the first damaged one, or else the first]
     #[arg(long, group = "view", conflicts_with_all = RECORD_FLAGS, conflicts_with_all = ["to", "max_bytes"])]
     hex: bool,
 
-    /// With --hex, print all of a damaged batch on a terminal too, and not only its header and the bytes around the damage
+    /// With --hex, print all of the batch on a terminal too, and not only its header, the selected record and the damage
     #[arg(long, requires = "hex", hide_short_help = true)]
     whole: bool,
 
@@ -193,22 +196,15 @@ impl Args {
         parsed.transpose().map_err(|error| usage(format!("'--offset': {error}")))
     }
 
-    fn range(&self, now_ms: i64) -> anyhow::Result<Range> {
+    fn range(&self, now_ms: i64, output: &mut Output) -> anyhow::Result<Range> {
         let bound = |text: &Option<String>| {
             text.as_deref().map(|text| Bound::parse(text, now_ms)).transpose().map_err(usage)
         };
-        let time = |flag: &str, text: &Option<String>| {
-            let parsed = text.as_deref().map(|text| parse_local(text, now_ms)).transpose();
-            parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
-        };
-        let (since_ms, until_ms) = (time("since", &self.since)?, time("until", &self.until)?);
-        if since_ms.zip(until_ms).is_some_and(|(since_ms, until_ms)| until_ms < since_ms) {
-            return Err(usage("'--until' is before '--since', so no record would be selected"));
-        }
+        let (since_ms, until_ms) =
+            parse_window(self.since.as_deref(), self.until.as_deref(), now_ms, output)?;
         Ok(Range {
             from: bound(&self.from)?.or(since_ms.map(Bound::TimeMs)),
             to: bound(&self.to)?.or(until_ms.map(Bound::TimeMs)),
-            hides_later_batches: until_ms.is_some(),
         })
     }
 }
@@ -312,7 +308,7 @@ impl KafkaOptions {
 pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     let now_ms = SystemClock::new().now_ms();
-    let range = args.range(now_ms)?;
+    let range = args.range(now_ms, output)?;
     let offset_flag = args.offset_flag(now_ms)?;
     let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
     let (disk, paths) = paths::resolve(args.dir.as_slice(), &names, false, output)?;

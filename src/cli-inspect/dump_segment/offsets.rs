@@ -76,7 +76,7 @@ impl OffsetFlag {
             Some(End::Offset(offset)) => at(offset),
             Some(End::TimeMs(time_ms)) => Some(Bound::TimeMs(time_ms)),
         };
-        Range { from, to, hides_later_batches: true }
+        Range { from, to }
     }
 }
 

@@ -40,8 +40,6 @@ impl Bound {
 pub(super) struct Range {
     pub(super) from: Option<Bound>,
     pub(super) to: Option<Bound>,
-    /// Whether an end in time hides batches as well as records. That of `--to` does not.
-    pub(super) hides_later_batches: bool,
 }
 
 impl Range {
@@ -60,7 +58,7 @@ impl Range {
     pub(super) fn hides(&self, batch: &BatchRef<'_>, scratch: &mut Scratch) -> bool {
         let reaches_end =
             matches!(self.to, Some(Bound::TimeMs(end_ms)) if end_ms <= batch.header.max_timestamp_ms);
-        if !self.hides_later_batches || !reaches_end {
+        if !reaches_end {
             return false;
         }
         let Ok(mut records) = batch.records(&LIMITS, scratch) else { return false };
@@ -117,8 +115,7 @@ mod tests {
 
     #[test]
     fn the_end_is_left_out() {
-        let range =
-            Range { from: Some(Bound::Offset(Offset(3))), to: Some(Bound::TimeMs(100)), ..Range::default() };
+        let range = Range { from: Some(Bound::Offset(Offset(3))), to: Some(Bound::TimeMs(100)) };
         assert!(range.has_record(Offset(3), 99));
         assert!(!range.has_record(Offset(2), 99));
         assert!(!range.has_record(Offset(3), 100));

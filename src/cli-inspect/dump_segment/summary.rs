@@ -152,19 +152,18 @@ pub(super) fn run(
     let mut filled = BTreeSet::new();
     let mut is_damaged = false;
     for log in &logs {
-        let segment =
-            match read(&disk, log, &mut coverage, |bytes| progress.iter().for_each(|bar| bar.inc(bytes))) {
-                Ok(segment) => segment,
-                Err(error) if log.was_deleted(&*disk, &error) => {
-                    output.warn(format_args!("{log}: {WAS_DELETED}"));
-                    continue;
-                }
-                Err(error) => {
-                    has_failed = true;
-                    output.error(format_args!("{log}: {error}"));
-                    continue;
-                }
-            };
+        let segment = match read(&disk, log, &mut coverage, |bytes| progress.inc(bytes)) {
+            Ok(segment) => segment,
+            Err(error) if log.was_deleted(&*disk, &error) => {
+                output.warn(format_args!("{log}: {WAS_DELETED}"));
+                continue;
+            }
+            Err(error) => {
+                has_failed = true;
+                output.error(format_args!("{log}: {error}"));
+                continue;
+            }
+        };
         is_damaged |= !segment.damage.is_empty();
         if json {
             output.json(&as_json(log, &segment))?;
@@ -182,7 +181,7 @@ pub(super) fn run(
             break;
         }
     }
-    progress.iter().for_each(|bar| bar.finish_and_clear());
+    progress.finish_and_clear();
     if !output.is_closed() {
         is_damaged |= coverage.report(|_| Range::default().offsets(), output);
     }

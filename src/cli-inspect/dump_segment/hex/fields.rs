@@ -7,8 +7,8 @@ use klamm_record::{
     BATCH_HEADER_SIZE, BatchHeader, Codec, ControlKey, FRAME_SIZE, LOG_OVERHEAD, LegacyMessage, MAGIC,
     crc32c, decompress_to_vec, take_varlong,
 };
-use klamm_record::{DecompressionLimits, Scratch};
-use klamm_types::plural;
+use klamm_record::{DecompressionLimits, Scratch, TimestampType};
+use klamm_types::{Offset, plural};
 
 use super::crc::wrong_byte;
 use super::select::Chosen;
@@ -28,6 +28,14 @@ pub(super) struct Section<'a> {
     pub(super) position: Option<u64>,
     pub(super) bytes: Cow<'a, [u8]>,
     pub(super) fields: Vec<Field>,
+    /// Those whose offset could be read.
+    pub(super) records: Vec<Record>,
+}
+
+pub(super) struct Record {
+    pub(super) bytes: Range<usize>,
+    pub(super) offset: Offset,
+    pub(super) timestamp_ms: i64,
 }
 
 pub(super) struct Field {
@@ -68,8 +76,12 @@ pub(super) fn annotate<'a>(bytes: &'a [u8], chosen: &Chosen) -> Vec<Section<'a>>
             format!("the base offset is out of order; the preceding batch ends before offset {expected}"),
         );
     }
-    let stored =
-        Section { position: Some(chosen.bytes.start), bytes: Cow::Borrowed(bytes), fields: parser.fields };
+    let stored = Section {
+        position: Some(chosen.bytes.start),
+        bytes: Cow::Borrowed(bytes),
+        fields: parser.fields,
+        records: parser.records,
+    };
     std::iter::once(stored).chain(decompressed).collect()
 }
 
@@ -91,11 +103,12 @@ struct Parser<'a> {
     end: usize,
     record: Option<i64>,
     fields: Vec<Field>,
+    records: Vec<Record>,
 }
 
 impl<'a> Parser<'a> {
     fn new(bytes: &'a [u8]) -> Self {
-        Self { bytes, at: 0, end: bytes.len(), record: None, fields: Vec::new() }
+        Self { bytes, at: 0, end: bytes.len(), record: None, fields: Vec::new(), records: Vec::new() }
     }
 
     fn push(&mut self, name: &'static str, size: usize, value: Option<String>) {
@@ -227,8 +240,8 @@ impl<'a> Parser<'a> {
                 let bytes = bytes.map_err(|error| self.mark(at, error.to_string())).ok()?;
                 let mut parser = Parser::new(&bytes);
                 let count = parser.records(header);
-                let fields = parser.fields;
-                section = Some(Section { position: None, bytes: Cow::Owned(bytes), fields });
+                let Parser { fields, records, .. } = parser;
+                section = Some(Section { position: None, bytes: Cow::Owned(bytes), fields, records });
                 count
             }
         };
@@ -272,7 +285,7 @@ impl<'a> Parser<'a> {
             };
             self.end = self.at + length;
             let last_byte = self.end - 1;
-            let is_whole = self.record_fields(header).is_some();
+            let is_whole = self.record_fields(header, start).is_some();
             if !is_whole && self.at == self.end {
                 self.mark(last_byte, "the record ends before its last field");
             }
@@ -283,12 +296,18 @@ impl<'a> Parser<'a> {
         Some(count)
     }
 
-    fn record_fields(&mut self, header: &BatchHeader) -> Option<()> {
+    /// The fields after the length of the record that begins at `start`.
+    fn record_fields(&mut self, header: &BatchHeader, start: usize) -> Option<()> {
         self.number("attributes", 1, plain)?;
-        self.varint("timestamp delta", plain)?;
-        self.varint("offset delta", |delta| {
-            format!("{delta} (offset {})", header.base_offset.0.wrapping_add(delta))
-        })?;
+        let delta_ms = self.varint("timestamp delta", plain)?;
+        let timestamp_ms = if header.timestamp_type() == TimestampType::LogAppendTime {
+            header.max_timestamp_ms
+        } else {
+            header.base_timestamp_ms.wrapping_add(delta_ms)
+        };
+        let offset_at = |delta: i64| Offset(header.base_offset.0.wrapping_add(delta));
+        let delta = self.varint("offset delta", |delta| format!("{delta} (offset {})", offset_at(delta)))?;
+        self.records.push(Record { bytes: start..self.end, offset: offset_at(delta), timestamp_ms });
         let length = self.varint("key length", nullable)?;
         let control =
             ControlKey::parse(&self.bytes[self.at..self.end]).filter(|_| header.is_control() && length == 4);

@@ -1,6 +1,7 @@
 //! `--hex`: the bytes of one batch, field by field.
 
 mod crc;
+mod excerpt;
 mod fields;
 mod print;
 mod select;
@@ -16,7 +17,7 @@ use klamm_storage::Disk;
 pub(super) use select::Requested;
 
 use crate::dump_segment::offsets::OffsetFlag;
-use crate::dump_segment::range::Bound;
+use crate::dump_segment::range::{Bound, Range};
 use crate::dump_segment::targets::Discovered;
 
 pub(super) fn run(
@@ -34,9 +35,11 @@ pub(super) fn run(
     if found.has_failed {
         return Ok(Exit::Failed);
     }
+    let mut range = Range { from: requested.from, to: None };
     if let Some(flag) = offset_flag {
         let ranges = flag.apply(&*disk, &mut found)?;
-        requested.from = found.targets.first().and_then(|first| ranges.get(first.log())?.from);
+        range = found.targets.first().and_then(|first| ranges.get(first.log())).copied().unwrap_or_default();
+        requested.from = range.from;
     }
     let Some((target, chosen)) = select::find(&disk, &found.targets, requested)? else {
         match (requested.position, requested.from) {
@@ -51,7 +54,7 @@ pub(super) fn run(
     if json {
         print::json(&sections, target, output)?;
     } else {
-        print::text(&sections, target, is_whole || !output.is_terminal(), output)?;
+        print::text(&sections, target, range, is_whole || !output.is_terminal(), output)?;
     }
     let marks = sections.iter().flat_map(|section| &section.fields).flat_map(|field| &field.marks);
     match marks.map(|mark| &mark.why).next() {

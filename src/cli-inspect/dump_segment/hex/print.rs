@@ -4,22 +4,19 @@ use std::io;
 use std::ops::Range;
 
 use klamm_cli_base::output::Output;
-use klamm_record::BATCH_HEADER_SIZE;
 use klamm_types::plural;
 use serde_json::json;
 
+use super::excerpt;
 use super::fields::{Field, Mark, Section};
 use crate::dump_segment::decode::hex;
 use crate::dump_segment::lines::Target;
+use crate::dump_segment::range::Range as RecordRange;
 
 const LINE_BYTES: usize = 8;
 const HEX_WIDTH: usize = LINE_BYTES * 3 - 1;
 const NAME_WIDTH: usize = 19;
 const SCREEN_COLUMNS: usize = 80;
-/// An excerpt has this many bytes on each side of a mark.
-const MARGIN_BYTES: usize = 32;
-/// A section of at most this size is always printed whole.
-const SHORT_BYTES: usize = 160;
 
 pub(super) fn json(sections: &[Section<'_>], target: &Target, output: &mut Output) -> io::Result<()> {
     for section in sections {
@@ -40,14 +37,14 @@ pub(super) fn json(sections: &[Section<'_>], target: &Target, output: &mut Outpu
     Ok(())
 }
 
-/// Prints an excerpt of a damaged batch, unless `is_whole`.
+/// Prints an excerpt for `range`, unless `is_whole`.
 pub(super) fn text(
     sections: &[Section<'_>],
     target: &Target,
+    range: RecordRange,
     is_whole: bool,
     output: &mut Output,
 ) -> io::Result<()> {
-    let is_intact = sections.iter().flat_map(|section| &section.fields).all(|field| field.marks.is_empty());
     let mut has_omitted = false;
     for section in sections {
         let size = plural(section.bytes.len(), "byte");
@@ -57,8 +54,7 @@ pub(super) fn text(
         }
         let first = section.position.unwrap_or(0);
         let width = (first + section.bytes.len() as u64).to_string().len();
-        let excerpt =
-            (!is_whole && !is_intact && section.bytes.len() > SHORT_BYTES).then(|| excerpt(section));
+        let excerpt = if is_whole { None } else { excerpt::of(section, sections, range) };
         let mut printer = Printer {
             bytes: &section.bytes,
             first,
@@ -76,21 +72,6 @@ pub(super) fn text(
         output.line("'--whole' prints all bytes of the batch")?;
     }
     Ok(())
-}
-
-/// The header, the place where decoding first fails, and the byte that the CRC points to.
-fn excerpt(section: &Section<'_>) -> Vec<Range<usize>> {
-    let header = 0..section.position.map_or(0, |_| BATCH_HEADER_SIZE);
-    let marked = || {
-        section
-            .fields
-            .iter()
-            .filter(|field| field.bytes.end > header.end)
-            .flat_map(|field| field.marks.iter().map(move |mark| (field, mark)))
-    };
-    let failure = marked().find(|(_, mark)| mark.byte.is_none()).map(|(field, _)| field.bytes.start);
-    let places = failure.into_iter().chain(marked().find_map(|(_, mark)| mark.byte));
-    places.map(|at| at.saturating_sub(MARGIN_BYTES)..at + MARGIN_BYTES).chain([header]).collect()
 }
 
 struct Printer<'a> {

@@ -1,6 +1,7 @@
 //! `dump-segment -o`, `--since` and `--until`.
 
-use super::{WorkingDir, of_kafka};
+use super::screens::screen;
+use super::{WorkingDir, batch, of_kafka, segment};
 use crate::support::run_with_input;
 
 /// Partition 0 has three batches whose times are out of order, and partition 1 has one.
@@ -60,4 +61,82 @@ fn a_range_reaches_across_segments_and_into_compressed_old_messages() {
         assert_eq!(offsets(log, "2:4"), "2,3,");
         assert_eq!(offsets(log, "-2"), "4,5,");
     }
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split(' ').collect()
+}
+
+#[test]
+fn a_range_leaves_out_indexes_and_the_logs_that_have_nothing_in_it() {
+    let dir = of_kafka("clean/segments-0");
+    let dump =
+        |flags| WorkingDir::new().klamm(&[vec!["dump-segment", &dir], words(flags)].concat()).succeeded();
+    for (flags, lines) in [
+        ("-o 70:71", 3),
+        ("--from 70 --to 71 --print-data-log", 4),
+        ("-o 70:71 --batches", 3),
+        ("-o 70:71 --json", 1),
+        ("-o 999", 0),
+        ("--until 2001-01-01 --batches", 0),
+        ("--to @2001-01-01", 0),
+    ] {
+        let printed = dump(flags);
+        assert_eq!(printed.lines().count(), lines, "{flags}: {printed}");
+    }
+    assert!(dump("-o 70:71 --index-sanity-check").contains(".timeindex passed sanity check"));
+}
+
+#[test]
+fn damage_outside_the_range_is_reported_on_stderr_alone() {
+    let cwd = WorkingDir::new();
+    cwd.save(&segment("t-0", 0), [&batch(0, None, &["a"]), &batch(1, None, &["b"])[..30]].concat());
+    cwd.save(&segment("t-0", 2), batch(2, None, &["c"]));
+    for view in ["--batches", "--print-data-log"] {
+        let outside = cwd.klamm(&["dump-segment", "t-0", view, "-o", "2"]);
+        assert_eq!(outside.code, Some(3));
+        assert!(outside.err.contains(&segment("t-0", 0)), "{}", outside.err);
+        assert_eq!(outside.out, cwd.klamm(&["dump-segment", &segment("t-0", 2), view]).out);
+        let inside = cwd.klamm(&["dump-segment", "t-0", view, "-o", "1:2"]).out;
+        assert!(inside.contains(&segment("t-0", 0)) && inside.to_lowercase().contains("invalid"), "{inside}");
+    }
+}
+
+#[test]
+fn a_terminal_says_that_a_range_is_empty() {
+    let cwd = WorkingDir::new();
+    cwd.save(&segment("t-0", 0), batch(0, None, &["a"]));
+    let shown = screen(&cwd, &words("dump-segment t-0 --batches --since +1h"), 0);
+    assert!(shown.contains("is in the future") && shown.contains("no batch is in this range"), "{shown}");
+}
+
+#[test]
+fn hex_shows_a_terminal_the_header_and_the_selected_records() {
+    let cwd = WorkingDir::new();
+    let input = String::from_iter((0..50).map(|offset| format!("17000000{offset:02}000,v{offset};")));
+    for codec in ["none", "zstd"] {
+        let produce = format!("produce {codec} -z {codec} -f %T,%s; -X linger.ms=60000 -d d");
+        run_with_input(&mut cwd.command(&words(&produce)), &input).succeeded();
+        let hex = |flags: &str| format!("dump-segment {codec} -d d --hex {flags}");
+        for (flags, values) in [
+            ("-o 0", "|v0|"),
+            ("-o 7", "|v7|"),
+            ("-o -1", "|v49|"),
+            ("-o 7:9", "|v7||v8|"),
+            ("--since 1700000030", "|v30|"),
+        ] {
+            let shown = screen(&cwd, &words(&hex(flags)), 0);
+            let texts = shown.split_whitespace().filter(|word| word.starts_with('|'));
+            assert_eq!(String::from_iter(texts), values, "{shown}");
+            assert!(shown.contains("base offset") && shown.contains("record count"), "{shown}");
+        }
+        let piped = cwd.klamm(&words(&hex("-o 7"))).succeeded();
+        assert!(piped.contains("|v49|") && piped == screen(&cwd, &words(&hex("-o 7 --whole")), 0));
+    }
+    let name = segment("d/none-0", 0);
+    let mut log = std::fs::read(cwd.path(&name)).unwrap();
+    *log.iter_mut().rfind(|byte| **byte == b'v').unwrap() = b'X';
+    cwd.save(&name, log);
+    let shown = screen(&cwd, &words("dump-segment none -d d --hex -o 7"), 3);
+    assert!(shown.contains("|v7|") && shown.contains("|X49|") && !shown.contains("|v20|"), "{shown}");
 }

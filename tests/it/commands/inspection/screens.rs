@@ -33,10 +33,17 @@ fn damage(cwd: &WorkingDir) {
 
 /// What the terminal shows of both streams. No line may be wider than it.
 #[track_caller]
-fn screen(cwd: &WorkingDir, arguments: &[&str], code: i32) -> String {
+pub(super) fn screen(cwd: &WorkingDir, arguments: &[&str], code: i32) -> String {
+    let shown = screen_of(cwd.command(arguments), code);
+    assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
+    shown
+}
+
+/// Like [`screen`], with lines of any length.
+#[track_caller]
+pub(super) fn screen_of(mut command: Command, code: i32) -> String {
     let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
     let OpenptyResult { master, slave } = openpty(&size, None).unwrap();
-    let mut command = cwd.command(arguments);
     command.env("NO_COLOR", "1").stdin(Stdio::null()).stdout(slave.try_clone().unwrap()).stderr(slave);
     let mut child = command.spawn().unwrap();
     drop(command);
@@ -45,7 +52,6 @@ fn screen(cwd: &WorkingDir, arguments: &[&str], code: i32) -> String {
     let _ = File::from(master).read_to_end(&mut shown);
     let shown = String::from_utf8(shown).unwrap().replace('\r', "");
     assert_eq!(child.wait().unwrap().code(), Some(code), "{shown}");
-    assert!(shown.lines().all(|line| line.chars().count() <= 80), "{shown}");
     shown
 }
 
