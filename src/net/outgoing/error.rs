@@ -33,7 +33,7 @@ pub enum ConnectionError {
     #[error("{peer} did not respond to {} within {} (timed out)", .api.name(), print_duration(*.after))]
     TimedOut { peer: Arc<str>, api: ApiKey, after: Duration },
     /// The response size is negative or exceeds the limit.
-    #[error("{peer} announced a response of {size} bytes; receive.message.max.bytes allows {max}")]
+    #[error("{peer} {}", explain_size(*.size, *.max))]
     FrameSize { peer: Arc<str>, size: i32, max: usize },
     #[error("{peer} sent a malformed {} response (version {version}): {source}", .api.name())]
     Decode { peer: Arc<str>, api: ApiKey, version: i16, source: DecodeError },
@@ -57,6 +57,16 @@ pub enum ConnectionError {
     /// The broker returned an error code while the connection was being set up.
     #[error("{peer}: {} ({})", .code.message(), .code.name())]
     Rejected { peer: Arc<str>, code: ErrorCode },
+}
+
+/// A peer with another protocol has sent the start of its own message in place of a size.
+fn explain_size(size: i32, max: usize) -> String {
+    match &size.to_be_bytes() {
+        b"HTTP" | b"<!DO" | b"<htm" => {
+            "answers as an HTTP server, not as a Kafka broker; check the port".to_owned()
+        }
+        _ => format!("announced a response of {size} bytes; receive.message.max.bytes allows {max}"),
+    }
 }
 
 impl ConnectionError {

@@ -70,7 +70,7 @@ fn a_closed_port_is_distinguished_from_a_silent_one() {
 
     let mut command = klamm();
     command.args(["check", "--timeout", "300ms", "-b", &mute.local_addr().unwrap().to_string()]);
-    assert_fails_at(&Process::start(command.args(NO_CLIENT_TIMEOUTS)).wait(), "versions", "timed out");
+    assert_fails_at(&Process::start(command.args(NO_CLIENT_TIMEOUTS)).wait(), "versions", "does not answer");
 }
 
 #[test]

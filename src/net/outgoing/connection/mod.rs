@@ -13,6 +13,7 @@ use std::io;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
@@ -113,15 +114,23 @@ impl Connection {
                 Target::Address(address) => address,
                 Target::Dial(dial) => return Self::dial(peer, *dial, options).await,
             };
+            let is_accepted = Arc::new(AtomicBool::new(false));
             let connecting = async {
                 let endpoints = stream::endpoints(address, options.tls.as_ref())
                     .await
                     .map_err(|error| connect_error(&peer, error))?;
-                Self::connect_by_any(&peer, endpoints, options, deadline).await
+                Self::connect_by_any(&peer, endpoints, options, deadline, &is_accepted).await
             };
             tokio::select! {
                 outcome = connecting => outcome,
-                () = options.clock.wait_until(deadline) => Err(connect_error(&peer, io::ErrorKind::TimedOut.into())),
+                () = options.clock.wait_until(deadline) => {
+                    let why = if is_accepted.load(Ordering::Relaxed) {
+                        "it accepts connections, but does not answer as a Kafka broker does"
+                    } else {
+                        "no response"
+                    };
+                    Err(connect_error(&peer, io::Error::new(io::ErrorKind::TimedOut, why)))
+                }
             }
         })
     }
@@ -168,12 +177,13 @@ impl Connection {
     }
 
     /// Returns the first connection that succeeds. The next address is tried if one refuses or stays silent for a
-    /// while.
+    /// while. Sets `is_accepted` once a socket is open.
     async fn connect_by_any(
         peer: &Arc<str>,
         endpoints: Vec<Endpoint>,
         options: &ConnectionOptions,
         deadline: Duration,
+        is_accepted: &Arc<AtomicBool>,
     ) -> Result<Self, ConnectionError> {
         let left = deadline.saturating_sub(options.clock.elapsed());
         let patience =
@@ -186,8 +196,10 @@ impl Connection {
                 Some(endpoint) => {
                     let peer = Arc::clone(peer);
                     let options = options.clone();
+                    let is_accepted = Arc::clone(is_accepted);
                     attempts.spawn(async move {
                         let halves = endpoint.connect().await.map_err(|error| connect_error(&peer, error))?;
+                        is_accepted.store(true, Ordering::Relaxed);
                         Self::open(peer, halves, options).await
                     });
                     endpoints.len() == 0

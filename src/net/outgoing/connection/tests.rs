@@ -74,7 +74,8 @@ async fn the_next_address_of_a_name_is_tried_where_one_rejects_or_is_silent() {
     let options = ConnectionOptions::default();
     // A third of this each; nothing ends when it is up.
     let deadline = options.clock.elapsed() + Duration::from_millis(300);
-    let connect = |endpoints| Connection::connect_by_any(&peer, endpoints, &options, deadline);
+    let is_accepted = Arc::default();
+    let connect = |endpoints| Connection::connect_by_any(&peer, endpoints, &options, deadline, &is_accepted);
     let connection = connect(endpoints).await.unwrap();
     assert_eq!(connection.call(&MetadataRequest::default()).await.unwrap().controller_id, 7);
     assert!(matches!(connect(vec![Endpoint::Tcp(nobody)]).await, Err(ConnectionError::Connect { .. })));
