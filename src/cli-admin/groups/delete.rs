@@ -245,7 +245,8 @@ async fn selected(
     output: &mut Output,
 ) -> anyhow::Result<(GroupView, BTreeMap<TopicPartition, Committed>)> {
     let Some(view) = source.describe(&args.group).await? else {
-        bail!("group {} does not exist", args.group);
+        let near = source.did_you_mean(&args.group).await;
+        bail!("group {} does not exist{near}", args.group);
     };
     if view.is_share()
         && let Some(some) = args.partitions.iter().find(|named| !named.is_whole())

@@ -171,7 +171,8 @@ pub(super) async fn views(
             Ok(None) if named.is_empty() => {}
             Ok(None) => {
                 failed = true;
-                output.error(format_args!("group {name} does not exist"));
+                let near = source.did_you_mean(name).await;
+                output.error(format_args!("group {name} does not exist{near}"));
             }
             Err(error) => {
                 failed = true;

@@ -6,8 +6,8 @@ use std::time::Duration;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::in_one_line;
-use klamm_cli_base::groups::requests;
 use klamm_cli_base::groups::view::{GroupListing, GroupView, Progress};
+use klamm_cli_base::groups::{did_you_mean, requests};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
 use klamm_cli_base::selector::{self, TopicSelector};
@@ -96,6 +96,12 @@ impl Source {
             }
             Self::Directory(stored) => (stored.list(), false),
         }
+    }
+
+    /// The end of a message about the missing group `name`.
+    pub(super) async fn did_you_mean(&self, name: &str) -> String {
+        let (listed, _) = self.list(&mut Output::discard()).await;
+        did_you_mean(name, &listed)
     }
 
     /// The `named` groups, or else all consumer, share and streams groups.

@@ -58,12 +58,32 @@ impl Skipped {
     }
 }
 
+/// jq takes a bare word for a filter. `why` is the reason why `text` does not compile.
+fn tip_for_bare_word(text: &str, why: &str) -> Option<String> {
+    let word = why.strip_prefix("there is no filter ")?.split(',').next()?;
+    if text.contains(&format!("{word}(")) {
+        return None;
+    }
+    let field = format!("a field begins with a dot: .{word}");
+    let follows_operator =
+        text.match_indices(word).any(|(at, _)| text[..at].trim_end().ends_with(['=', '(']));
+    Some(match word {
+        "key" | "topic" | "partition" | "offset" | "timestamp" | "headers" => {
+            format!("; the record's own is '${word}', and {field}")
+        }
+        _ if follows_operator => format!("; a text needs quotes, as in \"{word}\", and {field}"),
+        _ => format!("; {field}"),
+    })
+}
+
 impl Conditions {
     pub fn compile(texts: &[String], lines: Option<&LineFormat>) -> anyhow::Result<Self> {
         let mut queries = Vec::new();
         for text in texts {
-            let query =
-                Query::compile_for(text, lines).map_err(|why| usage(format!("'--where {text}': {why}")))?;
+            let query = Query::compile_for(text, lines).map_err(|why| {
+                let tip = tip_for_bare_word(text, &why).unwrap_or_default();
+                usage(format!("'--where {text}': {why}{tip}"))
+            })?;
             queries.push(query);
         }
         if let Some((text, _)) = texts.iter().zip(&queries).find(|(_, query)| query.tests_assignment()) {

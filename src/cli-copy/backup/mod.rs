@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anyhow::anyhow;
 use klamm_bucket::{BucketDirectory, Tier, is_bucket};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::buckets;
@@ -16,18 +17,19 @@ use klamm_cli_base::embedded::{Embedded, Purpose};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::{Output, warn_directly};
-use klamm_copier::Options;
 use klamm_copier::backup_source::{BackupSource, Origin};
 use klamm_copier::cluster_source::ClusterSource;
 use klamm_copier::directory_target::{DirectoryTarget, Settings};
+use klamm_copier::{CopyError, Options};
 use klamm_directory::backup_source::FileSource;
 use klamm_directory::paths::split;
 use klamm_directory::require_log_directory;
 use klamm_log_reader::backup::{Backup, Catalog};
+use klamm_log_reader::verify::is_log_directory;
 use klamm_storage::RealDisk;
 use klamm_storage::backup::Marker;
 use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{TargetFlags, plural};
+use klamm_types::{TargetFlags, plural, suggest};
 
 use crate::copying::{self, CopyArgs, Metrics, SelectionArgs, exit_of, print_report};
 
@@ -49,7 +51,7 @@ const CLAIMS_MAX: u32 = 3;
 ///
 /// With -d, the source is only read. It may be in use, read-only, damaged, or one of Apache Kafka.
 ///
-/// Commands that read work on the backup with -d DIR. 'klamm serve' and commands that write end it, so give them a copy.
+/// Commands that read work on the backup with -d BACKUP. 'klamm serve' and commands that write end it, so give them a copy.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -62,7 +64,7 @@ Examples:
   cp -a /backups/kafka data && klamm backup --release data && klamm serve -d data")]
 pub struct Args {
     /// The backup; a new or empty directory begins one. It can be s3://BUCKET/PREFIX, gs://… or az://…
-    #[arg(value_name = "DIR")]
+    #[arg(value_name = "BACKUP")]
     backup: PathBuf,
 
     #[command(flatten)]
@@ -95,7 +97,7 @@ pub struct Args {
     #[arg(long, value_name = "[HOST]:PORT", value_parser = parse_listen, requires = "follow")]
     metrics: Option<String>,
 
-    /// Copy nothing, but show the runs of DIR, the age of the last complete one, gaps, defects and stopped partitions
+    /// Copy nothing, but show the runs of BACKUP, the age of the last complete one, gaps, defects and stopped partitions
     #[arg(long, conflicts_with_all = ["topics", "exclude", "follow", "keep", "cut", "throttle", "release", "bootstrap"])]
     status: bool,
 
@@ -103,7 +105,7 @@ pub struct Args {
     #[arg(long, value_name = "AGE", value_parser = parse_with_unit, requires = "status")]
     fail_above: Option<Duration>,
 
-    /// Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served
+    /// Copy nothing, but let retention, compaction and the expiration of offsets apply to BACKUP when it is served
     #[arg(long, conflicts_with_all = ["topics", "exclude", "follow", "keep", "cut", "throttle", "json", "bootstrap"])]
     release: bool,
 
@@ -156,9 +158,26 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if is_bucket(&args.backup) {
         return copying::block_on(into_bucket(args, &settings, output));
     }
-    let target =
-        DirectoryTarget::new(privacy::disk_for(&args.backup), &args.backup, settings, warn_directly)?;
+    let target = DirectoryTarget::new(privacy::disk_for(&args.backup), &args.backup, settings, warn_directly)
+        .map_err(|error| explain_refusal(error, args))?;
     copying::block_on(back_up(args, target, None, output))
+}
+
+/// Recognizes `backup SOURCE BACKUP`, which has the order of `cp`.
+fn explain_refusal(error: CopyError, args: &Args) -> anyhow::Error {
+    let CopyError::NotABackup(path) = &error else { return error.into() };
+    if args.connection.dir.is_some() || !is_log_directory(&*RealDisk::new(), path).unwrap_or(false) {
+        return error.into();
+    }
+    let backup = match args.selection.topics.as_slice() {
+        [only] => only.as_str(),
+        _ => "BACKUP",
+    };
+    anyhow!(
+        "{} is a log directory, not a backup; the first argument is where the copy goes, so {} backs it up",
+        path.display(),
+        suggest!("backup {} -d {}", backup, path.display())
+    )
 }
 
 fn check_source(source: &Path, backup: &Path) -> anyhow::Result<()> {

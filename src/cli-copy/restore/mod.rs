@@ -53,7 +53,7 @@ Examples:
   klamm restore s3://backups/prod -d data --execute")]
 pub struct Args {
     /// A backup, or any other log directory, also in a bucket; it is only read. Name all directories of a node, as in FIRST,SECOND
-    #[arg(value_name = "DIR")]
+    #[arg(value_name = "BACKUP")]
     directory: PathBuf,
 
     #[command(flatten)]
@@ -195,7 +195,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     Ok(exit)
 }
 
-/// Takes the arguments after DIR for further directories, as `verify` does, if they are of the same node.
+/// Takes the arguments after BACKUP for further directories, as `verify` does, if they are of the same node.
 fn with_all_directories(mut args: Args) -> Args {
     let meta = |dir: &Path| DirectoryReader::open(RealDisk::new(), dir).ok()?.meta_properties().ok()?;
     let node = |dir: &Path| meta(dir).map(|it| (it.cluster_id, it.node_id));

@@ -129,7 +129,7 @@ pub(super) const POSITIONALS: &[(&str, &str)] = &[
     ("-i --file --input --plan --schema --segment", "FILE FILES PATH"),
     ("--name", "GROUP TOPIC USER SUBJECT"),
     ("--user --username --client --client-id", "USER PRINCIPAL ENTITY"),
-    ("--from --source --backup", "DIR"),
+    ("--from --source --backup", "BACKUP"),
     ("--from --source --input", "SRC"),
     ("--to --target --dest --destination --output", "DST"),
     ("--exec --cmd --run", "COMMAND"),
@@ -139,6 +139,12 @@ pub(super) const POSITIONALS: &[(&str, &str)] = &[
 
 /// Rows of a command, words that mean something else in it than elsewhere, a part of the error that they then cause, and a tip.
 pub(super) const FALSE_FRIENDS: &[(&str, &str, &str, &str)] = &[
+    (
+        "backup",
+        "backup",
+        "for '[TOPIC]...': the topic name",
+        "the backup is the first argument, and '-d DIR' names a log directory to back up",
+    ),
     (
         "get",
         "topics groups brokers nodes",

@@ -47,7 +47,7 @@ const TRIM: Alias = Hint("'klamm offsets trim TOPIC=end' deletes the records of 
 const AFTER_TOPIC: Alias = Hint("write them after the topic: orders:0,2-4");
 const COMPACT: Alias = Hint("'klamm configs set topic:NAME cleanup.policy=compact' turns compaction on");
 const BY_KEY: Alias =
-    Hint("'--grep k:PATTERN' selects records by key, and 'klamm get TOPIC KEY' prints the newest value");
+    Hint("'klamm get TOPIC KEY --all' prints the records of one key, and '--grep k:^KEY$' selects them here");
 const BY_HEADER: Alias =
     Hint("'--grep h:NAME=PATTERN' selects records by a header, and '--json' prints the headers");
 const PRINT_FIELDS: Alias =

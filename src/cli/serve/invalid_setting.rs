@@ -1,21 +1,49 @@
-//! Names the file and the line of a setting that `serve` rejects.
+//! Names the flags, or the file and the line, of a setting that `serve` rejects.
 
 use std::path::Path;
 
 use klamm_cli_base::exit::{bad_file, usage};
 use klamm_cli_base::text_file;
-use klamm_config::{BrokerConfig, ConfigError, Layers, Warning, properties};
+use klamm_config::{BrokerConfig, ConfigError, Layers, ListenAddress, Warning, properties};
+
+/// That of `--listen`.
+const DEFAULT_PORT: u16 = 9092;
 
 /// [`BrokerConfig::load`], for `layers` that have the settings of `file`.
 pub(super) fn load(layers: Layers, file: Option<&Path>) -> anyhow::Result<(BrokerConfig, Vec<Warning>)> {
     let flagged: Vec<String> = layers.flags.iter().map(|(key, _)| key.clone()).collect();
+    let shared_port = shared_port(&layers);
     BrokerConfig::load(layers).map_err(|error| {
+        if error.key() == Some("listeners") && let Some(port) = shared_port {
+            return usage(format!(
+                "'--listen' and this node's entry in '--quorum' both use port {port}; clients connect to the first and \
+                 controllers to the second, so give one of them another port"
+            ));
+        }
         let key = error.key().filter(|key| !flagged.iter().any(|flagged| flagged == key));
         match key.zip(file).and_then(|(key, file)| place(key, file)) {
             Some(place) => bad_file(format!("{place}: {error}{}", advice(&error))),
             None => usage(error.to_string()),
         }
     })
+}
+
+/// The port that `--quorum` gives this node, if `--listen` or its default has it too.
+fn shared_port(layers: &Layers) -> Option<u16> {
+    let port_of = |address: &str| match ListenAddress::parse(address) {
+        Ok(ListenAddress::Tcp { port, .. }) => Some(port),
+        _ => None,
+    };
+    let own_prefix = format!("{}@", layers.node?);
+    let mut voters = layers.quorum.as_deref()?.split(',');
+    let port = port_of(voters.find_map(|voter| voter.trim().strip_prefix(&own_prefix))?)?;
+    let has_setting = layers.file.iter().chain(&layers.flags).any(|(key, _)| key == "listeners");
+    let is_shared = if layers.listen.is_empty() {
+        !has_setting && port == DEFAULT_PORT
+    } else {
+        layers.listen.iter().any(|address| port_of(address) == Some(port))
+    };
+    is_shared.then_some(port)
 }
 
 fn place(key: &str, file: &Path) -> Option<String> {

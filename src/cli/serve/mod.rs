@@ -25,7 +25,7 @@ use std::path::{Path, PathBuf};
 use std::thread::available_parallelism;
 use std::time::Duration;
 
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, bail};
 use environment::EnvironmentArgs;
 use klamm_cli_base::args::parse_property;
 use klamm_cli_base::buckets::{check_tier, require_local};
@@ -517,6 +517,11 @@ impl Args {
         }
         let file = match &self.config {
             None => Vec::new(),
+            Some(path) if path.is_dir() => bail!(
+                "{} is a directory, not a configuration file; {} serves a log directory",
+                path.display(),
+                suggest!("serve -d {}", path.display())
+            ),
             Some(path) => read_properties(path)?,
         };
         let listen = self.listen;
