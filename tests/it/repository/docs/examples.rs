@@ -3,12 +3,12 @@
 //! A command starts with `$ ` and continues on the indented lines right after it if it is visibly unfinished. It must exit
 //! with 0, and print the lines that follow it. In those lines, `...` matches any text, or any number of lines if it stands
 //! alone, and the width of white space does not matter. `ready` lines come from background servers: the test waits for
-//! them, in any order.
+//! them, in any order. The README's standard output is a terminal, and that of the other pages a pipe.
 
 use std::path::Path;
 
 use super::markdown::{Block, Page, manual};
-use super::shell::Shell;
+use super::shell::{Shell, Stdout};
 use crate::support::ports::free_port;
 
 /// The ports that examples may use. Each session replaces them with its own.
@@ -61,6 +61,7 @@ pages! {
     security: "docs/servers/security.md",
     shipping: "docs/shell/shipping.md",
     tailing: "docs/shell/tailing.md",
+    topics: "docs/shell/topics.md",
     tour: "docs/tour.md",
     transactions: "docs/applications/transactions.md",
 }
@@ -98,7 +99,8 @@ fn run_page(page: &Page) -> Result<(), String> {
     let ports = PORTS.map(|port| (port, format!(":{}", free_port())));
     let localize =
         |text: &str| ports.iter().fold(text.to_owned(), |text, (shown, own)| text.replace(shown, own));
-    let mut shell = Shell::start(&localize("127.0.0.1:9092"));
+    let stdout = if page.path == Path::new("README.md") { Stdout::Terminal } else { Stdout::Pipe };
+    let mut shell = Shell::start(&localize("127.0.0.1:9092"), stdout);
     for example in page.blocks.iter().filter(|block| is_run(block)).flat_map(examples) {
         let command = localize(&without_rebalance_delay(&with_explicit_listener(&example.command)));
         let shown = example.output.iter().map(|line| localize(line)).collect();

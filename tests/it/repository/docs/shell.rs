@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Write as _};
+use std::os::fd::OwnedFd;
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -9,6 +10,7 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 use std::{env, thread};
 
+use nix::pty::{OpenptyResult, Winsize, openpty};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use tempfile::TempDir;
@@ -21,6 +23,30 @@ const STATUS_MARKER: &str = "@@ exit status ";
 /// Only turns a hang into a failure: no test waits for it to pass.
 const TIMEOUT: Duration = Duration::from_secs(180);
 
+#[derive(Clone, Copy)]
+pub enum Stdout {
+    Pipe,
+    /// With 80 columns.
+    Terminal,
+}
+
+impl Stdout {
+    /// The end that is read, and the end that is written.
+    fn open(self) -> (OwnedFd, OwnedFd) {
+        match self {
+            Self::Pipe => {
+                let (reader, writer) = std::io::pipe().unwrap();
+                (reader.into(), writer.into())
+            }
+            Self::Terminal => {
+                let size = Winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
+                let OpenptyResult { master, slave } = openpty(&size, None).unwrap();
+                (master, slave)
+            }
+        }
+    }
+}
+
 pub struct Shell {
     bash: Child,
     stdout: Receiver<String>,
@@ -29,24 +55,26 @@ pub struct Shell {
 
 impl Shell {
     /// Commands without `-b` connect to `bootstrap` instead of the default port.
-    pub fn start(bootstrap: &str) -> Self {
+    pub fn start(bootstrap: &str, stdout: Stdout) -> Self {
+        let (reader, writer) = stdout.open();
         let directory = tempfile::tempdir().unwrap();
         let binary = env::var("KLAMM_IN_EXAMPLES").unwrap_or_else(|_| KLAMM.to_owned());
         let binaries = Path::new(&binary).parent().unwrap();
-        let mut bash = Command::new("bash")
+        let bash = Command::new("bash")
             .args(["-o", "pipefail"])
             .current_dir(directory.path())
             .env_clear()
             .envs(crate::support::time_zone())
             .env("PATH", format!("{}:{}", binaries.display(), env::var("PATH").unwrap()))
             .env("KLAMM_BOOTSTRAP", bootstrap)
+            .env("NO_COLOR", "1")
             .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
+            .stdout(writer)
             .stderr(File::create(directory.path().join("stderr.log")).unwrap())
             .process_group(0)
             .spawn()
             .unwrap();
-        let lines = BufReader::new(bash.stdout.take().unwrap()).lines();
+        let lines = BufReader::new(File::from(reader)).lines();
         let (sender, stdout) = channel();
         thread::spawn(move || lines.map_while(Result::ok).try_for_each(|line| sender.send(line)));
         let mut shell = Self { bash, stdout, directory };
