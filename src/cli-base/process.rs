@@ -63,13 +63,13 @@ fn checked(memory: *mut u8) -> *mut u8 {
         && let Some(message) = LACK_OF_MEMORY.get()
     {
         static IS_ENDING: AtomicBool = AtomicBool::new(false);
-        // SAFETY: `write` only reads the message, and none of the calls allocates.
+        // SAFETY: none of the calls takes a pointer or allocates.
         unsafe {
             // Another thread is about to end the process.
             while IS_ENDING.swap(true, Ordering::Relaxed) {
                 libc::pause();
             }
-            libc::write(libc::STDERR_FILENO, message.as_ptr().cast(), message.len());
+            klamm_observe::streams::write_stderr_without_memory(message);
             libc::_exit(1);
         }
     }

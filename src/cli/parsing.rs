@@ -1,7 +1,6 @@
 //! From the words of a command line to its arguments, or to clap's error or help.
 
 use std::ffi::OsString;
-use std::io::Write as _;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -11,7 +10,6 @@ use klamm_cli_base::UNOPTIMIZED;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, print_usage};
 use klamm_directory::paths::split;
-use klamm_observe::journal::{self, Level};
 use klamm_observe::printable;
 use klamm_storage::rescue;
 
@@ -100,9 +98,6 @@ pub(crate) fn print_clap(mut error: clap::Error) -> ExitCode {
         }
     }
     // If printing fails, there is nowhere to report that.
-    if error.use_stderr() {
-        let _ = std::io::stderr().write_all(journal::priority(Level::ERROR).as_bytes());
-    }
     let _ = print_usage(&error);
     if let Some(note) = UNOPTIMIZED.filter(|_| error.kind() == ErrorKind::DisplayVersion) {
         Output::new().info(note);

@@ -56,6 +56,11 @@ fn output_of(mut child: Child) -> io::Result<Output> {
     Ok(Output { status: child.wait()?, stdout, stderr: stderr.join().unwrap_or_default() })
 }
 
+/// A program that runs may be asking for a code at the terminal.
+pub fn is_running() -> bool {
+    !RUNNING.lock().is_empty()
+}
+
 /// A program that is left behind would keep this process's stderr open, and with it a pipeline.
 pub fn kill_running() {
     RUNNING.lock().drain(..).for_each(kill_tree);

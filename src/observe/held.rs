@@ -4,6 +4,8 @@ use std::io::{self, Write};
 
 use parking_lot::Mutex;
 
+use crate::streams::write_stderr;
+
 static HELD: Mutex<Option<Vec<u8>>> = Mutex::new(None);
 
 /// Collects the log lines of the whole process. Dropping it discards them.
@@ -17,8 +19,7 @@ impl HeldLines {
 
     pub fn print(self) {
         let lines = HELD.lock().take().unwrap_or_default();
-        // A failure to write to stderr cannot be reported anywhere.
-        let _ = io::stderr().write_all(&lines);
+        write_stderr(lines);
     }
 }
 
@@ -36,8 +37,8 @@ impl Write for LogWriter {
         if let Some(held) = &mut *HELD.lock() {
             return held.write(line);
         }
-        // In one piece, so that the lines of two threads do not mix.
-        io::stderr().write_all(line).map(|()| line.len())
+        write_stderr(line);
+        Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,4 +1,4 @@
-//! Logging to stderr, and metrics in Prometheus' text format ([`exposition`]). Nothing here writes to stdout.
+//! Logging to stderr, and metrics in Prometheus' text format ([`exposition`]). No log line goes to stdout.
 //!
 //! Clients and peers choose names, ids and messages. These reach a terminal or a log only as [`printable`] text, so
 //! they cannot control the screen, break a line or change the text direction.
@@ -11,10 +11,11 @@ mod held;
 pub mod journal;
 mod rate_limit;
 pub mod shared;
+pub mod streams;
 
 use std::borrow::Cow;
 use std::fmt;
-use std::io::{IsTerminal as _, Write as _};
+use std::io::IsTerminal as _;
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use klamm_types::SystemClock;
@@ -61,7 +62,7 @@ pub fn with_all_distinct_lines<T>(step: impl FnOnce() -> T) -> T {
 
 /// Logs the counts of suppressed lines that have not been logged yet. For the end of the process.
 pub fn report_suppressed_lines() {
-    let _ = std::io::stderr().write_all(LIMITER.take_reports().as_bytes());
+    streams::write_stderr(LIMITER.take_reports());
 }
 
 fn lines<W>(

@@ -1,7 +1,7 @@
 //! Reads a new password from a file, a pipe or a prompt. It is never an argument, because other local users can see
 //! those.
 
-use std::io::{self, BufRead as _, IsTerminal as _, Write as _};
+use std::io::{self, BufRead as _, IsTerminal as _};
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
@@ -10,6 +10,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::text_file;
 use klamm_client::files::ClientLogin;
+use klamm_observe::streams::write_stderr;
 use klamm_security::Secret;
 use klamm_types::random;
 use rustix::termios::{LocalModes, OptionalActions, SpecialCodeIndex, Termios, tcgetattr, tcsetattr};
@@ -102,9 +103,7 @@ fn typed(prompt: &str) -> anyhow::Result<Option<String>> {
     unseen.special_codes[SpecialCodeIndex::VEOL] = INTERRUPT;
     let restored = Restored(before);
     tcsetattr(io::stdin(), OptionalActions::Flush, &unseen)?;
-    let mut terminal = io::stderr();
-    write!(terminal, "{prompt}")?;
-    terminal.flush()?;
+    write_stderr(prompt);
     let mut line = Vec::new();
     let mut stdin = io::stdin().lock();
     loop {
@@ -119,7 +118,7 @@ fn typed(prompt: &str) -> anyhow::Result<Option<String>> {
         }
     }
     drop(restored);
-    writeln!(terminal)?;
+    write_stderr("\n");
     if line.pop_if(|last| *last == INTERRUPT).is_some() {
         return Ok(None);
     }

@@ -4,6 +4,9 @@
 //! Lines, tables and messages are made [`printable`], and JSON escapes the same characters. Only raw bytes written
 //! through [`io::Write`] (records) are passed through unchanged.
 
+mod bars;
+mod pipeline;
+mod stdout;
 mod table;
 mod wrap;
 
@@ -15,16 +18,19 @@ use std::os::unix::fs::FileTypeExt as _;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
+use anstream::{AutoStream, ColorChoice};
 use anstyle::{AnsiColor, Style};
+pub use bars::{pause_bars, progress_bar, reading_spinner, shows_progress};
 use clap::error::ErrorKind;
-use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{MultiProgress, ProgressBar};
 use klamm_directory::{Findings, Severity};
 use klamm_observe::journal::{self, Level};
-use klamm_observe::{acts, printable};
+use klamm_observe::{acts, printable, streams};
 use klamm_types::{Clock as _, SystemClock};
 use nix::fcntl::{FcntlArg, fcntl};
 use rustix::event::{PollFd, PollFlags, Timespec};
 use serde::Serialize;
+use stdout::Stdout;
 pub use table::Table;
 use tokio::sync::watch;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
@@ -45,8 +51,7 @@ static STDOUT_IS_CLOSED: LazyLock<watch::Receiver<bool>> = LazyLock::new(|| {
 });
 
 enum Sink {
-    /// A duplicate of the descriptor, because `std::io::stdout` scans every write for a newline.
-    Stdout(BufWriter<File>),
+    Stdout(BufWriter<Stdout>),
     /// Stdout was closed at startup (`>&-`), so writing is an error.
     Missing,
     /// Discards data and messages.
@@ -95,15 +100,13 @@ impl Output {
     pub fn new() -> Self {
         let stdout = io::stdout();
         let is_terminal = stdout.is_terminal();
-        let sink = match stdout.as_fd().try_clone_to_owned() {
-            Ok(descriptor) => Sink::Stdout(BufWriter::with_capacity(BUFFER_BYTES, File::from(descriptor))),
-            Err(_) => Sink::Missing,
+        let Ok(file) = stdout.as_fd().try_clone_to_owned().map(File::from) else {
+            return Self { is_terminal, ..Self::to(Sink::Missing) };
         };
-        let kind = match &sink {
-            Sink::Stdout(stdout) => stdout.get_ref().metadata().ok().map(|metadata| metadata.file_type()),
-            _ => None,
-        };
+        let kind = file.metadata().map(|metadata| metadata.file_type());
         let (is_pipe, is_socket) = kind.map_or((false, false), |kind| (kind.is_fifo(), kind.is_socket()));
+        let stdout = Stdout { file, is_terminal, is_unused_pipe: is_pipe || is_socket };
+        let sink = Sink::Stdout(BufWriter::with_capacity(BUFFER_BYTES, stdout));
         Self { is_terminal, is_pipe, is_socket, ..Self::to(sink) }
     }
 
@@ -212,7 +215,9 @@ impl Output {
     /// Makes the flushed data durable, if stdout is a file.
     pub fn sync(&self) -> io::Result<()> {
         match &self.sink {
-            Sink::Stdout(stdout) if stdout.get_ref().metadata()?.is_file() => stdout.get_ref().sync_data(),
+            Sink::Stdout(stdout) if stdout.get_ref().file.metadata()?.is_file() => {
+                stdout.get_ref().file.sync_data()
+            }
             _ => Ok(()),
         }
     }
@@ -286,35 +291,24 @@ impl Output {
         self.has_printed_error
     }
 
-    /// A progress bar of `total` steps on stderr; hidden if stderr is not a terminal.
+    /// A progress bar of `total` steps on stderr. It appears after a second, and only on a terminal.
     pub fn progress(&self, total: u64, what: &str) -> ProgressBar {
-        let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr_with_hz(10));
-        let template = "{msg} {wide_bar} {pos}/{len} {eta}";
-        bar.with_style(
-            ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar()),
-        )
-        .with_message(printable(what).into_owned())
+        progress_bar("{msg} {wide_bar} {pos}/{len} {eta}", what, total)
     }
 
     /// Like [`Output::progress`], counting bytes.
     pub fn progress_bytes(&self, total: u64, what: &str) -> ProgressBar {
-        let bar = ProgressBar::with_draw_target(Some(total), ProgressDrawTarget::stderr_with_hz(10));
-        let template = "{msg} {wide_bar} {bytes}/{total_bytes} {bytes_per_sec} {eta}";
-        bar.with_style(
-            ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar()),
-        )
-        .with_message(printable(what).into_owned())
+        progress_bar("{msg} {wide_bar} {bytes}/{total_bytes} {bytes_per_sec} {eta}", what, total)
     }
 
     /// A stack of progress bars on stderr; hidden if stderr is not a terminal.
     pub fn progress_lines(&self) -> MultiProgress {
-        MultiProgress::with_draw_target(ProgressDrawTarget::stderr_with_hz(10))
+        MultiProgress::with_draw_target(bars::target(bars::Kind::Bar))
     }
 
     /// A bar for [`Output::progress_lines`], which draws it.
     pub fn bar_of(template: &str, what: &str) -> ProgressBar {
-        let style = ProgressStyle::with_template(template).unwrap_or_else(|_| ProgressStyle::default_bar());
-        ProgressBar::hidden().with_style(style).with_message(printable(what).into_owned())
+        ProgressBar::hidden().with_style(bars::style(template)).with_message(printable(what).into_owned())
     }
 
     /// Prints an informational table on stderr.
@@ -449,17 +443,38 @@ fn write_message(Label { prefix, style, level }: Label, message: &str) {
     if let Some(screen) = screen_columns(io::stderr()).filter(|_| !prefix.is_empty() || !is_laid_out()) {
         text = wrap::wrapped(&text, screen);
     }
-    // anstream strips the style if stderr is not a terminal or NO_COLOR is set. A write error is ignored, because there
-    // is nowhere to report it.
-    let _ = writeln!(anstream::stderr(), "{}{text}", journal::priority(level));
+    write_styled(level, &(text + "\n"));
+}
+
+fn write_styled(level: Level, text: &str) {
+    let text = with_colors(text, AutoStream::choice(&io::stderr()));
+    streams::write_stderr(format!("{}{text}", journal::priority(level)));
+}
+
+/// Strips the styles for a stream that takes none: one that is not a terminal, or any under `NO_COLOR`.
+fn with_colors(text: &str, choice: ColorChoice) -> String {
+    if choice == ColorChoice::Never {
+        anstream::adapter::strip_str(text).to_string()
+    } else {
+        text.to_owned()
+    }
 }
 
 /// Prints clap's error or help. A terminal gets an error wrapped like other messages.
 pub fn print_usage(error: &clap::Error) -> io::Result<()> {
-    let is_error = error.use_stderr() && error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
-    let Some(screen) = screen_columns(io::stderr()).filter(|_| is_error) else { return error.print() };
-    let text = error.render().ansi().to_string();
-    text.lines().try_for_each(|line| writeln!(anstream::stderr(), "{}", wrap::wrapped(line, screen)))
+    let mut text = error.render().ansi().to_string();
+    if !error.use_stderr() {
+        let mut output = Output::new();
+        output.write_all(with_colors(&text, AutoStream::choice(&io::stdout())).as_bytes())?;
+        return output.flush();
+    }
+    if error.kind() != ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
+        && let Some(screen) = screen_columns(io::stderr())
+    {
+        text = text.lines().map(|line| wrap::wrapped(line, screen) + "\n").collect();
+    }
+    write_styled(Level::ERROR, &text);
+    Ok(())
 }
 
 impl Default for Output {

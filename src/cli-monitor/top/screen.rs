@@ -12,6 +12,7 @@ use crossterm::terminal::{
 };
 use crossterm::{Command as _, execute, queue};
 use klamm_cli_base::exit::{Exit, Signals};
+use klamm_observe::streams::Blocking;
 use nix::sys::signal::{Signal as Number, killpg};
 use nix::unistd::{getpgrp, getsid};
 use ratatui_core::buffer::{Buffer, Cell};
@@ -125,7 +126,7 @@ impl Screen {
     fn enter(&mut self) -> io::Result<()> {
         terminal::enable_raw_mode()?;
         self.shown = Buffer::default();
-        execute!(io::stdout(), EnterAlternateScreen, Hide)
+        execute!(Blocking(io::stdout()), EnterAlternateScreen, Hide)
     }
 
     fn show(&mut self, poller: &Poller, view: &View) -> anyhow::Result<()> {
@@ -139,7 +140,7 @@ impl Screen {
         }
         let changes = changes(&self.shown, &buffer)?;
         if !changes.is_empty() {
-            let mut stdout = io::stdout().lock();
+            let mut stdout = io::BufWriter::new(Blocking(io::stdout()));
             queue!(stdout, BeginSynchronizedUpdate, Print(changes), EndSynchronizedUpdate)?;
             stdout.flush()?;
         }
@@ -167,7 +168,7 @@ impl Drop for Screen {
 
 /// Restores the terminal. Errors are ignored, because it may be gone.
 fn leave() {
-    let _ = execute!(io::stdout(), Show, LeaveAlternateScreen);
+    let _ = execute!(Blocking(io::stdout()), Show, LeaveAlternateScreen);
     let _ = terminal::disable_raw_mode();
 }
 

@@ -30,7 +30,7 @@ fn a_full_disk_behind_stdout_is_a_failure() {
         .output()
         .unwrap();
     assert_eq!(ended.status.code(), Some(1));
-    assert!(String::from_utf8(ended.stderr).unwrap().contains("No space left"));
+    assert!(String::from_utf8(ended.stderr).unwrap().contains("standard output: No space left"));
 }
 
 #[test]
