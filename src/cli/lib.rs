@@ -14,6 +14,7 @@ pub mod manual;
 mod parsing;
 mod previews;
 pub mod registry;
+mod reports;
 mod scripts;
 pub mod serve;
 
@@ -31,7 +32,7 @@ use klamm_cli_admin::{
 };
 use klamm_cli_base::args::Timeout;
 use klamm_cli_base::exit::{BadFile, Exit, Usage, in_one_line};
-use klamm_cli_base::output::{Output, WhenClosed};
+use klamm_cli_base::output::{Output, WhenClosed, pause_bars, reading_spinner};
 pub use klamm_cli_base::process::Allocator;
 use klamm_cli_base::{buckets, directory, target_flags};
 use klamm_cli_copy::{backup, mirror, restore, tier};
@@ -210,12 +211,17 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
     target_of(&matches).set_for_process();
     raise_open_files_limit();
-    klamm_net::credential_program::prepare_with(restore_open_files_limit);
+    klamm_net::credential_program::prepare_with(|program| {
+        restore_open_files_limit(program);
+        pause_bars();
+    });
     klamm_cli_base::embedded::install(embedded::start);
     if !matches!(matches.subcommand_name(), Some("backup")) {
         buckets::set_patience(timeout_of(&matches), buckets::READER_GRACE);
     }
+    let spinner = reports::is_requested(&matches).then(reading_spinner);
     let mut outcome = cli.command.run(&mut output);
+    drop(spinner);
     // Buffered output is delivered whatever the outcome is, and a reader that has left does not change that outcome.
     output.when_closed(WhenClosed::Continue);
     if let Err(error) = output.flush_all() {

@@ -24,8 +24,6 @@ use crate::verify::{future_record, metadata, workers};
 
 /// How many times damage must be found in a directory that is in use before it is reported.
 const CHECKS_MAX: usize = 3;
-/// Below this a progress bar would only flicker.
-const PROGRESS_BYTES_MIN: u64 = 256 << 20;
 
 /// A path to check.
 #[derive(Debug, Clone)]
@@ -431,9 +429,7 @@ impl Pass {
 
     fn read_logs(&self, logs: &[LogCheck], output: Option<&Output>) -> Vec<(usize, io::Error)> {
         let total: u64 = logs.iter().map(LogCheck::size_bytes).sum();
-        let bar = output
-            .filter(|_| total >= PROGRESS_BYTES_MIN)
-            .map(|output| output.progress_bytes(total, "checking"));
+        let bar = output.map(|output| output.progress_bytes(total, "checking"));
         let failed =
             workers::read_all(logs, self.threads, &|bytes| bar.iter().for_each(|bar| bar.inc(bytes)));
         bar.iter().for_each(|bar| bar.finish_and_clear());

@@ -10,6 +10,7 @@ use klamm_client::{Assignment, ConsumerEvent, Fetched};
 
 use super::held::{Added, Held, Order, PartitionId, id_of};
 use super::merge;
+use super::progress::Direction;
 use super::reader::{Next, Reader};
 use super::source::Span;
 
@@ -63,8 +64,8 @@ impl Backward {
         if self.windows.is_empty() {
             return Ok(false);
         }
-        let mut consumer =
-            reader.start(self.windows.values().map(|window| window.assignment.clone()).collect())?;
+        let assignments = self.windows.values().map(|window| window.assignment.clone()).collect();
+        let mut consumer = reader.start_part(assignments, Direction::Backward, None)?;
         let idle = reader.idle.take();
         // The damage that no selected record has followed yet.
         let mut damage = BTreeMap::<PartitionId, Vec<ConsumerEvent>>::new();
@@ -105,6 +106,7 @@ impl Backward {
         }
         damage.into_values().flatten().for_each(|event| report_harmful(&event, reader));
         reader.idle = idle;
+        reader.reset_idle();
         Ok(!reader.interrupt.is_set())
     }
 

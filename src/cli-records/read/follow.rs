@@ -25,8 +25,6 @@ use super::reader::{Next, Reader};
 use super::source::marks::CAUSES;
 use super::source::{Source, from_beginning};
 
-/// Without records for this long, a follower has reached the end.
-pub(crate) const PAUSE: Duration = Duration::from_millis(500);
 pub(crate) const WAITING_HINT: &str = "at the end; waiting (-e exits)";
 /// A follower that is never idle prints its first aligned rows after this long.
 const HOLD_MAX: Duration = Duration::from_secs(2);
@@ -59,9 +57,10 @@ struct Follower<'a, 'r> {
     /// For each fetch that is held: when its window ends, and the time of its last record.
     deadlines: VecDeque<(Duration, i64)>,
     report_at: Duration,
-    /// When the renderer's held rows are printed, and when the first pause is reached unless an event comes before.
+    /// When the renderer's held rows are printed.
     release_at: Option<Duration>,
-    pause_at: Option<Duration>,
+    /// When the last records arrived; `None` from the first pause on.
+    quiet_since: Option<Duration>,
     /// Keeps a consumer of no partitions from ending.
     placeholder: Option<mpsc::Sender<ConsumerEvent>>,
 }
@@ -74,6 +73,7 @@ pub(crate) fn print(
 ) -> anyhow::Result<()> {
     let follows =
         options.discovery.is_some() || assignments.iter().any(|assignment| assignment.end.is_none());
+    reader.progress.begin_assignments(&assignments, follows);
     let mut follower = Follower {
         continuity: follows.then(|| reader.runtime.block_on(Continuity::new(&reader.source, &assignments))),
         cursors: Cursors::new(assignments, &reader.skipped),
@@ -82,7 +82,7 @@ pub(crate) fn print(
         deadlines: VecDeque::new(),
         report_at: reader.clock.elapsed().saturating_add(options.report_interval),
         release_at: follows.then(|| reader.clock.elapsed() + HOLD_MAX),
-        pause_at: follows.then(|| reader.clock.elapsed() + PAUSE),
+        quiet_since: follows.then(|| reader.clock.elapsed()),
         placeholder: None,
         options,
         reader,
@@ -135,19 +135,21 @@ impl Follower<'_, '_> {
         if self.report_at > now {
             wake_at = wake_at.min(self.report_at);
         }
-        if self.pause_at.is_some_and(|at| at <= now) && self.pipeline.is_empty() {
+        let pause_at = self.quiet_since.map(|since| since + self.reader.progress.pause());
+        if pause_at.is_some_and(|at| at <= now) && self.pipeline.is_empty() {
             // An event that is ready shows that the time went into printing.
             if let Some(next) = self.reader.ready(consumer, Duration::MAX) {
                 return Ok(next);
             }
-            self.pause_at = None;
+            self.quiet_since = None;
+            self.reader.progress.finish();
             self.release()?;
             self.reader.sink.renderer.selection.conditions.report_mistakes(self.reader.output);
             self.options.waiting_hint.into_iter().for_each(hint);
         } else if self.release_at.is_some_and(|at| at <= now) {
             self.release()?;
         }
-        wake_at = [self.pause_at, self.release_at]
+        wake_at = [pause_at, self.release_at]
             .into_iter()
             .flatten()
             .filter(|at| *at > now)
@@ -170,7 +172,7 @@ impl Follower<'_, '_> {
             ConsumerEvent::Data(fetched) => {
                 self.check_continuity(fetched)?;
                 self.take_around_gaps(fetched)?;
-                self.pause_at = self.pause_at.map(|_| self.reader.clock.elapsed() + PAUSE);
+                self.quiet_since = self.quiet_since.map(|_| self.reader.clock.elapsed());
             }
             // A message follows the records that arrived before it, and offsets may begin again after it.
             _ => self.print_all()?,

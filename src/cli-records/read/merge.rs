@@ -10,6 +10,7 @@ use std::sync::Arc;
 use klamm_client::{Assignment, Consumer, ConsumerEvent};
 
 use super::held::{Held, Order, PartitionId, id_of};
+use super::progress::Direction;
 use super::reader::{Next, Reader};
 use super::source::Span;
 
@@ -79,7 +80,8 @@ impl Merge {
             assignments.extend((!partition.is_paused).then(|| partition.assignment.clone()));
         }
         self.restart_bytes = HELD_BYTES.max(self.held.bytes() + HELD_BYTES / 2);
-        reader.source.start_limited(assignments, Some(i32::try_from((share / 2).max(READ_BYTES_MIN))?))
+        let read_bytes = i32::try_from((share / 2).max(READ_BYTES_MIN))?;
+        reader.start_part(assignments, Direction::Forward, Some(read_bytes))
     }
 
     fn handle(&mut self, event: &ConsumerEvent, reader: &mut Reader<'_>) -> anyhow::Result<()> {

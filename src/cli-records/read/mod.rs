@@ -14,7 +14,7 @@
 //! | [`reverse`] | Existing records, the newest first |
 //!
 //! Records that are printed in another order than they arrive wait in [`held`]. `consume -g` has its own event loop,
-//! and uses only the sink.
+//! and uses only the sink and [`progress`].
 
 pub(crate) mod backward;
 mod buffer;
@@ -32,6 +32,7 @@ pub(crate) mod interrupt;
 pub(crate) mod merge;
 pub(crate) mod notices;
 mod pipeline;
+pub(crate) mod progress;
 pub(crate) mod reader;
 pub(crate) mod reverse;
 pub(crate) mod search_flags;

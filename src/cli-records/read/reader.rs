@@ -7,7 +7,7 @@ use std::time::Duration;
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, StdoutClosed};
-use klamm_cli_base::output::{Output, WhenClosed};
+use klamm_cli_base::output::{Output, WhenClosed, reading_spinner};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched, Loss};
 use klamm_directory::Directory;
@@ -18,6 +18,7 @@ use super::held::{Added, Held};
 use super::interrupt::Interrupt;
 use super::notices::Notices;
 use super::pipeline::PIPE_BYTES;
+use super::progress::{Direction, ReadProgress};
 use super::range::Range;
 use super::sink::Sink;
 use super::source::{Source, Span};
@@ -30,6 +31,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) sink: &'a mut Sink,
     pub(crate) output: &'a mut Output,
     pub(crate) notices: Notices,
+    pub(super) progress: ReadProgress,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) interrupt: Arc<Interrupt>,
     /// Reading stops if no record arrives for this long.
@@ -70,6 +72,7 @@ impl Reader<'_> {
         let source = match connection.target()? {
             Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
             Target::Dir(dir) => {
+                let _spinner = reading_spinner();
                 let directory = files.map_or_else(|| open_directory(&dir, output), Ok)?;
                 Source::directory(directory, config.consumer.isolation, Arc::clone(&clock))
             }
@@ -90,6 +93,7 @@ impl Reader<'_> {
             sink,
             output,
             notices,
+            progress: ReadProgress::default(),
             interrupt,
             idle: None,
             idle_since: clock.elapsed(),
@@ -99,6 +103,7 @@ impl Reader<'_> {
         };
         reader.output.when_closed(WhenClosed::Stop);
         let outcome = StdoutClosed::ignore(work(&mut reader));
+        reader.progress.finish();
         let flushed = StdoutClosed::ignore(reader.output.flush_all());
         let saved = StdoutClosed::ignore(reader.save_last_cursor());
         let is_interrupted = reader.interrupt.is_set() && reader.interrupt.exit() == Exit::Interrupted;
@@ -156,9 +161,11 @@ impl Reader<'_> {
         partitions: Vec<TopicPartition>,
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
+        let _spinner = reading_spinner();
         let spans = self.runtime.block_on(self.source.spans(partitions, range))?;
         self.skip_other_times(&spans, false)?;
         self.warn_of_hidden(&spans, range);
+        self.progress.begin_spans(&spans);
         Ok(spans)
     }
 
@@ -168,9 +175,11 @@ impl Reader<'_> {
         partitions: Vec<TopicPartition>,
         range: &Range,
     ) -> anyhow::Result<Vec<Span>> {
+        let _spinner = reading_spinner();
         let spans = self.runtime.block_on(self.source.stable_spans(partitions, range))?;
         self.skip_other_times(&spans, true)?;
         self.warn_of_hidden(&spans, range);
+        self.progress.begin_spans(&spans);
         Ok(spans)
     }
 
@@ -189,7 +198,18 @@ impl Reader<'_> {
 
     pub(crate) fn start(&mut self, assignments: Vec<Assignment>) -> anyhow::Result<Consumer> {
         self.reset_idle();
-        self.source.start(assignments)
+        self.start_part(assignments, Direction::Forward, None)
+    }
+
+    /// Starts one of the consumers that read the spans together. `share` is as for [`Source::start_limited`].
+    pub(super) fn start_part(
+        &mut self,
+        assignments: Vec<Assignment>,
+        direction: Direction,
+        share: Option<i32>,
+    ) -> anyhow::Result<Consumer> {
+        self.progress.note_consumer(&assignments, direction);
+        self.source.start_limited(assignments, share)
     }
 
     /// Stops `consumer` and returns its remaining events. A directory reports its damage only once, so they must not
@@ -245,6 +265,11 @@ impl Reader<'_> {
 
     pub(crate) fn report(&mut self, event: &ConsumerEvent) {
         self.notices.report(event, self.output);
+        self.progress.note_event(event);
+        if self.output.is_terminal() {
+            // A search that never waits would keep its few matches in the buffer. The last flush reports a failure.
+            let _ = self.output.flush_all();
+        }
         if let ConsumerEvent::Data(fetched) = event {
             self.reset_idle();
             let mut rest = fetched.clone();

@@ -16,6 +16,7 @@ use super::backward::{GROWTH, Window};
 use super::buffer::RecordBuffer;
 use super::held::{PartitionId, id_of};
 use super::pipeline::PIPE_BYTES;
+use super::progress::Direction;
 use super::reader::{Next, Reader};
 use super::sink::PrintError;
 use super::source::{Source, Span};
@@ -77,8 +78,9 @@ pub(crate) fn print(reader: &mut Reader<'_>, spans: &[Span], count: Option<usize
         let assignments =
             Vec::from_iter(partitions.values_mut().filter_map(|it| it.begin_window(&reader.source)));
         let share = Some(memory.window_bytes.try_into()?);
-        let consumer =
-            (!assignments.is_empty()).then(|| reader.source.start_limited(assignments, share)).transpose()?;
+        let consumer = (!assignments.is_empty())
+            .then(|| reader.start_part(assignments, Direction::Backward, share))
+            .transpose()?;
         print_waiting(&mut Vec::from_iter(partitions.values_mut()), reader, &mut memory)?;
         reader.output.flush_all()?;
         if let Some(consumer) = consumer.filter(|_| !reader.is_done()) {

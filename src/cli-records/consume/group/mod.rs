@@ -28,9 +28,10 @@ use positions::Positions;
 use super::{Args, CommitWhen};
 use crate::member::{GroupSession, membership_failure, next_event};
 use crate::member::{expiry, offsets, subscription};
-use crate::read::follow::{PAUSE, WAITING_HINT};
+use crate::read::follow::WAITING_HINT;
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
+use crate::read::progress::ReadProgress;
 use crate::read::sink::{PrintError, Progress, Sink};
 use crate::read::writer::Pause;
 
@@ -120,6 +121,7 @@ fn run_member(
         others_end: None,
         has_assignment: false,
         has_hinted: false,
+        progress: ReadProgress::default(),
         commit_from,
         interrupt: Arc::clone(&interrupt),
         clock,
@@ -134,6 +136,8 @@ fn run_member(
 enum Next {
     Event(MembershipEvent),
     ConsumerEvent(ConsumerEvent),
+    /// The rest of a fetch whose printing was paused.
+    Unprinted(Fetched),
     /// A commit is due, or a check of the other members or of stdout.
     Time,
     /// `--idle` has passed.
@@ -167,6 +171,7 @@ struct Member<'a> {
     has_assignment: bool,
     /// Whether a person has been told that the command waits.
     has_hinted: bool,
+    progress: ReadProgress,
     commit_from: Duration,
     notices: Notices,
     retries_forever: bool,
@@ -187,7 +192,12 @@ impl Member<'_> {
                     if !matches!(event, ConsumerEvent::Delayed(..) | ConsumerEvent::Blocked(..)) {
                         self.idle_since = self.clock.elapsed();
                     }
+                    self.progress.note_event(&event);
                     self.take(event, sink)?;
+                }
+                Next::Unprinted(rest) => {
+                    self.idle_since = self.clock.elapsed();
+                    self.take(ConsumerEvent::Data(rest), sink)?;
                 }
                 Next::Time => self.check_reader()?,
                 Next::Idle if !self.ends => {
@@ -220,7 +230,7 @@ impl Member<'_> {
             return Ok(Next::Event(event));
         }
         if let Some(rest) = self.unprinted.take() {
-            return Ok(Next::ConsumerEvent(ConsumerEvent::Data(rest)));
+            return Ok(Next::Unprinted(rest));
         }
         self.consumer.take_if(|consumer| consumer.is_over());
         if let Some(event) = self.consumer.as_mut().and_then(Consumer::try_next) {
@@ -240,8 +250,8 @@ impl Member<'_> {
         let until = looks.into_iter().flatten().min();
         let timeout = self.idle.map_or(Duration::MAX, |idle| self.idle_since.saturating_add(idle));
         let may_wait_long = self.has_assignment && !self.ends && self.idle.is_none();
-        let pause_at = now + PAUSE;
-        let Self { runtime, membership, consumer, clock, interrupt, output, has_hinted, .. } = self;
+        let pause_at = now + self.progress.pause();
+        let Self { runtime, membership, consumer, clock, interrupt, output, has_hinted, progress, .. } = self;
         Ok(runtime.block_on(async {
             tokio::select! {
                 biased;
@@ -253,6 +263,7 @@ impl Member<'_> {
                 () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
                 () = clock.wait_until(pause_at), if may_wait_long && !*has_hinted => {
                     *has_hinted = true;
+                    progress.finish();
                     sink.renderer.selection.conditions.report_mistakes(output);
                     hint(WAITING_HINT);
                     Next::Time
@@ -354,6 +365,7 @@ impl Member<'_> {
         self.consumer = None;
         self.unprinted = None;
         let assignments = self.positions.assignments();
+        self.progress.begin_assignments(&assignments, !self.ends);
         if !assignments.is_empty() {
             self.consumer = Some(Consumer::start(&self.cluster, &self.config.consumer, assignments));
         }
@@ -611,6 +623,7 @@ impl Member<'_> {
     /// Commits the records that stdout accepted and leaves the group, whatever the `outcome`.
     fn finish(mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
         self.membership.start_processing();
+        self.progress.finish();
         let flushed = self.flush().and_then(|()| self.wait_for_reader());
         if flushed.is_err() {
             // Commit only the records that the reader of stdout actually consumed.
