@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
+use klamm_record::HeaderRef;
 use klamm_types::Order as _;
 use regex::bytes::Regex;
 
@@ -18,6 +19,9 @@ const COLOR_BYTES_MAX: usize = 64;
 pub struct Highlighter {
     pub key_patterns: Vec<Regex>,
     pub value_patterns: Vec<Regex>,
+    pub header_key_patterns: Vec<Regex>,
+    /// Each with the key of the headers that it applies to, unless it applies to all.
+    pub header_value_patterns: Vec<(Option<String>, Regex)>,
     /// Whether the sequences that set colors are left unescaped in values.
     pub keeps_colors: bool,
 }
@@ -29,6 +33,19 @@ pub struct Matches<'a> {
 }
 
 impl Highlighter {
+    /// The matches in a header's key, and in its value.
+    pub fn find_in_header<'a>(&self, header: &HeaderRef<'a>) -> (Matches<'a>, Option<Matches<'a>>) {
+        let patterns = self
+            .header_value_patterns
+            .iter()
+            .filter(|(key, _)| key.as_ref().is_none_or(|key| key.as_bytes() == header.key))
+            .map(|(_, pattern)| pattern);
+        (
+            Matches::find(&self.header_key_patterns, header.key),
+            header.value.map(|value| Matches::find(patterns, value)),
+        )
+    }
+
     pub fn write_key(&self, key: &[u8], out: &mut Vec<u8>) {
         Matches::find(&self.key_patterns, key).write(0..key.len(), escape_text, out);
     }
@@ -50,8 +67,9 @@ impl Highlighter {
 }
 
 impl<'a> Matches<'a> {
-    pub fn find(patterns: &[Regex], text: &'a [u8]) -> Self {
-        let found = patterns.iter().flat_map(|pattern| pattern.find_iter(text)).map(|found| found.range());
+    pub fn find<'p>(patterns: impl IntoIterator<Item = &'p Regex>, text: &'a [u8]) -> Self {
+        let found =
+            patterns.into_iter().flat_map(|pattern| pattern.find_iter(text)).map(|found| found.range());
         let mut ranges = Vec::from_iter(found.filter(|range| !range.is_empty()));
         ranges.order_by_key(|range| range.start);
         ranges.dedup_by(|later, earlier| {
@@ -62,6 +80,14 @@ impl<'a> Matches<'a> {
             touches
         });
         Self { text, ranges }
+    }
+
+    pub fn text(&self) -> &'a [u8] {
+        self.text
+    }
+
+    pub fn first(&self) -> Option<Range<usize>> {
+        self.ranges.first().cloned()
     }
 
     /// Appends a part of the text.
@@ -108,7 +134,7 @@ mod tests {
     fn shown(patterns: &[&str], keeps_colors: bool, value: &str) -> String {
         let value_patterns = patterns.iter().map(|pattern| Regex::new(pattern).unwrap()).collect();
         let mut out = Vec::new();
-        Highlighter { value_patterns, keeps_colors, key_patterns: Vec::new() }
+        Highlighter { value_patterns, keeps_colors, ..Highlighter::default() }
             .write_value(value.as_bytes(), &mut out);
         String::from_utf8(out).unwrap().replace("\x1b[7m", "<").replace("\x1b[27m", ">").replace('\x1b', "E")
     }

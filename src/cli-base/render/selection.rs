@@ -50,6 +50,8 @@ impl Selection {
         Highlighter {
             key_patterns: self.patterns(|field| matches!(field, Field::Key)).cloned().collect(),
             value_patterns: self.patterns(|field| matches!(field, Field::Value)).cloned().collect(),
+            header_key_patterns: self.patterns(|field| matches!(field, Field::HeaderKey)).cloned().collect(),
+            header_value_patterns: self.filters.iter().filter_map(Filter::header_value_pattern).collect(),
             keeps_colors: false,
         }
     }
@@ -150,6 +152,15 @@ impl Filter {
         let by_line =
             (has_anchor && !is_negated).then(|| Regex::new(&format!("(?m){pattern}")).ok()).flatten();
         Ok(Self::Matches { is_negated, what, pattern, by_line })
+    }
+
+    fn header_value_pattern(&self) -> Option<(Option<String>, Regex)> {
+        let Self::Matches { is_negated: false, what, pattern, .. } = self else { return None };
+        match what {
+            Field::HeaderValue => Some((None, pattern.clone())),
+            Field::Header(key) => Some((Some(key.clone()), pattern.clone())),
+            _ => None,
+        }
     }
 
     fn holds(&self, topic: &str, record: &RecordRef<'_>) -> bool {
