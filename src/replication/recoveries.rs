@@ -14,11 +14,12 @@ pub(super) struct Recovery {
     segments: u64,
     bytes_checked: u64,
     bytes_truncated: u64,
+    segments_dropped: u64,
 }
 
 impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { logs, segments, bytes_checked, bytes_truncated } = *self;
+        let Self { logs, segments, bytes_checked, bytes_truncated, segments_dropped } = *self;
         write!(
             f,
             "{} in {} of {} checked",
@@ -26,10 +27,16 @@ impl fmt::Display for Recovery {
             plural(segments, "segment"),
             plural(logs, "log")
         )?;
-        match bytes_truncated {
-            0 => write!(f, ", nothing truncated"),
-            _ => write!(f, ", {} truncated", plural(bytes_truncated, "byte")),
+        if bytes_truncated == 0 && segments_dropped == 0 {
+            return write!(f, ", nothing truncated");
         }
+        if bytes_truncated > 0 {
+            write!(f, ", {} truncated", plural(bytes_truncated, "byte"))?;
+        }
+        if segments_dropped > 0 {
+            write!(f, ", {} cut off", plural(segments_dropped, "segment"))?;
+        }
+        Ok(())
     }
 }
 
@@ -43,6 +50,7 @@ impl Recoveries {
         sum.segments += recovered.segments_checked as u64;
         sum.bytes_checked += recovered.bytes_checked;
         sum.bytes_truncated += recovered.bytes_truncated;
+        sum.segments_dropped += recovered.segments_dropped as u64;
     }
 
     pub(super) fn by_directory(self) -> impl Iterator<Item = (PathBuf, Recovery)> {

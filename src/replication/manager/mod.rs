@@ -24,7 +24,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use self::removal::{Removal, rename_as_stray};
+use self::removal::{Removal, rename_as_stray, rename_without_topic_id};
 use super::absent_logs::{is_given_up, log_created, log_emptied, may_be_in_offline_dir};
 use super::partition::Partition;
 use super::partition::context::ReplicaContext;
@@ -435,10 +435,12 @@ impl Partitions {
         let id = planned.partition().clone();
         let owner = match planned.topic_id() {
             Ok(Some(topic_id)) => image.topic_by_id(topic_id).filter(|topic| topic.name == id.topic),
-            // The topic id is durable before any batch is. A log with batches but no id belongs to a deleted topic, and
-            // was restored by a power failure.
             Ok(None) if planned.is_untouched().unwrap_or(true) => image.topic(id.topic.as_str()),
-            Ok(None) => None,
+            // No flush has covered its batches, and they may be those of a deleted topic of the same name.
+            Ok(None) => {
+                rename_without_topic_id(planned);
+                return None;
+            }
             Err(error) => {
                 error!(partition = %id, "cannot open the log: {error}");
                 return Some(Slot::Offline);
@@ -635,7 +637,7 @@ fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
         log_emptied(id);
     }
     if let Some(error) = &recovered.error {
-        info!(partition = %id, bytes = recovered.bytes_truncated, "recovered; truncated after the last valid batch: {error}");
+        info!(partition = %id, bytes = recovered.bytes_truncated, segments = recovered.segments_dropped, "recovered; truncated after the last valid batch: {error}");
     }
 }
 

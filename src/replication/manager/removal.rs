@@ -75,6 +75,20 @@ pub(super) fn rename_as_stray(planned: PlannedLog) {
     log_stray(&id, planned.rename_as_stray(random::id()));
 }
 
+/// For a log with batches whose `partition.metadata` is missing or damaged.
+pub(super) fn rename_without_topic_id(planned: PlannedLog) {
+    const WHY: &str = "partition.metadata is missing or damaged, so the log may be that of an earlier topic";
+    let id = planned.partition().clone();
+    match planned.rename_as_stray(random::id()) {
+        Ok(path) => warn!(
+            partition = %id,
+            "{WHY}: stray partition renamed to {}. 'klamm dump-segment' reads it; remove it if the topic lacks none of its records",
+            path.display()
+        ),
+        Err(error) => error!(partition = %id, "{WHY}: cannot rename the stray partition: {error}"),
+    }
+}
+
 fn log_stray(id: &TopicPartition, renamed: Result<PathBuf, StorageError>) {
     match renamed {
         Ok(path) => {
