@@ -11,6 +11,7 @@ use super::divergence::{Resume, resume, truncation_point};
 use super::leader::LogOffsets;
 use super::partition::role::{Following, PartitionState, Role};
 use super::partition::{Partition, PartitionError};
+use super::truncation::{restart_at, truncate_to};
 
 /// What a follower requests from its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,9 +124,10 @@ impl Partition {
         if !self.is_at(&locked, requested) {
             return Ok(None);
         }
+        let elections = locked.missed_elections;
         let log = &mut locked.log;
         let point = truncation_point(leaders, log.epoch_end_offset(leaders.epoch), log.log_end_offset());
-        log.truncate_keeping_committed(point.max(Offset::ZERO), now_ms)?;
+        truncate_to(log, point.max(Offset::ZERO), elections, now_ms)?;
         Ok(Some(log.log_end_offset()))
     }
 
@@ -142,9 +144,10 @@ impl Partition {
             return Ok(None);
         }
         let resume = resume(offsets.start, offsets.end, locked.log.log_end_offset());
+        let elections = locked.missed_elections;
         match resume {
-            Resume::TruncateTo(end) => locked.log.truncate_keeping_committed(end, now_ms)?,
-            Resume::StartAt(start) => locked.log.truncate_fully_and_start_at(start, now_ms)?,
+            Resume::TruncateTo(end) => truncate_to(&mut locked.log, end, elections, now_ms)?,
+            Resume::StartAt(start) => restart_at(&mut locked.log, start, elections, now_ms)?,
             Resume::Continue => {}
         }
         Ok(Some(resume))

@@ -23,6 +23,7 @@ mod settings;
 pub mod throttle;
 mod topic;
 mod traffic;
+pub mod truncation;
 pub mod waiters;
 
 pub use divergence::{Relation, Resume};

@@ -84,7 +84,7 @@ impl fmt::Display for Damage {
 }
 
 /// `offset 7 is`, `offsets 7 to 9 are`.
-pub(crate) fn describe_offsets(offsets: &Range<Offset>) -> String {
+pub fn describe_offsets(offsets: &Range<Offset>) -> String {
     match offsets.end - offsets.start {
         1 => format!("offset {} is", offsets.start),
         _ => format!("offsets {} to {} are", offsets.start, offsets.end + -1),

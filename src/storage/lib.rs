@@ -51,7 +51,7 @@ pub mod time_ranges;
 pub mod transaction_index;
 mod verifications;
 
-pub use damage::{Damage, DamageKind};
+pub use damage::{Damage, DamageKind, describe_offsets};
 pub use deletions::DeletionQueue;
 pub use directories::LogDirectories;
 pub use directory::{DirectoryError, LogDirectory, PlannedLog};

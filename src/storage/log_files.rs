@@ -17,6 +17,8 @@ pub const CLEANED_SUFFIX: &str = ".cleaned";
 pub const SWAP_SUFFIX: &str = ".swap";
 /// An empty file in a partition directory. A repair has put batches into the log, and has yet to rebuild its other files.
 pub const UNFINISHED_REPAIR_FILE: &str = "unfinished-repair";
+/// Follows the offset of a replica's gap checkpoint. Programs that do not know the file remove it, because of its ending.
+const GAP_CHECKPOINT_SUFFIX: &str = ".gaps.deleted";
 
 /// What follows the 20 digits of a file name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,6 +74,16 @@ pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
         return None;
     }
     Some((Offset(digits.parse().ok()?), suffix))
+}
+
+pub(crate) fn gap_checkpoint_name(offset: Offset) -> String {
+    format!("{:020}{GAP_CHECKPOINT_SUFFIX}", offset.0)
+}
+
+/// The offset of a replica's gap checkpoint, if `name` is one.
+pub fn parse_gap_checkpoint(name: &str) -> Option<Offset> {
+    let offset = Offset(name.strip_suffix(GAP_CHECKPOINT_SUFFIX)?.parse().ok()?);
+    (gap_checkpoint_name(offset) == name).then_some(offset)
 }
 
 #[derive(Clone)]

@@ -19,7 +19,7 @@ use std::sync::{Arc, Weak};
 
 use arc_swap::ArcSwap;
 use klamm_config::{MessageTimestampType, TopicConfig};
-use klamm_metadata::PartitionRegistration;
+use klamm_metadata::{ElectionHistory, PartitionRegistration};
 use klamm_protocol::mirror::MirrorState;
 use klamm_record::{TimestampType, ValidationRules};
 use klamm_storage::{AppendError, Log, LogOptions, ReadError, Region, StorageError};
@@ -242,7 +242,13 @@ impl Partition {
         log.rely_on_flusher();
         let directory = log.directory();
         let role = Role::Follower(Following { leader: BrokerId::NONE, epoch: LeaderEpoch::UNKNOWN });
-        let state = PartitionState { log, role, mirror: None, election: None };
+        let state = PartitionState {
+            log,
+            role,
+            mirror: None,
+            missed_elections: ElectionHistory::default(),
+            election: None,
+        };
         Arc::new_cyclic(|this| Self {
             this: Weak::clone(this),
             context,
@@ -302,6 +308,13 @@ impl Partition {
         let is_new = epoch > self.leader_epoch();
         if is_new {
             self.follow_mirror(&mut locked, registration);
+            locked.missed_elections = registration.elections_missed_by(node.0);
+        }
+        if registration.replicas.len() > 1
+            && let Err(error) = locked.log.start_gap_checkpoint()
+        {
+            // The log directory is offline, and has logged why.
+            tracing::debug!(partition = %self.id, %error, "cannot create the gap checkpoint");
         }
         let is_elected = is_new && registration.leader_id() == node;
         if is_new || locked.election.as_ref().is_some_and(|it| it.epoch() == epoch) {

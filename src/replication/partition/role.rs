@@ -4,7 +4,7 @@
 use std::ops::{Deref, DerefMut};
 use std::sync::atomic::Ordering;
 
-use klamm_metadata::{Mirror, PartitionRegistration};
+use klamm_metadata::{ElectionHistory, Mirror, PartitionRegistration};
 use klamm_storage::Log;
 use klamm_types::{BrokerId, LeaderEpoch, Offset};
 use klamm_workers::SyncScope;
@@ -33,6 +33,8 @@ pub(crate) struct PartitionState {
     pub(crate) role: Role,
     /// As of the current leader epoch.
     pub(crate) mirror: Option<Mirror>,
+    /// As of the current leader epoch.
+    pub(crate) missed_elections: ElectionHistory,
     /// Set while an elected replica waits for the tier. It has no leader until then.
     pub(crate) election: Option<Box<PartitionRegistration>>,
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
 use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
-use klamm_storage::{Checkpoint, Dirtiness, FlushKind, Log, StorageError};
+use klamm_storage::{Checkpoint, Dirtiness, Log, StorageError};
 use klamm_types::{Order as _, Throttle, Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
@@ -44,8 +44,8 @@ struct Job {
 
 impl Job {
     fn work_locked(&mut self) -> Result<Option<CleanerStats>, CleanError> {
-        if self.cleaning.is_swapping() {
-            self.partition.flush_as(FlushKind::Directory)?;
+        if let Some(kind) = self.cleaning.needed_flush() {
+            self.partition.flush_as(kind)?;
             // A partition that is deleted or offline has not been synced.
             self.partition.check_online().map_err(|_| CleanError::Aborted)?;
         }

@@ -19,7 +19,7 @@ use super::{CleanError, CleaningLimits, CompactionRules};
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::gaps::shows_compaction;
-use crate::log::{Log, SourceSegment};
+use crate::log::{FlushKind, Log, SourceSegment};
 use crate::log_files::{LogLocation, Suffix};
 use crate::scan::{ScannedBatch, Scanner};
 use crate::segment::{BatchIndexInfo, Segment};
@@ -69,6 +69,14 @@ struct Cursor {
 
 #[derive(Debug, Clone, Copy)]
 enum Phase {
+    /// Make the log durable up to `end`, its end when the round began. The marker that commits a replacing record may lie beyond
+    /// `upper`, the end of the round.
+    Flush {
+        upper: Offset,
+        end: Offset,
+    },
+    /// Make so many changes of the directory durable, among them the raised gap checkpoint.
+    SyncDirectory(u64),
     BuildOffsetMap(Cursor),
     /// Compare the transaction indexes with the markers from this offset to the end of its segment, then continue with
     /// the offset map. A lost index would make aborted records replace committed ones.
@@ -166,7 +174,6 @@ impl Cleaning {
             return Ok(None);
         }
         let Some(source) = log.begin_cleaning(upper)? else { return Ok(None) };
-        let slot = source.segments.partition_point(|segment| segment.end <= first_dirty);
         let records = (upper - first_dirty).unsigned_abs();
         let key_map_bytes = limits.key_map_bytes;
         let load_factor = limits.key_map_load_factor;
@@ -191,7 +198,7 @@ impl Cleaning {
             marks: Vec::new(),
             groups: VecDeque::new(),
             outputs: Vec::new(),
-            phase: Phase::BuildOffsetMap(Cursor { slot, position: 0 }),
+            phase: Phase::Flush { upper, end: log.log_end_offset() },
             done: CleanerStats { first_dirty_offset: first_dirty, ..CleanerStats::default() },
         }))
     }
@@ -211,8 +218,16 @@ impl Cleaning {
         self.map.bytes()
     }
 
-    /// Whether [`Cleaning::work_locked`] would sync the directory, unless the owner does that first.
-    pub fn is_swapping(&self) -> bool {
+    /// The flush that [`Cleaning::work_locked`] would do under the lock, unless the owner does it first.
+    pub fn needed_flush(&self) -> Option<FlushKind> {
+        match self.phase {
+            Phase::Flush { .. } => Some(FlushKind::Background),
+            Phase::SyncDirectory(_) | Phase::Swap => Some(FlushKind::Directory),
+            _ => None,
+        }
+    }
+
+    fn is_swapping(&self) -> bool {
         matches!(self.phase, Phase::Swap)
     }
 
@@ -224,7 +239,13 @@ impl Cleaning {
         let done = match self.phase {
             Phase::BuildOffsetMap(at) => self.build_offset_map(at),
             Phase::Copy(at) => self.clean_segment(at),
-            Phase::ConfirmAborts(..) | Phase::Open(..) | Phase::BeginSwap | Phase::Swap | Phase::Finish => {
+            Phase::Flush { .. }
+            | Phase::SyncDirectory(_)
+            | Phase::ConfirmAborts(..)
+            | Phase::Open(..)
+            | Phase::BeginSwap
+            | Phase::Swap
+            | Phase::Finish => {
                 return Ok(Progress::NeedsLog);
             }
         };
@@ -243,6 +264,15 @@ impl Cleaning {
         }
         match self.phase {
             Phase::BuildOffsetMap(_) | Phase::Copy(_) => {}
+            Phase::Flush { upper, end } => {
+                self.phase = Phase::SyncDirectory(log.prepare_removals(upper, end)?)
+            }
+            Phase::SyncDirectory(dir_changes) => {
+                log.sync_dir_up_to(dir_changes)?;
+                let slot =
+                    self.segments.partition_point(|segment| segment.end <= self.done.first_dirty_offset);
+                self.phase = Phase::BuildOffsetMap(Cursor { slot, position: 0 });
+            }
             Phase::ConfirmAborts(from, at) => {
                 let end = self.segments[at.slot].end;
                 self.unconfirmed.start = log.compare_aborts(from, end)?.max(end);

@@ -6,8 +6,8 @@
 //!          first segment          first dirty offset            end of the round         active segment
 //!             |  clean: compacted before  |  dirty: keys go into the offset map  |  uncleanable  |
 //!
-//!  begin (lock) -> build offset map -> for each group of segments: create .cleaned files (lock) -> copy retained
-//!                                      records -> sync -> swap in (lock)           -> update the cleaner point
+//!  begin (lock) -> flush -> build offset map -> for each group of segments: create .cleaned files (lock) -> copy retained
+//!                                               records -> sync -> swap in (lock)           -> update the cleaner point
 //! ```
 //! The steps under the log's lock ([`Cleaning::work_locked`]) only create and rename files. All reading and writing
 //! happens in [`Cleaning::work`], in bounded steps that the owner may throttle or abort. The swap is atomic for

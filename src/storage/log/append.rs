@@ -112,6 +112,11 @@ impl Log {
             || disk.space(&self.location.dir).is_ok_and(|it| it.fits_replicated(bytes))
     }
 
+    /// Whether a follower may write `bytes` beside its segments. If the free space is unknown, the write decides.
+    pub(super) fn has_space_for_replica(&self, bytes: u64) -> bool {
+        self.location.disk.space(&self.location.dir).ok().is_none_or(|space| space.fits_replicated(bytes))
+    }
+
     /// Appends validated, non-transactional batches of one producer with a single write. The result equals that of
     /// calling [`Log::append_as_leader`] for each. Returns `None` and appends nothing if a batch needs individual
     /// handling: it may be a duplicate or out of order, or need a new segment.

@@ -167,6 +167,16 @@ impl Log {
         Ok(())
     }
 
+    /// Prepares a round that removes records below `upper` because of records and markers below `end`: flushes those, unless the
+    /// owner has. Returns how many changes of the directory must be durable before the first swap.
+    pub(crate) fn prepare_removals(&mut self, upper: Offset, end: Offset) -> Result<u64, StorageError> {
+        if self.flushed_offset < end {
+            self.flush()?;
+        }
+        self.raise_gap_checkpoint(upper)?;
+        Ok(self.dir_changes)
+    }
+
     /// Claims the log for a round that ends at the segment boundary `upper`. Returns `None` if another round is in
     /// progress, or no segment is below `upper`.
     pub(crate) fn begin_cleaning(&mut self, upper: Offset) -> Result<Option<CleaningSource>, StorageError> {

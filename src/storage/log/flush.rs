@@ -180,6 +180,11 @@ impl Log {
         Ok(())
     }
 
+    /// Makes the first `dir_changes` changes of the directory durable, unless a flush has done so.
+    pub(crate) fn sync_dir_up_to(&mut self, dir_changes: u64) -> Result<(), StorageError> {
+        if self.dir_changes_synced < dir_changes { self.sync_dir() } else { Ok(()) }
+    }
+
     /// Advances the flushed offset after `ticket` was synced. A ticket from before a truncation is ignored.
     pub fn mark_flushed(&mut self, ticket: &FlushTicket) {
         if ticket.generation.has_ended() {

@@ -95,6 +95,7 @@ impl Log {
             has_flusher: false,
             is_modified: true,
             aborts: AbortChecks::default(),
+            gap_checkpoint: None,
             cleaner_point: None,
             cleaning: Weak::new(),
             swap: None,
@@ -188,6 +189,7 @@ impl Log {
             has_flusher: false,
             is_modified: false,
             aborts: AbortChecks::below(loaded.log_end_offset),
+            gap_checkpoint: loaded.gap_checkpoint,
             cleaner_point: None,
             cleaning: Weak::new(),
             swap: None,
@@ -197,11 +199,16 @@ impl Log {
             mirror: loaded.mirror.map(Box::new),
             losses: has_losses.then(|| Box::new(loaded.losses)),
         };
-        log.finish_opening(&hints, &loaded.recovered)?;
+        log.finish_opening(&hints, &loaded.recovered, loaded.last_gap_end)?;
         Ok((log, loaded.recovered))
     }
 
-    fn finish_opening(&mut self, hints: &OpenHints, recovered: &Recovered) -> Result<(), StorageError> {
+    fn finish_opening(
+        &mut self,
+        hints: &OpenHints,
+        recovered: &Recovered,
+        last_gap_end: Offset,
+    ) -> Result<(), StorageError> {
         if recovered.segments_dropped > 0 {
             // They must not come back among the segments that are rolled from now on.
             self.sync_dir()?;
@@ -209,6 +216,13 @@ impl Log {
         if self.log_end_offset < hints.recovery_point {
             // Flushed data was lost. The recovery point must not cover the new records at those offsets.
             self.checkpoints.lower(&*self.location.disk, &self.partition, self.log_end_offset)?;
+        }
+        self.lower_gap_checkpoint()?;
+        if last_gap_end > self.flushed_offset {
+            // The next recovery must accept this gap too, even if the log has other replicas by then.
+            self.flush()?;
+            self.raise_gap_checkpoint(last_gap_end)?;
+            self.sync_dir_up_to(self.dir_changes)?;
         }
         self.advance_high_watermark(hints.high_watermark.unwrap_or(self.log_start_offset));
         if self.options.flush_messages <= 1 {

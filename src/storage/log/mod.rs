@@ -18,6 +18,7 @@ mod append;
 mod clean;
 mod flush;
 mod for_readers;
+mod gap_checkpoint;
 mod invariants;
 mod lifecycle;
 mod losses;
@@ -108,6 +109,8 @@ pub struct Log {
     aborts: aborted::AbortChecks,
     /// The first dirty offset.
     cleaner_point: Option<Offset>,
+    /// Above this offset, a gap between segments is a loss.
+    gap_checkpoint: Option<Offset>,
     /// The abort flag of the cleaning in progress.
     cleaning: Weak<AtomicBool>,
     swap: Option<Box<swap::Swap>>,

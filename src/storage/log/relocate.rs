@@ -108,6 +108,7 @@ impl Log {
         self.epochs.clone_from(&current.epochs);
         self.has_unstored_epochs = true;
         self.has_unwritten_epoch = current.has_unwritten_epoch;
+        self.follow_gap_checkpoint(current)?;
         self.assert_invariants();
         self.flush()
     }
@@ -130,6 +131,7 @@ impl Log {
             self.truncate_fully_and_start_at(start, now_ms)?;
         }
         self.copy_mode = current.copy_mode;
+        self.follow_gap_checkpoint(current)?;
         self.set_mirror_checkpoint(current.mirror_checkpoint())
     }
 

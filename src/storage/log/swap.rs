@@ -107,9 +107,7 @@ impl Log {
     /// Takes the next step, if there is one. Syncs the directory first, unless the owner has.
     pub(crate) fn advance_swap(&mut self) -> Result<(), StorageError> {
         let Some(swap) = self.swap.take() else { return Ok(()) };
-        if self.dir_changes_synced < swap.dir_changes {
-            self.sync_dir()?;
-        }
+        self.sync_dir_up_to(swap.dir_changes)?;
         match swap.next {
             Step::RemoveOld { old, new, due_ms } => self.replace_segments(&old, new, due_ms)?,
             Step::RenameNew { bases } => {

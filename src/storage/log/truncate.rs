@@ -5,11 +5,10 @@
 
 use std::slice;
 
-use klamm_types::Offset;
+use klamm_types::{ByteSize, Offset};
 use klamm_workers::SyncException;
 
 use super::Log;
-use crate::damage::describe_offsets;
 use crate::error::StorageError;
 use crate::kept::save_range;
 use crate::log_files::Suffix;
@@ -70,6 +69,7 @@ impl Log {
         }
         self.is_modified = true;
         self.set_end_offset(offset);
+        self.lower_gap_checkpoint()?;
         self.has_unstored_epochs |= self.epochs.truncate_from_end(offset);
         self.store_epochs()?;
         self.log_start_offset = self.log_start_offset.min(offset);
@@ -79,31 +79,30 @@ impl Log {
         Ok(true)
     }
 
-    /// Like [`Log::truncate_to`], but first copies what it removes into `.kept` files if some of it is committed. A leader lacks
-    /// such records only if it has lost them, so these may be the last copy.
-    pub fn truncate_keeping_committed(&mut self, offset: Offset, now_ms: i64) -> Result<(), StorageError> {
+    /// Durably copies the batches from `offset` on into `.kept` files. Fails with `Rejected` if the disk has no space for them.
+    pub fn save_from(&self, offset: Offset) -> Result<(), StorageError> {
         let _exception = SyncException::Truncation.allow();
-        let from = self.truncation_offset(offset)?.max(self.local_log_start_offset);
-        if from < self.high_watermark {
-            let slot = self.segment_slot(from);
-            let mut start = self.segments[slot].find(&self.location, from)?.map(|batch| batch.position);
-            for segment in &self.segments[slot..] {
-                let range = start.replace(0).unwrap_or(segment.size)..segment.size;
-                let path = self.location.file(segment.base, Suffix::Log);
-                if !range.is_empty() {
-                    let kept =
-                        save_range(&*self.location.disk, &**segment.log_file(&self.location)?, &path, range);
-                    kept.map_err(StorageError::io("copy", &path))?;
-                }
-            }
-            tracing::error!(
-                "{}: the leader lacks committed records ({}). They are removed from the log, and saved in its .kept files, \
-                which 'klamm dump-segment' reads",
+        let segments = &self.segments[self.segment_slot(offset)..];
+        let first = segments[0].find(&self.location, offset)?;
+        let mut start = first.map_or(segments[0].size, |batch| batch.position);
+        let bytes = segments.iter().map(|segment| segment.size).sum::<u64>() - start;
+        if !self.has_space_for_replica(bytes) {
+            return Err(StorageError::Rejected(format!(
+                "{}: the records from offset {offset} on must be saved before they are removed; free {} on this disk",
                 self.location.dir.display(),
-                describe_offsets(&(from..self.high_watermark))
-            );
+                ByteSize(bytes)
+            )));
         }
-        self.truncate_to(offset, now_ms).map(drop)
+        for segment in segments {
+            if start < segment.size {
+                let path = self.location.file(segment.base, Suffix::Log);
+                let file = segment.log_file(&self.location)?;
+                let kept = save_range(&*self.location.disk, &**file, &path, start..segment.size);
+                kept.map_err(StorageError::io("copy", &path))?;
+            }
+            start = 0;
+        }
+        Ok(())
     }
 
     /// Removes all records, and restarts the log at `offset`.
@@ -146,6 +145,7 @@ impl Log {
         self.flushed_offset = offset;
         self.unflushed_since_ms = None;
         self.is_modified = true;
+        self.lower_gap_checkpoint()?;
         self.assert_invariants();
         Ok(())
     }

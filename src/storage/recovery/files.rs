@@ -16,7 +16,7 @@ use crate::guard::is_refusal;
 use crate::kept::rename_to_kept;
 use crate::log_files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, UNFINISHED_REPAIR_FILE, file_name,
-    parse_file_name,
+    gap_checkpoint_name, parse_file_name, parse_gap_checkpoint,
 };
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
@@ -38,6 +38,7 @@ pub(super) struct Files {
     pub(super) deleted: BTreeSet<Offset>,
     /// A last segment that is missing or empty, although its time index has entries or is the only file left.
     pub(super) lost_last: Option<Offset>,
+    pub(super) gap_checkpoint: Option<Offset>,
     pub(super) has_metadata: bool,
     pub(super) has_epochs: bool,
     pub(super) has_mirror: bool,
@@ -61,7 +62,13 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
     let mut files = Files::default();
     for entry in entries.into_iter().filter(|entry| !entry.is_dir) {
         let name = entry.name;
-        if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") {
+        if let Some(offset) = parse_gap_checkpoint(&name) {
+            // A copy that rsync has updated without --delete also has the earlier ones.
+            if let Some(other) = files.gap_checkpoint {
+                remove(&gap_checkpoint_name(other.min(offset)))?;
+            }
+            files.gap_checkpoint = files.gap_checkpoint.max(Some(offset));
+        } else if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") {
             if let Some((base, Suffix::Log)) = name.strip_suffix(DELETED_SUFFIX).and_then(parse_file_name) {
                 files.deleted.insert(base);
             }

@@ -7,16 +7,16 @@
 //!    at the recovery point; otherwise it is recovered as after a crash.
 //! 4. After an unclean shutdown, every batch from the last flushed record's segment on is validated. The log is truncated at
 //!    the first batch that is invalid or has a lower leader epoch than an earlier one, and later segments are dropped.
-//!    So are segments that do not start where the previous one ends, except for gaps below the recovery point, which
-//!    the cleaner leaves. The batches after the recovery point are written again: after a failed sync, the page cache
-//!    has them but no later sync would write them.
+//!    So are segments that do not start where the previous one ends, unless the cleaner may have left the gap. The
+//!    batches after the recovery point are written again: after a failed sync, the page cache has them but no later
+//!    sync would write them.
 //! 5. The leader epoch cache and the producer state are rebuilt to match.
 //!
 //! An unreplicated log loses no intact batch. Damage below the recovery point, which no crash explains, is logged and
 //! left in place if batches follow it; truncated bytes are saved in `.kept` files. The same applies to changed bytes in
 //! a sealed segment above the recovery point, unless a power failure could have caused them. An unreplicated log that
 //! ends below its recovery point continues after that point, so that no offset is reused. A replica is truncated at any
-//! damage and fetches the rest again, but saves the intact batches that were synced.
+//! damage and fetches the rest again, but saves the intact batches, which the other replicas may have lost.
 
 mod files;
 mod losses;
@@ -99,6 +99,9 @@ pub(super) struct LoadedLog {
     pub(super) recovered: Recovered,
     pub(super) mirror: Option<MirrorCheckpoint>,
     pub(super) losses: KnownLosses,
+    pub(super) gap_checkpoint: Option<Offset>,
+    /// The end of the last gap between segments that recovery has accepted, or 0.
+    pub(super) last_gap_end: Offset,
     /// The entries that the last recovered segment's transaction index had beyond its last batch.
     lost_aborts: Vec<AbortedTransaction>,
     /// The offset after the batch at which the last recovered segment was truncated, if known.
@@ -150,6 +153,8 @@ pub(super) fn load(
         recovered: Recovered { had_no_segment, ..Recovered::default() },
         mirror: files.has_mirror.then(|| MirrorCheckpoint::load(location)).transpose()?,
         losses: KnownLosses::default(),
+        gap_checkpoint: files.gap_checkpoint,
+        last_gap_end: Offset::ZERO,
         lost_aborts: Vec::new(),
         torn_end: None,
     };
@@ -240,13 +245,16 @@ impl LogLoader<'_> {
         if self.hints.clean { Offset(i64::MAX) } else { self.hints.recovery_point }
     }
 
-    /// Below this offset, nothing shows that damage is a torn write. A recovery point of 0 may be a lost one.
-    fn saves_below(&self) -> Offset {
-        match self.synced_to() {
-            _ if !self.is_partition() => Offset::ZERO,
-            Offset::ZERO => Offset(i64::MAX),
-            synced_to => synced_to,
+    /// Whether the log continues after a gap that no checkpoint explains.
+    fn keeps_unexplained_gaps(&self, loaded: &LoadedLog) -> bool {
+        // A future log copies the rest again from the current one.
+        let is_future =
+            PartitionDir::parse(&self.location.dir).is_some_and(|dir| dir.kind == DirKind::Future);
+        if !self.options.compact || is_future {
+            return false;
         }
+        // The only replica cannot fetch the rest again. Without a gap checkpoint, another program may have left the gap.
+        !self.options.is_replicated || loaded.gap_checkpoint.is_none()
     }
 
     /// Whether this is the only replica of a regular partition. The metadata log and future logs must have no gaps;
@@ -353,6 +361,9 @@ impl LogLoader<'_> {
     /// markers, and the segment's transaction index keeps what it knew of them.
     fn skip_gap(&self, loaded: &mut LoadedLog, slot: usize, next_base: Offset) -> Result<(), StorageError> {
         let gap = loaded.log_end_offset..next_base;
+        if !gap.is_empty() {
+            loaded.last_gap_end = gap.end;
+        }
         for aborted in loaded.lost_aborts.drain(..).filter(|aborted| gap.contains(&aborted.last_offset)) {
             loaded.segments[slot].append_aborted_transaction(self.location, aborted)?;
         }
@@ -379,12 +390,13 @@ impl LogLoader<'_> {
                 "the segment at {base} begins before {end}, the end of the previous segment"
             ));
         }
-        let known_to = self.synced_to().max(self.hints.cleaner_point.unwrap_or_default());
+        let cleaned_to = self.hints.cleaner_point.max(loaded.gap_checkpoint).unwrap_or_default();
+        let known_to = self.synced_to().max(cleaned_to);
         // A segment starts at the previous log end offset, unless the distance exceeds what an index can store. Offsets
         // removed by DeleteRecords are expected to be missing, even if an earlier segment was restored.
         let due_from = end.max(known_to).max(loaded.log_start_offset);
         let is_hole = base > due_from && base - end <= i64::from(i32::MAX);
-        (is_hole && !self.options.compact)
+        (is_hole && !self.keeps_unexplained_gaps(loaded))
             .then(|| format!("the records from {end} to the segment at {base} are missing"))
     }
 
@@ -409,7 +421,7 @@ impl LogLoader<'_> {
             end: segments.get(slot + 1).map(|next| next.base),
             clean_end: self.hints.clean.then_some(self.hints.recovery_point),
             is_only_copy: !self.options.is_replicated,
-            saves_below: self.saves_below(),
+            saves_intact_batches: self.is_partition(),
             tolerates_gaps: self.is_sole_log(),
             unsynced_from: self.unsynced_from,
         };
@@ -477,10 +489,12 @@ impl LogLoader<'_> {
         loaded.producers.reset(self.location, start)
     }
 
-    /// Saves segments as `.kept` files before they are dropped, except those of a replica that a crash may have torn.
+    /// Saves segments as `.kept` files before they are dropped, except those of a quorum's metadata log.
     fn save_segments(&self, segments: &[Segment]) -> Result<(), StorageError> {
-        let is_saved = |segment: &Segment| !self.options.is_replicated || segment.base < self.saves_below();
-        for segment in segments.iter().filter(|segment| segment.size > 0 && is_saved(segment)) {
+        if self.options.is_replicated && !self.is_partition() {
+            return Ok(());
+        }
+        for segment in segments.iter().filter(|segment| segment.size > 0) {
             self.save_segment(segment, "it comes after the end of the recovered log")?;
         }
         Ok(())

@@ -36,8 +36,8 @@ pub(crate) struct RecoveryRules {
     pub(crate) clean_end: Option<Offset>,
     /// No other broker has the records that are truncated here.
     pub(crate) is_only_copy: bool,
-    /// A replica saves what it truncates below this offset, because the other replicas may have lost it too.
-    pub(crate) saves_below: Offset,
+    /// A replica saves the intact batches that it truncates, because the other replicas may have lost them.
+    pub(crate) saves_intact_batches: bool,
     /// The log may continue after damage above `synced_to`.
     pub(crate) tolerates_gaps: bool,
     /// The batches from this offset on are written again.
@@ -280,8 +280,7 @@ impl Segment {
                 return Ok(None);
             }
             if !rules.is_only_copy {
-                if expected < rules.saves_below && self.next_intact_batch(location, bad, expected)?.is_some()
-                {
+                if rules.saves_intact_batches && self.next_intact_batch(location, bad, expected)?.is_some() {
                     self.save_tail(location, bad, expected)?;
                 }
                 return Ok(Some(why));

@@ -87,10 +87,10 @@ fn batch() -> bytes::Bytes {
 #[test]
 fn every_closed_segment_is_flushed_soon_whoever_appended() {
     let replica = Replica::new();
-    replica.partition.flush_as(FlushKind::Directory).unwrap();
     let queue = replica.surroundings.flushes(FlushKind::Background);
     for leader in [1, 2] {
         replica.assume(leader, leader);
+        replica.partition.flush_as(FlushKind::Directory).unwrap();
         let before = replica.segments();
         while replica.segments() == before {
             assert!(queue.next().is_none(), "nothing is closed yet");

@@ -46,7 +46,7 @@ async fn a_follower_saves_the_committed_records_that_its_leader_has_lost() {
     // Without a folder, the last in-sync replica does not start.
     fs::create_dir(nodes.dir(0).join("t-0")).unwrap();
     nodes.start_all();
-    nodes.until_logged(1, "the leader lacks committed records").await;
+    nodes.until_logged(1, "the leader lacks committed records: offsets 0 to 1 are removed").await;
     assert!(["first", "second"].iter().all(|value| has_kept(&nodes.dir(1).join("t-0"), value)));
 }
 
@@ -63,6 +63,75 @@ async fn a_replica_without_checkpoints_saves_the_batches_after_its_damage() {
     }
     nodes.start_one(0);
     assert!(has_kept(&nodes.dir(0).join("t-0"), "third"));
+}
+
+#[tokio::test]
+async fn a_replica_fetches_again_what_a_power_failure_took_from_a_compacted_log() {
+    let mut nodes = Nodes::start();
+    let create = "topics create c --replica-assignment 1:2:3 --config cleanup.policy=compact --config segment.ms=1 \
+        --config min.compaction.lag.ms=1h --config min.insync.replicas=3";
+    nodes.output_of(&words(create), "");
+    nodes.output_of(&words("topics create t --replica-assignment 1:2:3 --config min.insync.replicas=3"), "");
+    nodes.output_of(&words("produce t"), "first\n");
+    for line in ["a:old\n", "a:new\n", "b:later\n"] {
+        nodes.output_of(&words("produce c -K :"), line);
+    }
+    nodes.kill(2);
+    let dir = nodes.dir(2);
+    fs::write(&files(&dir.join("c-0"), ".log")[1], "").unwrap();
+    fs::write(dir.join("t-0/partition.metadata"), "").unwrap();
+    _ = fs::remove_file(dir.join(Checkpoint::RecoveryPoint.file_name()));
+    nodes.start_all();
+    for topic in ["c", "t"] {
+        nodes.all_in_sync(topic, 3).await;
+        nodes.output_of(&["verify", topic], "");
+    }
+    nodes.until_logged(2, "checked, 1 segment cut off").await;
+    nodes.until_logged(2, "partition.metadata is missing or damaged").await;
+    assert!(has_kept(&dir.join("c-0"), "later"));
+}
+
+#[tokio::test]
+async fn a_replica_that_returns_late_saves_its_records_only_after_an_unclean_election() {
+    let mut nodes = Nodes::start();
+    let late = nodes.add(4, &[]);
+    nodes.start_all();
+    let unclean = ["diverged", "trimmed"];
+    for topic in unclean {
+        let create = format!(
+            "topics create {topic} --replica-assignment 4:1 --config unclean.leader.election.enable=true"
+        );
+        nodes.output_of(&words(&create), "");
+    }
+    nodes.output_of(&words("topics create clean --replica-assignment 4:2"), "");
+    nodes.output_of(&words("produce clean"), "first\n");
+    nodes.stop(0).succeeded();
+    for topic in unclean {
+        nodes.output_of(&["produce", topic], "acknowledged\n");
+    }
+    nodes.kill(late);
+    let dir = nodes.dir(late);
+    fs::write(dir.join(Checkpoint::HighWatermark.file_name()), "0\n0\n").unwrap();
+    // The leader of `clean` has died with a batch that its follower had not fetched.
+    let segment = files(&dir.join("clean-0"), ".log").remove(0);
+    let first = fs::read(&segment).unwrap();
+    fs::write(&segment, [&first[..], &1_i64.to_be_bytes(), &first[8..]].concat()).unwrap();
+    nodes.start_one(0);
+    for topic in ["clean", "diverged", "trimmed"] {
+        nodes.output_of(&["produce", topic], "second\nthird\n");
+    }
+    nodes.output_of(&words("offsets trim trimmed:0=2 --execute"), "");
+    nodes.start_all();
+    for topic in unclean {
+        let report =
+            format!("{topic}-0: the leader lacks records after an unclean election: offset 0 is removed");
+        nodes.until_logged(late, &report).await;
+        assert!(has_kept(&dir.join(format!("{topic}-0")), "acknowledged"));
+    }
+    nodes.all_in_sync("clean", 2).await;
+    nodes.output_of(&words("verify clean"), "");
+    assert!(!nodes.log(late).contains("clean-0: the leader lacks"));
+    assert!(files(&dir.join("clean-0"), ".kept").is_empty());
 }
 
 #[test]

@@ -210,6 +210,7 @@ fn only_one_round_at_a_time_works_on_a_log_and_memory_follows_what_is_dirty() {
 fn damage_ends_a_round_before_anything_is_swapped() {
     let mut ground = Ground::new();
     ground.fill(40);
+    ground.log.flush().unwrap();
     let path = partition_dir().join("00000000000000000000.log");
     assert!(ground.disk.flip_bit(&path, 70 * 8));
     let before = ground.disk.files(&partition_dir());

@@ -3,6 +3,7 @@
 mod broker;
 mod crash;
 mod edges;
+mod holes;
 mod old_formats;
 mod readers;
 mod workload;

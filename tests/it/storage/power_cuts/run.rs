@@ -102,8 +102,9 @@ impl Run {
 
     /// `leader` has been elected in the partition's epoch as it is now.
     fn assume(&self, name: &str, leader: i32) {
+        let is_alone = leader == OWN && !self.setup.options.is_replicated;
         let registration = PartitionRegistration {
-            replicas: if leader == OWN { vec![OWN] } else { vec![OWN, leader] },
+            replicas: if is_alone { vec![OWN] } else { vec![OWN, OTHER] },
             isr: vec![leader],
             leader,
             leader_epoch: self.epochs[name],

@@ -16,6 +16,7 @@ pub const ALL: &[(&str, Workload)] = &[
     ("rolls at the recovery point", rolls_at_the_recovery_point),
     ("preallocated rolls at the recovery point", rolls_at_the_recovery_point),
     ("rolls that no flush follows", rolls_without_flushes),
+    ("a compacted replica's rolls that no flush follows", rolls_without_flushes),
     ("retention", retention),
     ("delete records", delete_records),
     ("truncation", truncation),
@@ -51,6 +52,10 @@ pub fn setup_of(name: &str) -> Setup {
     let mut setup = small();
     match name {
         "append, each flushed" => setup.options.flush_messages = 1,
+        "a compacted replica's rolls that no flush follows" => {
+            setup.options.compact = true;
+            setup.options.is_replicated = true;
+        }
         "several directories" => setup.directories = 3,
         "preallocated files" | "preallocated rolls at the recovery point" => setup.options.preallocate = true,
         _ => {}
@@ -442,6 +447,8 @@ pub fn draw_setup(random: &mut Random) -> Setup {
     setup.options.index_interval_bytes = [1, 150, 4_096][random.below(3)];
     setup.options.preallocate = random.one_in(4);
     setup.options.flush_messages = if random.one_in(3) { 1 } else { i64::MAX };
+    setup.options.is_replicated = random.one_in(2);
+    setup.options.compact = setup.options.is_replicated && random.one_in(2);
     setup
 }
 
