@@ -33,6 +33,13 @@ pub fn escape_from(buffer: &mut Vec<u8>, start: usize, escape: fn(&[u8]) -> Cow<
     }
 }
 
+/// Whether more than a quarter of the bytes are not text. Colored lines, and those in Latin-1, have fewer.
+pub fn is_binary(bytes: &[u8]) -> bool {
+    let is_foreign = |byte: &u8| byte.is_ascii_control() && !b"\t\n\r\x1b".contains(byte);
+    let invalid: usize = bytes.utf8_chunks().map(|chunk| chunk.invalid().len()).sum();
+    invalid + bytes.iter().copied().filter(is_foreign).count() > bytes.len() / 4
+}
+
 fn is_escaped(character: char) -> bool {
     klamm_observe::acts(character) && !matches!(character, '\t' | '\n')
 }

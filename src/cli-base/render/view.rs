@@ -1,22 +1,24 @@
-//! The format for terminals: local time, partition and offset, key, and the value with highlighted JSON.
+//! The format for terminals: local time, partition and offset, key, the value with highlighted JSON, and headers.
 //!
-//! A record begins a line. By default nothing is cut off: the terminal wraps long lines, so that they can be copied and
+//! A record begins a line. By default no text is cut off: the terminal wraps long lines, so that they can be copied and
 //! searched. The further lines of a value are indented, so that they cannot pass for records.
 
 use std::io::Write as _;
+use std::ops::Range;
 use std::sync::Arc;
 
 use anstyle::{Ansi256Color, Style};
 use clap::ColorChoice;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
+use klamm_record::HeaderRef;
 use klamm_types::{Clock, SystemClock, TopicPartition};
 use serde::de::IgnoredAny;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
 use crate::format::RecordView;
 use crate::format::highlight::{Highlighter, Matches};
-use crate::format::terminal::escape_json;
+use crate::format::terminal::{escape_json, escape_text, is_binary};
 
 // The 16 basic colors depend on the theme, and each is illegible on some common background. These have a contrast of
 // at least 3.8 to 1 against both black and white.
@@ -34,6 +36,9 @@ const KEY: Style = Style::new().bold();
 const KEY_COLUMNS_MAX: usize = 16;
 /// Deeper values are indented no further, so that the output grows no faster than the value.
 const INDENTED_DEPTH_MAX: usize = 40;
+/// Binary data up to the size of a SHA-256 hash is shown whole, and longer data by its first bytes.
+const WHOLE_BINARY_BYTES_MAX: usize = 32;
+const BINARY_START_BYTES: usize = 8;
 const CONTINUATION: &[u8] = b"\n  ";
 
 /// How a value is shown that may not fit its line.
@@ -43,13 +48,15 @@ pub enum LongValues {
     Whole,
     /// Each record takes one line of this many columns.
     Cut(usize),
-    /// JSON has one member or element on each line.
+    /// Each member or element of JSON has a line, and so has each header.
     Indented,
 }
 
 #[derive(Clone)]
 pub struct View {
     pub long_values: LongValues,
+    /// Scripts rely on getting each value whole, and nothing after it.
+    pub is_piped: bool,
     clock: Arc<dyn Clock>,
     zone: TimeZone,
     has_colors: bool,
@@ -77,6 +84,7 @@ impl View {
     ) -> Self {
         let mut view = Self {
             long_values: LongValues::Whole,
+            is_piped: false,
             clock: SystemClock::new(),
             zone: crate::zones::local().clone(),
             has_colors: has_colors(color),
@@ -92,13 +100,7 @@ impl View {
     }
 
     pub(super) fn write(&mut self, record: &RecordView<'_>, highlighter: &Highlighter, out: &mut Vec<u8>) {
-        let start = out.len();
         self.write_at(self.clock.now_ms(), record, highlighter, out);
-        if let LongValues::Cut(columns) = self.long_values {
-            let line = cut_line(&String::from_utf8_lossy(&out[start..]), columns);
-            out.truncate(start);
-            out.extend_from_slice(line.as_bytes());
-        }
     }
 
     fn position(&self, topic: &str, partition: i32, offset: i64) -> String {
@@ -116,6 +118,26 @@ impl View {
         highlighter: &Highlighter,
         out: &mut Vec<u8>,
     ) {
+        let start = out.len();
+        self.write_columns(now_ms, record, highlighter, out);
+        let headers = self.headers(&record.headers, highlighter);
+        if let LongValues::Cut(columns) = self.long_values {
+            let line = out.split_off(start);
+            let line = cut_record(&String::from_utf8_lossy(&line), &headers, columns);
+            out.extend_from_slice(line.as_bytes());
+        } else {
+            out.extend_from_slice(headers.as_bytes());
+        }
+        out.push(b'\n');
+    }
+
+    fn write_columns(
+        &mut self,
+        now_ms: i64,
+        record: &RecordView<'_>,
+        highlighter: &Highlighter,
+        out: &mut Vec<u8>,
+    ) {
         let RecordView { topic, partition, offset, .. } = *record;
         self.paint(GRAY, self.time(record.timestamp_ms, now_ms).as_bytes(), out);
         out.push(b' ');
@@ -125,39 +147,84 @@ impl View {
         self.position_columns = self.position_columns.max(position.len());
         pad(self.position_columns - position.len(), out);
         if record.key.is_some() || self.key_columns > 0 {
-            let key = record.key.map(|key| {
-                let mut shown = Vec::new();
-                highlighter.write_key(key, &mut shown);
-                String::from_utf8_lossy(&shown).into_owned()
-            });
-            let key = key.map(|key| key.replace('\n', "\\n").replace('\t', "\\t"));
+            let key = record
+                .key
+                .map(|key| in_one_line(&self.escaped(&Matches::find(&highlighter.key_patterns, key))));
             let (style, key) = key.as_deref().map_or((GRAY, "-"), |key| (KEY, key));
             self.paint(style, key.as_bytes(), out);
-            let columns: usize = anstream::adapter::strip_str(key).map(str::width).sum();
+            let columns = columns_of(key);
             self.key_columns = self.key_columns.max(columns.clamp(1, KEY_COLUMNS_MAX));
             pad(self.key_columns.saturating_sub(columns), out);
         }
         match record.value {
             None => self.paint(GRAY, b"(tombstone)", out),
             Some(value) if is_json(value) => self.write_json(value.trim_ascii(), highlighter, out),
+            Some(value) if self.shortens(value) => {
+                out.extend_from_slice(excerpt(&Matches::find(&highlighter.value_patterns, value)).as_bytes());
+                self.paint(GRAY, size_note(value).as_bytes(), out);
+            }
             Some(value) => {
                 let mut shown = Vec::new();
                 highlighter.write_value(value.strip_suffix(b"\n").unwrap_or(value), &mut shown);
                 write_lines(&shown, out);
             }
         }
-        out.push(b'\n');
+    }
+
+    /// Each as `[KEY=VALUE]`, or as `[KEY]` if its value is null, after a space or a line break.
+    fn headers(&self, headers: &[HeaderRef<'_>], highlighter: &Highlighter) -> String {
+        if self.is_piped {
+            return String::new();
+        }
+        // A line that is cut has the matching headers first, so that they stay visible.
+        let is_cut = matches!(self.long_values, LongValues::Cut(_));
+        let (mut first, mut others) = (Vec::new(), Vec::new());
+        for header in headers {
+            let (key, value) = highlighter.find_in_header(header);
+            let is_match =
+                key.first().is_some() || value.as_ref().is_some_and(|value| value.first().is_some());
+            let key = in_one_line(&self.escaped(&key));
+            let text = match value {
+                Some(value) => format!("[{key}={}]", self.escaped(&value)),
+                None => format!("[{key}]"),
+            };
+            self.write_header(&text, if is_cut && is_match { &mut first } else { &mut others });
+        }
+        let shown = String::from_utf8_lossy(&[first, others].concat()).into_owned();
+        if self.has_colors { shown } else { anstream::adapter::strip_str(&shown).to_string() }
+    }
+
+    fn write_header(&self, text: &str, out: &mut Vec<u8>) {
+        if self.long_values == LongValues::Indented {
+            out.extend_from_slice(CONTINUATION);
+            self.paint(GRAY, text.replace('\n', "\n    ").as_bytes(), out);
+        } else {
+            out.push(b' ');
+            self.paint(GRAY, in_one_line(text).as_bytes(), out);
+        }
+    }
+
+    fn shortens(&self, bytes: &[u8]) -> bool {
+        !self.is_piped && bytes.len() > WHOLE_BINARY_BYTES_MAX && is_binary(bytes)
+    }
+
+    /// A record's key, or a header's key or value.
+    fn escaped(&self, matches: &Matches<'_>) -> String {
+        let bytes = matches.text();
+        if self.shortens(bytes) {
+            excerpt(matches) + &size_note(bytes)
+        } else {
+            escaped_part(matches, 0..bytes.len())
+        }
     }
 
     /// With the date, unless that is today.
     fn time(&self, timestamp_ms: i64, now_ms: i64) -> String {
-        let local = |time_ms| Some(self.zone.to_datetime(Timestamp::from_millisecond(time_ms).ok()?));
-        match local(timestamp_ms).filter(|_| timestamp_ms >= 0) {
-            Some(time) if Some(time.date()) == local(now_ms).map(|now| now.date()) => {
-                format!("{:.3}", time.time())
+        match Timestamp::from_millisecond(timestamp_ms) {
+            Ok(time) if timestamp_ms >= 0 => {
+                crate::zones::show_recent(&time.to_zoned(self.zone.clone()), now_ms, "%T%.3f")
             }
-            Some(time) => format!("{} {:.3}", time.date(), time.time()),
-            None => "--:--:--.---".to_owned(),
+            _ => "--:--:--.---".to_owned(),
         }
     }
 
@@ -227,12 +294,53 @@ fn write_indented(punctuation: u8, depth: &mut usize, out: &mut Vec<u8>) {
     }
 }
 
+fn escaped_part(matches: &Matches<'_>, part: Range<usize>) -> String {
+    let mut shown = Vec::new();
+    matches.write(part, escape_text, &mut shown);
+    String::from_utf8_lossy(&shown).into_owned()
+}
+
+/// The start of long binary data, and its first match, with `…` in place of the rest.
+fn excerpt(matches: &Matches<'_>) -> String {
+    let mut shown = String::new();
+    let mut part = 0..BINARY_START_BYTES;
+    if let Some(found) = matches.first() {
+        if found.start > part.end {
+            shown = escaped_part(matches, part.clone()) + "…";
+            part.start = found.start;
+        }
+        part.end = found.end.clamp(part.end, found.start + WHOLE_BINARY_BYTES_MAX);
+    }
+    let rest = if part.end < matches.text().len() { "…" } else { "" };
+    in_one_line(&(shown + &escaped_part(matches, part) + rest))
+}
+
+fn size_note(bytes: &[u8]) -> String {
+    format!(" ({} bytes)", bytes.len())
+}
+
+fn in_one_line(text: &str) -> String {
+    text.replace('\n', "\\n").replace('\t', "\\t")
+}
+
+/// The width of a text with styles.
+fn columns_of(text: &str) -> usize {
+    anstream::adapter::strip_str(text).map(str::width).sum()
+}
+
+/// Fits a record into one line. Beside a long value, its headers get up to a third of that.
+fn cut_record(text: &str, headers: &str, columns: usize) -> String {
+    let line = cut_line(text, columns - columns_of(headers).min(columns / 3));
+    let columns_left = columns.saturating_sub(columns_of(&line));
+    line + &cut_line(headers, columns_left)
+}
+
 /// The first line of `text`, with `…` in place of what does not fit `columns`. The escapes of its styles all stay.
 fn cut_line(text: &str, columns: usize) -> String {
-    let text = text.strip_suffix('\n').unwrap_or(text).replace('\t', " ");
+    let text = text.replace('\t', " ");
     let plain = anstream::adapter::strip_str(&text).to_string();
     if plain.width() <= columns && !plain.contains('\n') {
-        return text + "\n";
+        return text;
     }
     let mut line = String::new();
     let mut used = 0;
@@ -245,7 +353,7 @@ fn cut_line(text: &str, columns: usize) -> String {
         line.extend((is_escape || used < columns).then_some(character));
         is_escape &= character != 'm';
     }
-    line + "…\n"
+    line + "…"
 }
 
 /// Fills a column, and separates it from the next.
@@ -329,9 +437,9 @@ mod tests {
             show(view, NOW_MS, None, Some(br#"{"a" :[1, { }],"b":"{"}"#)),
             "09:00:00.123 2@7 {\n    \"a\": [\n      1,\n      {}\n    ],\n    \"b\": \"{\"\n  }\n"
         );
-        assert_eq!(cut_line("\x1b[1m漢字m\x1b[0m\n", 5), "\x1b[1m漢字m\x1b[0m\n");
-        assert_eq!(cut_line("\x1b[1m漢字m\x1b[0m\n", 4), "\x1b[1m漢\x1b[0m…\n");
-        assert_eq!(cut_line("one\n  two\n", 40), "one…\n");
+        assert_eq!(cut_line("\x1b[1m漢字m\x1b[0m", 5), "\x1b[1m漢字m\x1b[0m");
+        assert_eq!(cut_line("\x1b[1m漢字m\x1b[0m", 4), "\x1b[1m漢\x1b[0m…");
+        assert_eq!(cut_line("one\n  two", 40), "one…");
     }
 
     #[test]

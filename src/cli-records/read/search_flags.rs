@@ -41,12 +41,12 @@ pub(crate) struct SearchFlags {
     #[arg(long, help_heading = OUTPUT_HEADING)]
     cut: bool,
 
-    /// Indent JSON values, with one field on each line
+    /// Indent JSON values, with one field on each line. On a terminal, each header gets a line too
     #[arg(long, alias = "pretty", conflicts_with = "cut", help_heading = OUTPUT_HEADING)]
     indent: bool,
 
-    /// When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals [default: auto, or always if
-    /// WHEN is omitted]
+    /// When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals, without headers
+    /// [default: auto, or always if WHEN is omitted]
     #[arg(long, alias = "colour", value_name = "WHEN", help_heading = OUTPUT_HEADING)]
     pub(crate) color: Option<ColorChoice>,
 
@@ -80,8 +80,12 @@ impl SearchFlags {
         }
         let mut sink = setup.sink(is_terminal)?;
         let highlights = is_terminal && has_colors(self.color.unwrap_or_default());
-        let highlighter =
-            if highlights { sink.renderer.selection.highlighter() } else { Highlighter::default() };
+        let mut highlighter = sink.renderer.selection.highlighter();
+        // The patterns of headers stay, because they also decide which headers `--cut` keeps.
+        if !highlights {
+            highlighter.key_patterns.clear();
+            highlighter.value_patterns.clear();
+        }
         sink.renderer.set_highlighter(Highlighter { keeps_colors: self.ansi, ..highlighter });
         sink.renderer.shows_groups = is_terminal || setup.is_for_people;
         let [before, after] =
@@ -97,6 +101,7 @@ impl SearchFlags {
             color => color,
         };
         let mut view = View::new(spans.iter().map(|span| (&span.partition, span.latest)), shows_topic, color);
+        view.is_piped = !output.is_terminal();
         if self.cut {
             let margin = if self.has_context() { CONTEXT_MARGIN.len() } else { 0 };
             view.long_values = LongValues::Cut(output.line_columns().saturating_sub(margin));

@@ -33,8 +33,8 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// topic that does not exist yet, reads new topics and partitions from their beginning, and keeps following when a
 /// topic is recreated or a broker restarts. It exits when its standard output is closed.
 ///
-/// On a terminal, each record is shown with its local time, PARTITION@OFFSET and key, and is decoded if there is a
-/// schema registry. Pipes and files receive the values, as from 'klamm consume'.
+/// On a terminal, each record is shown with its local time, PARTITION@OFFSET, key and headers, and is decoded if there
+/// is a schema registry. Long binary values are shortened. Pipes and files receive the values, as from 'klamm consume'.
 #[derive(Debug, clap::Args)]
 #[command(mut_args(|arg| if arg.get_id() == "context" { arg.short('C') } else { arg }), after_help = "\
 TIME is a duration before now (15m, 1h30m, 2d), a time today (09:30), today or yesterday with an optional time, a date
@@ -56,13 +56,13 @@ Examples:
   klamm tail logs --grep timeout -n 3      # the last three records that match
   klamm tail orders -n 0 -f '%k %s{.amount}\\n' -d /var/lib/klamm")]
 pub struct Args {
-    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-). A position as tail prints it,
+    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-). An offset as tail prints it,
     /// orders:0@3000 or orders 0@3000, starts at that record
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
 
     /// Start with the last N selected records. +N starts at the Nth offset of each partition [default: 10, or all with
-    /// --since, --reverse or a position]
+    /// --since, --reverse or an offset]
     #[arg(short = 'n', long, value_name = "N", allow_negative_numbers = true, value_parser = parse_lines,
           overrides_with = "lines", help_heading = SELECTION_HEADING)]
     lines: Option<Lines>,

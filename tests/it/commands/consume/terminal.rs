@@ -70,6 +70,44 @@ fn pipes_and_raw_get_the_exact_bytes() {
     assert_eq!(target.command(&["consume", "t", "-e"]).output().unwrap().stdout, line);
 }
 
+/// What `tail` shows of a topic's only record, after its time and offset.
+fn tailed(target: &Target, topic: &str, flags: &[&str]) -> String {
+    let shown = String::from_utf8(on_terminal(target, &[&["tail", topic, "-e"], flags].concat())).unwrap();
+    shown.split_once("0@0").unwrap().1.trim().to_owned()
+}
+
+#[test]
+fn tail_shows_headers_and_their_matches_only_on_a_terminal() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    let value = "v".repeat(90);
+    target.produce(&["t", "-H", "cause\x07=abc\n\x1b[2J", "-H", "trace=abc"], &value);
+    assert_eq!(tailed(&target, "t", &[]), format!(r"{value} [cause\x07=abc\n\x1b[2J] [trace=abc]"));
+    assert_eq!(
+        tailed(&target, "t", &["--indent"]),
+        format!("{value}\n  [cause\\x07=abc\n    \\x1b[2J]\n  [trace=abc]")
+    );
+    let cut = tailed(&target, "t", &["--cut", "--grep", "h:trace=b"]);
+    assert!(cut.ends_with(r"v… [trace=abc] [cause\x07=a…"), "{cut}");
+    let colored = tailed(&target, "t", &["--color=always", "--grep", "h:trace=b"]);
+    assert!(colored.contains("[trace=a\x1b[7mb\x1b[27mc]") && colored.contains("=abc"), "{colored:?}");
+    assert!(target.run(&["tail", "t", "-e", "--indent"]).succeeded().ends_with("vv\n"));
+}
+
+#[test]
+fn tail_shortens_long_binary_values_but_no_text() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.produce(&["png", "-D", ""], [&b"\x89PNG\r\n\x1a\n"[..], &[0; 2987], b"IEND\xff"].concat());
+    assert_eq!(tailed(&target, "png", &[]), r"\x89PNG\r\n\x1a\n… (3000 bytes)");
+    let found = tailed(&target, "png", &["--color=always", "--grep", "IEND"]);
+    assert!(found.contains("…\x1b[7mIEND\x1b[27m…"), "{found:?}");
+    assert!(target.run(&["tail", "png", "-e", "--indent"]).succeeded().ends_with("\\x00IEND\\xff\n"));
+
+    target.produce(&["latin"], b"Gr\xfc\xdfe \x1b[1m!".repeat(20));
+    assert_eq!(tailed(&target, "latin", &[]), r"Gr\xfc\xdfe \x1b[1m!".repeat(20));
+}
+
 #[test]
 fn metrics_escape_the_name_of_a_group_on_a_terminal_alone() {
     let broker = Broker::new();
