@@ -121,6 +121,19 @@ impl PatternFlags {
     }
 }
 
+/// `pattern` is `text` without its prefixes.
+fn invalid_pattern(text: &str, pattern: &str, error: &regex::Error) -> String {
+    let regex::Error::Syntax(report) = error else { return format!("{text:?}: {error}") };
+    // The lines before the reason repeat the pattern.
+    let why = report.rsplit("\nerror: ").next().unwrap_or(report);
+    let remedy = if text == pattern {
+        "'--fixed-strings' searches for it as plain text"
+    } else {
+        "write a backslash before punctuation that stands for itself"
+    };
+    format!("{text:?} is not a regular expression: {why}; {remedy}")
+}
+
 impl Filter {
     /// Parses `[!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN`. Without a prefix, the pattern applies to the value.
     pub fn parse(text: &str) -> Result<Self, String> {
@@ -148,7 +161,7 @@ impl Filter {
         let has_anchor = pattern.starts_with('^') || pattern.ends_with('$');
         let case = if flags.ignore_case { "(?i)" } else { "" };
         let pattern = Regex::new(&format!("{case}{pattern}"))
-            .map_err(|error| format!("{text:?}: {}", Regex::new(pattern).err().unwrap_or(error)))?;
+            .map_err(|error| invalid_pattern(text, pattern, &error))?;
         let by_line =
             (has_anchor && !is_negated).then(|| Regex::new(&format!("(?m){pattern}")).ok()).flatten();
         Ok(Self::Matches { is_negated, what, pattern, by_line })
