@@ -174,7 +174,7 @@ fn explain_refusal(error: CopyError, args: &Args) -> anyhow::Error {
         _ => "BACKUP",
     };
     anyhow!(
-        "{} is a log directory, not a backup; the first argument is where the copy goes, so {} backs it up",
+        "{} is not a backup but a log directory, and the first argument is where the copy goes; {} backs it up",
         path.display(),
         suggest!("backup {} -d {}", backup, path.display())
     )
