@@ -54,7 +54,7 @@ impl Partition {
             return Ok(());
         }
         if kind == FlushKind::Directory {
-            return self.sync_ticket(&self.peek_log(Log::directory_ticket));
+            return self.sync_ticket(&self.peek_log(Log::directory_ticket)?);
         }
         let end = self.peek_log(Log::log_end_offset);
         while let Some(ticket) = self.with_log_unchecked(Log::flush_ticket)? {

@@ -23,7 +23,7 @@ const TICKET_SEGMENTS_MAX: usize = 4;
 /// Why a log is to be flushed. Each kind also serves for those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FlushKind {
-    /// Only the entries of the partition's directory: see [`Log::directory_ticket`].
+    /// The entries of the partition's directory, but no records: see [`Log::directory_ticket`].
     Directory,
     /// Nobody waits for it, as after a roll.
     Background,
@@ -132,11 +132,8 @@ impl Log {
                 );
             }
         }
-        let names = [PARTITION_METADATA_FILE].into_iter().chain(self.mirror.as_ref().map(|_| MIRROR_FILE));
-        for name in names.filter(|_| self.has_unsynced_topic_id) {
-            let path = self.location.named(name);
-            files
-                .push(self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
+        if self.has_unsynced_topic_id {
+            files.extend(self.topic_id_files()?);
         }
         Ok(Some(FlushTicket {
             up_to: self.log_end_offset.min(limit),
@@ -148,12 +145,37 @@ impl Log {
             needs_parent_sync: !self.is_dir_synced && !is_flushed,
             has_topic_id: self.has_unsynced_topic_id,
             epochs: self.has_unstored_epochs.then(|| self.epochs.clone()),
-            ..self.directory_ticket()
+            ..self.entries_ticket()
         }))
     }
 
-    /// A ticket that makes only the entries of the partition's directory durable.
-    pub fn directory_ticket(&self) -> FlushTicket {
+    /// A ticket that makes only the entries of the partition's directory durable, and the topic id of a replica.
+    pub fn directory_ticket(&self) -> Result<FlushTicket, StorageError> {
+        let mut ticket = self.entries_ticket();
+        if self.must_sync_topic_id() {
+            ticket.files = self.topic_id_files()?;
+            ticket.has_topic_id = true;
+        }
+        Ok(ticket)
+    }
+
+    /// Whether the topic id cannot wait for the first flush. A node of a cluster gives up a log that has lost it.
+    pub(super) fn must_sync_topic_id(&self) -> bool {
+        let is_replica = self.gap_checkpoint.is_some();
+        is_replica && self.has_unsynced_topic_id
+    }
+
+    fn topic_id_files(&self) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {
+        let mut files = Vec::new();
+        for name in [PARTITION_METADATA_FILE].into_iter().chain(self.mirror.as_ref().map(|_| MIRROR_FILE)) {
+            let path = self.location.named(name);
+            files
+                .push(self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
+        }
+        Ok(files)
+    }
+
+    fn entries_ticket(&self) -> FlushTicket {
         FlushTicket {
             up_to: self.flushed_offset,
             rest: None,

@@ -24,7 +24,8 @@ impl Log {
 
     /// A command syncs everything at its end, and seldom rolls before that.
     pub(super) fn prepare_first_roll(&mut self) {
-        if !self.is_first_segment_durable() && !self.location.disk.flushes_early() {
+        let is_unsynced = !self.is_first_segment_durable() || self.must_sync_topic_id();
+        if is_unsynced && !self.location.disk.flushes_early() {
             self.request_flush(FlushKind::Directory);
         }
     }

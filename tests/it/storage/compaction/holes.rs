@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use klamm_record::{Codec, ProducerState};
 use klamm_storage::disk::{Access, read_small};
-use klamm_storage::{AppendOrigin, Disk as _, Log, LogDirContext, LogOptions, OpenHints};
+use klamm_storage::{AppendOrigin, Disk as _, FlushKind, Log, LogDirContext, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
-use klamm_types::{Offset, ProducerEpoch, ProducerId};
+use klamm_types::{Offset, ProducerEpoch, ProducerId, Uuid};
 
 use super::world::{
     Entry, START_MS, append, batch, clean_with, create, id, last_values, limits, marker, names, open,
@@ -186,4 +186,14 @@ fn a_future_log_ends_at_a_hole() {
     let (log, _) =
         Log::open(&context, &future, id(), options(false), OpenHints::default(), START_MS).unwrap();
     assert_eq!(log.log_end_offset(), Offset(1));
+}
+
+#[test]
+fn the_first_append_has_the_topic_id_of_a_replica_synced() {
+    let (disk, mut log) = new_replica();
+    log.assign_topic_id(Uuid([1; 16])).unwrap();
+    write(&mut log, "a");
+    assert_eq!(log.take_flush_request(), Some(FlushKind::Directory));
+    log.directory_ticket().unwrap().sync().unwrap();
+    assert_eq!(recover(&disk.restart(Survival::Nothing), true).topic_id(), log.topic_id());
 }
