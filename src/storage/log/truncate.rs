@@ -61,12 +61,10 @@ impl Log {
         self.segments[slot].truncate_to(&self.location, offset, now_ms)?;
         self.time_ranges = None;
         discard_stale(&self.location, &self.segments[slot]);
-        if !self.options.is_replicated {
-            // Its recovery would take a mix of old and new sectors for damage, and keep the batches after it.
-            let path = self.location.file(self.segments[slot].base, Suffix::Log);
-            let file = self.segments[slot].log_file(&self.location)?;
-            file.sync().map_err(StorageError::io("sync", &path))?;
-        }
+        // Otherwise a power failure could bring removed batches back, among those that have taken their offsets.
+        let path = self.location.file(self.segments[slot].base, Suffix::Log);
+        let file = self.segments[slot].log_file(&self.location)?;
+        file.sync().map_err(StorageError::io("sync", &path))?;
         self.is_modified = true;
         self.set_end_offset(offset);
         self.lower_gap_checkpoint()?;

@@ -166,6 +166,10 @@ impl Segment {
             self.size = position;
             let path = location.file(self.base, Suffix::Log);
             self.log_file(location)?.set_len(position).map_err(StorageError::io("truncate", &path))?;
+            if !rules.is_only_copy {
+                // Otherwise another power failure could bring removed batches back, among those that are fetched next.
+                self.log_file(location)?.sync().map_err(StorageError::io("sync", &path))?;
+            }
         }
         self.largest = Cell::new(Some(marks.largest));
         self.offset_index = OnceCell::from(offsets);

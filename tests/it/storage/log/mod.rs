@@ -10,4 +10,5 @@ mod model;
 mod old_formats;
 mod producers;
 mod shortcuts;
+mod truncations;
 mod world;

@@ -1,0 +1,53 @@
+//! What a replica has cut off its log does not come back in a power failure.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use klamm_record::{BatchBuilder, Compression};
+use klamm_storage::{AppendOrigin, Disk as _, Log, LogDirContext, LogOptions, OpenHints};
+use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
+use klamm_types::{LeaderEpoch, Offset, TopicPartition};
+
+const DIR: &str = "/t-0";
+const SEGMENT: &str = "/t-0/00000000000000000000.log";
+
+fn open(disk: &Arc<FaultyDisk>) -> Log {
+    let context = LogDirContext::new(Arc::<FaultyDisk>::clone(disk));
+    let id = TopicPartition::from_dir_name("t-0").unwrap();
+    let options = LogOptions { is_replicated: true, ..LogOptions::default() };
+    Log::open(&context, Path::new(DIR), id, options, OpenHints::default(), 0).unwrap().0
+}
+
+/// A replica with three synced batches, and the size of one.
+fn three_batches() -> (Arc<FaultyDisk>, u64) {
+    let disk = FaultyDisk::new();
+    disk.create_dir(Path::new(DIR)).unwrap();
+    let mut log = open(&disk);
+    let mut builder = BatchBuilder::new(Compression::NONE);
+    builder.append(0, None, Some(b"value"), []);
+    let batch = builder.build().unwrap();
+    for _ in 0..3 {
+        log.append_as_leader(&batch, LeaderEpoch(0), AppendOrigin::Client, 0).unwrap();
+    }
+    log.flush().unwrap();
+    (disk, batch.len() as u64)
+}
+
+fn durable_bytes(disk: &FaultyDisk) -> u64 {
+    disk.restart(Survival::Nothing).stat(Path::new(SEGMENT)).unwrap().unwrap().len
+}
+
+#[test]
+fn a_followers_truncation_is_durable() {
+    let (disk, batch_bytes) = three_batches();
+    open(&disk).truncate_to(Offset(1), 0).unwrap();
+    assert_eq!(durable_bytes(&disk), batch_bytes);
+}
+
+#[test]
+fn a_truncation_by_recovery_is_durable() {
+    let (disk, batch_bytes) = three_batches();
+    assert!(disk.flip_bit(Path::new(SEGMENT), 8 * (2 * batch_bytes - 2)));
+    assert_eq!(open(&disk).log_end_offset(), Offset(1));
+    assert_eq!(durable_bytes(&disk), batch_bytes);
+}
