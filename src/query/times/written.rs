@@ -70,10 +70,7 @@ impl<'a> Written<'a> {
         let half_day_hour = take_meridiem(&mut words);
         let zone = take_zone(&mut words)?;
         let rest = words.join(" ").replace(',', ".");
-        // A failed attempt costs more than the rest of this function.
-        let separator = rest.bytes().find(|byte| !byte.is_ascii_alphanumeric());
-        let mut formats = FORMATS.iter().filter(|format| format.as_bytes().get(2) == separator.as_ref());
-        let parts = formats.find_map(|format| strtime::parse(format, &rest).ok())?;
+        let parts = parse_parts(&rest)?;
         // `03/04/26` is not a day of the year 3.
         if parts.year().is_some_and(|year| year < 1969) {
             return None;
@@ -83,6 +80,20 @@ impl<'a> Written<'a> {
             time = Some(in_half_day(time?, first_hour)?);
         }
         Some(Self { year: parts.year(), month: parts.month()?, day: parts.day()?, time, zone })
+    }
+}
+
+fn parse_parts(text: &str) -> Option<strtime::BrokenDownTime> {
+    match text.as_bytes() {
+        // Kubernetes' klog and Android's logcat write no year, and the month first.
+        [b'0' | b'1', _, b'0'..=b'3', _, b' ', ..] => strtime::parse("%m%d %T%.f", text).ok(),
+        [b'0' | b'1', _, b'-', _, _, b' ', ..] => strtime::parse("%m-%d %T%.f", text).ok(),
+        bytes => {
+            // A failed attempt is slow.
+            let separator = bytes.iter().find(|byte| !byte.is_ascii_alphanumeric());
+            let mut formats = FORMATS.iter().filter(|format| format.as_bytes().get(2) == separator);
+            formats.find_map(|format| strtime::parse(format, text).ok())
+        }
     }
 }
 
