@@ -234,8 +234,8 @@ impl Listing {
         }
         if self.unreadable > 0 {
             output.error(format_args!(
-                "the selection cannot read {}, which may be among those meant; '--values' shows them, '-R', '--parse' and \
-                 '--schemas' read other formats than JSON, and '--record' selects by offset",
+                "the selection cannot read {}, which may be among those meant; '--values' shows them and why, '-R', \
+                 '--parse' and '--schemas' read other formats than JSON, and '--record' selects by offset",
                 plural(self.unreadable, "record")
             ));
         }

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use indicatif::ProgressBar;
 use klamm_cli_base::format::LogOffsets;
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::LogRecord;
-use klamm_cli_base::schemas::may_have_schema;
+use klamm_cli_base::render::{LogRecord, Skipped};
+use klamm_cli_base::schemas::{Decoded, may_have_schema};
 use klamm_directory::erase::{LogErasure, Reason, Selector};
 use klamm_record::{BatchHeader, RecordRef};
 
@@ -43,6 +43,16 @@ impl<'a> Run<'a> {
         outcome
     }
 
+    /// Says why a condition cannot read the record. That may quote the record, so it is only for `--values`.
+    fn explain(&mut self, record: LogRecord<'_>, decoded: &Decoded) {
+        let selection = &mut self.sink.renderer.selection;
+        if selection.has_content(record, decoded).is_ok() {
+            selection.conditions.report_early(self.output);
+        }
+        // The next record would otherwise count as unreadable.
+        selection.conditions.skipped = Skipped::default();
+    }
+
     fn in_log<'r>(&self, batch: &'r BatchHeader, record: &'r RecordRef<'r>) -> LogRecord<'r>
     where
         'a: 'r,
@@ -73,6 +83,11 @@ impl Selector for Run<'_> {
     fn list(&mut self, reason: Reason, batch: &BatchHeader, record: &RecordRef<'_>) -> anyhow::Result<()> {
         let record = self.in_log(batch, record);
         let decoded = self.listing.shows_values().then(|| self.sink.decoded(record));
+        if reason == Reason::Unreadable
+            && let Some(decoded) = &decoded
+        {
+            self.explain(record, decoded);
+        }
         let view = decoded.as_ref().map(|decoded| record.view(decoded));
         self.listing.add(
             self.partition,
