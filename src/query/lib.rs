@@ -398,38 +398,45 @@ impl Query {
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
+    /// If the query raises an error instead, the inner result has its message.
     pub fn find(
         &self,
         value: Option<&[u8]>,
         context: impl Into<TimeContext>,
-    ) -> Result<Option<Vec<u8>>, QueryError> {
-        value.map_or(Ok(None), |value| self.on_json(value, context.into(), |json| self.find_in(json)))
+    ) -> Result<Result<Option<Vec<u8>>, String>, QueryError> {
+        value.map_or(Ok(Ok(None)), |value| self.on_json(value, context.into(), |json| self.find_in(json)))
     }
 
-    fn find_in(&self, json: &[u8]) -> Result<Option<Vec<u8>>, QueryError> {
+    fn find_in(&self, json: &[u8]) -> Result<Result<Option<Vec<u8>>, String>, QueryError> {
         let scanned = self.scan(json);
         if let Some(text) =
             scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)?.text())
         {
-            return Ok(text.map(<[u8]>::to_vec));
+            return Ok(Ok(text.map(<[u8]>::to_vec)));
         }
-        let print = |results: Results<'_>| match results.next()?.ok()? {
-            Val::Null => None,
-            Val::TStr(text) | Val::BStr(text) => Some(text.to_vec()),
-            // A key must stay as it has been.
-            other => Some(other.to_string().into_bytes())
-                .filter(|text| scan::is_valid(text, DEPTH_MAX))
-                .or_else(|| {
-                    let mut text = Vec::new();
-                    print::json(&other, &mut text);
-                    Some(text)
-                }),
+        let print = |results: Results<'_>| match results.next() {
+            None | Some(Ok(Val::Null)) => Ok(None),
+            Some(Ok(found)) => Ok(Some(text_of(&found))),
+            Some(Err(error)) => Err(message(error)),
         };
         match self.run(json, scanned.as_ref(), || [const { Val::Null }; 6], print) {
-            Err(QueryError::NotJson) => Ok(None),
+            Err(QueryError::NotJson) => Ok(Ok(None)),
             found => found.map(|(text, _)| text),
         }
     }
+}
+
+fn text_of(value: &Val) -> Vec<u8> {
+    if let Val::TStr(text) | Val::BStr(text) = value {
+        return text.to_vec();
+    }
+    // A key must stay as it has been.
+    let mut text = value.to_string().into_bytes();
+    if !scan::is_valid(&text, DEPTH_MAX) {
+        text.clear();
+        print::json(value, &mut text);
+    }
+    text
 }
 
 fn parse(json: &[u8], budget: &Budget) -> Result<Val, QueryError> {
@@ -591,7 +598,7 @@ mod tests {
     fn values_are_read_up_to_the_limit_of_depth_and_rejected_beyond() {
         let deepest = nested(DEPTH_MAX);
         let found = Query::compile(".a").unwrap().find(Some(deepest.as_bytes()), 0);
-        assert_eq!(found, Ok(Some(nested(DEPTH_MAX - 1).into_bytes())));
+        assert_eq!(found, Ok(Ok(Some(nested(DEPTH_MAX - 1).into_bytes()))));
         assert_eq!(test(". == . and ([..] | length) > 1", &deepest), Ok(true));
         assert_eq!(test(".a", &nested(DEPTH_MAX + 1)), Err(QueryError::TooDeep));
         assert_eq!(test(".", &"[".repeat(100_000)), Err(QueryError::TooDeep));
@@ -622,9 +629,10 @@ mod tests {
         let find = |query: &str| {
             Query::compile(query).unwrap().find(Some(br#"{"a":"x","b":{"c":[1,2]}}"#), 0).unwrap()
         };
-        assert_eq!(find(".a").as_deref(), Some(&b"x"[..]));
-        assert_eq!(find(".b.c").as_deref(), Some(&b"[1,2]"[..]));
-        assert_eq!(find(".d"), None);
+        assert_eq!(find(".a").unwrap().as_deref(), Some(&b"x"[..]));
+        assert_eq!(find(".b.c").unwrap().as_deref(), Some(&b"[1,2]"[..]));
+        assert_eq!(find(".d"), Ok(None));
+        assert!(find(".a.d").unwrap_err().contains("cannot index"));
     }
 
     #[test]

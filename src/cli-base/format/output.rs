@@ -10,16 +10,21 @@
 //! Two more give the output of Kafka's console consumer: `%L{SEPARATOR}` is its list of headers, and `%N{TEXT}` sets what
 //! the format prints for null.
 
+use std::sync::Arc;
+
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use klamm_query::{Query, QueryError};
 use klamm_record::{HeaderRef, TimestampType};
+use klamm_types::MessageLimit;
+use parking_lot::Mutex;
 
 use super::RecordView;
 use super::escape::unescape;
 use super::highlight::Highlighter;
 use super::terminal::{escape_from, escape_json, escape_text};
 use super::verbs::{NumberForm, Piece, TextForm, pieces};
+use crate::output::{message_time, warn_directly};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
@@ -50,12 +55,11 @@ pub struct OutputFormat {
     pub(crate) highlighter: Highlighter,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 enum Step {
     Literal(Vec<u8>),
     Text(Text, TextForm),
-    /// The result of a query on JSON text.
-    Field(Text, Query),
+    Field(Field),
     Number(Number, NumberForm),
     Time(TimeForm),
     /// kcat's `name=value,name=value`.
@@ -65,6 +69,17 @@ enum Step {
     Headers(Vec<HeaderStep>),
     Compression,
     TimestampType,
+}
+
+/// The result of a query on JSON text.
+#[derive(Debug, Clone)]
+struct Field {
+    text: Text,
+    query: Query,
+    /// As it is written in the format.
+    directive: String,
+    /// Shared by the threads that format records.
+    warnings: Arc<Mutex<MessageLimit>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -208,9 +223,7 @@ impl OutputFormat {
                 Step::Literal(bytes) => out.extend_from_slice(bytes),
                 Step::Text(text, TextForm::Raw) => self.write_raw(*text, text.of(record), out)?,
                 Step::Text(text, form) => self.write_text(text.of(record), *form, out)?,
-                Step::Field(text, query) => {
-                    self.write_raw(*text, query.find(text.of(record), record.timestamp_ms)?.as_deref(), out)?;
-                }
+                Step::Field(field) => self.write_raw(field.text, field.find(record)?.as_deref(), out)?,
                 Step::Number(number, form) => form.write(number.of(record, iteration), out)?,
                 Step::Time(form) => form.write(record.timestamp_ms, out)?,
                 Step::HeaderList => self.write_header_list(&record.headers, out)?,
@@ -305,6 +318,27 @@ impl OutputFormat {
     }
 }
 
+impl Field {
+    /// A query that raises an error gives null, with a warning.
+    fn find(&self, record: &RecordView<'_>) -> Result<Option<Vec<u8>>, QueryError> {
+        let found = self.query.find(self.text.of(record), record.timestamp_ms)?;
+        Ok(found.inspect_err(|why| self.warn(record, why)).unwrap_or_default())
+    }
+
+    #[cold]
+    fn warn(&self, RecordView { topic, partition, offset, .. }: &RecordView<'_>, why: &str) {
+        if !self.warnings.lock().admit(message_time()) {
+            return;
+        }
+        // A file outside a partition directory has no partition.
+        let log = if *partition < 0 { String::new() } else { format!(" of {topic}-{partition}") };
+        warn_directly(format_args!(
+            "'{}' failed at offset {offset}{log}: {why}; wherever it fails, it is printed like a missing field",
+            self.directive
+        ));
+    }
+}
+
 impl Step {
     fn new(piece: Piece<'_>) -> Result<Self, String> {
         let (verb, argument) = match piece {
@@ -313,8 +347,9 @@ impl Step {
         };
         if let Some(text) = Text::from_verb(verb) {
             if let Some(query) = argument.filter(|argument| argument.starts_with('.')) {
-                let query = Query::compile(query).map_err(|why| format!("%{verb}{{{query}}}: {why}"))?;
-                return Ok(Self::Field(text, query));
+                let directive = format!("%{verb}{{{query}}}");
+                let query = Query::compile(query).map_err(|why| format!("{directive}: {why}"))?;
+                return Ok(Self::Field(Field { text, query, directive, warnings: Arc::default() }));
             }
             return Ok(Self::Text(text, text_form(verb, argument)?));
         }

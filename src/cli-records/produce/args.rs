@@ -36,7 +36,7 @@ const LINE_FORMATS: [&str; 4] = ["delimiter", "key_delimiter", "format", "record
 #[derive(Debug, clap::Args)]
 #[command(group(ArgGroup::new("shipping").multiple(true)), group(ArgGroup::new("transactional").multiple(true)))]
 #[command(after_help = "\
-By default each line, even an empty one, is the value of one record.
+By default each line, even an empty one, is the value of one record. Lines, CSV and JSON may be compressed with gzip or zstd.
 Format strings (-f) are the same as for 'klamm consume -f', so the output of one is valid input for the other.
 Timestamps in the input (--json, %T) are milliseconds and are sent unchanged. The record size limit is 1MiB \
 (-X max.request.size); --json or -f raises it to the topic's max.message.bytes. Lines wait up to two minutes for a broker \
@@ -53,7 +53,7 @@ Examples:
   klamm produce orders orders.txt -K '\\t' -z zstd --report
   klamm produce events events.jsonl --key-field .user --timestamp-field .ts
   klamm produce web --resume access.log --parse combined --timestamp-field .time
-  klamm produce logs --decompress app.log.*.gz --rate 1000
+  klamm produce logs app.log.2.gz app.log.1 app.log --rate 1000
   klamm produce blobs -D '' picture.png -H type=image/png -k picture.png
   klamm consume a -e --json | klamm produce b --json
   klamm consume a -e -f '%K{big32}%k%V{big32}%v' | klamm produce b -f '%K{big32}%k%V{big32}%v'
@@ -131,9 +131,15 @@ pub struct Args {
     #[arg(long, value_name = "REGEX", allow_hyphen_values = true, conflicts_with = "format", help_heading = INPUT)]
     pub(super) record_start: Option<String>,
 
-    /// Decompress gzip and zstd input. Uncompressed input is read as it is
+    /// Decompress gzip and zstd with any -D or -f. Lines, CSV and JSON need no flag for that. Uncompressed input is read as
+    /// it is
     #[arg(long, help_heading = INPUT)]
     pub(super) decompress: bool,
+
+    /// Split compressed input into lines as it is
+    #[arg(long, conflicts_with_all = ["decompress", "csv", "json_array", "resume", "follow"], hide_short_help = true,
+          help_heading = INPUT)]
+    pub(super) no_decompress: bool,
 
     /// Treat an empty key or value as null. A record with a key and a null value is a tombstone
     #[arg(short = 'Z', long, hide_short_help = true, help_heading = INPUT)]
@@ -194,7 +200,8 @@ pub struct Args {
 
     /// Take the timestamp from this field. It is ISO 8601, the time of a common server's log, or a number since 1970,
     /// in UTC unless it or --time-zone names a zone. With --parse, --resume or --follow, a line without a usable time gets that of
-    /// the line before, plus the wait for it. Otherwise it is an error, unless it has a timestamp of its own or --timestamp is given
+    /// the line before, plus the wait for it, or else that of the first dated line. Otherwise it is an error, unless it has a
+    /// timestamp of its own or --timestamp is given
     #[arg(long, value_name = "FIELD", help_heading = RECORDS)]
     pub(super) timestamp_field: Option<String>,
 

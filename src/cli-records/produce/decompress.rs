@@ -1,4 +1,4 @@
-//! `--decompress`: decodes gzip and zstd input on a thread of its own, which writes to a pipe that the input loop reads.
+//! Decodes gzip and zstd input on a thread of its own, which writes to a pipe that the input loop reads.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write as _};
@@ -11,22 +11,59 @@ use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use super::signatures::{Compressed, GZIP, ZSTD};
+use super::args::Args;
+use super::parser::Syntax;
+use super::signatures::{Compressed, GZIP, ZIP};
 
 const BUFFER_BYTES: usize = 128 << 10;
 /// The default limit of Linux for unprivileged processes.
 const PIPE_BYTES: i32 = 1 << 20;
 
+/// What to do with an input that is compressed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum IfCompressed {
+    /// Or refuse it, if it is neither gzip nor zstd.
+    Decompress,
+    /// Keep the bytes, which may be a compressed first record, and warn if they are split.
+    Warn,
+    Keep,
+}
+
+impl IfCompressed {
+    pub(super) fn new(args: &Args, Syntax { splitter, .. }: &Syntax) -> Self {
+        let reads_lines =
+            splitter.reads_text() && matches!(splitter.terminator(), Some(b"\n" | b"\r\n" | b"\r"));
+        if args.no_decompress {
+            Self::Keep
+        } else if args.decompress || reads_lines {
+            Self::Decompress
+        } else {
+            Self::Warn
+        }
+    }
+}
+
 /// The thread that decodes one input.
 pub(super) struct Decompression(JoinHandle<io::Result<()>>);
 
 impl Decompression {
-    /// Input that is not compressed passes unchanged. `bar` counts the bytes that are read from `file`.
-    pub(super) fn start(file: File, bar: ProgressBar) -> io::Result<(Self, PipeReader)> {
+    /// `head` has already been read from `file`. `bar` counts the further bytes. A format that cannot be decoded fails
+    /// like damage at the first byte; `path` is for that message.
+    pub(super) fn start(
+        format: Compressed,
+        path: Option<&str>,
+        head: Vec<u8>,
+        file: File,
+        bar: ProgressBar,
+    ) -> io::Result<(Self, PipeReader)> {
         let (read, mut write) = io::pipe()?;
         // A smaller pipe only costs more thread switches.
         let _ = fcntl(&write, FcntlArg::F_SETPIPE_SZ(PIPE_BYTES));
-        let decode = move || decode(bar.wrap_read(Blocking(file)), &mut write);
+        let checked = check_format(format, path);
+        let decode = move || {
+            checked?;
+            decode(format, head.as_slice().chain(bar.wrap_read(Blocking(file))), &mut write)
+        };
         Ok((Self(thread::Builder::new().name("decompress".to_owned()).spawn(decode)?), read))
     }
 
@@ -36,20 +73,30 @@ impl Decompression {
     }
 }
 
-/// Fails for a format that `--decompress` cannot decode. `head` is the start of the input.
-pub(super) fn check_format(head: &[u8]) -> io::Result<()> {
-    match Compressed::of(head) {
-        None | Some(GZIP | ZSTD) => Ok(()),
-        Some(Compressed { name, command, .. }) => Err(io::Error::other(format!(
-            "it is compressed with {name}, and --decompress reads only gzip and zstd; use '{command} FILE | klamm produce …'"
-        ))),
+/// Fails for a format that cannot be decoded. `file` is the path of the input, unless that is a stream.
+pub(super) fn check_format(format: Compressed, file: Option<&str>) -> io::Result<()> {
+    if format.is_readable() {
+        return Ok(());
     }
+    let workbook = if format == ZIP { "save a workbook as CSV, and otherwise " } else { "" };
+    Err(io::Error::other(format!(
+        "it is compressed with {}, and klamm reads only gzip and zstd; {workbook}use: {}",
+        format.name,
+        format.pipeline(file)
+    )))
 }
 
-fn decode(mut input: impl Read, output: &mut PipeWriter) -> io::Result<()> {
-    let head = read_head(&mut input)?;
-    check_format(&head)?;
-    let mut input = BufReader::with_capacity(BUFFER_BYTES, head.as_slice().chain(input));
+/// Fails if `head`, the start of what has been decompressed, is compressed again.
+pub(super) fn reject_nested(name: &str, head: &[u8]) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        Compressed::of(head).is_none(),
+        "{name} is compressed twice and was not sent; pipe it through zcat or zstdcat into 'klamm produce'"
+    );
+    Ok(())
+}
+
+fn decode(format: Compressed, input: impl Read, output: &mut PipeWriter) -> io::Result<()> {
+    let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let mut buffer = vec![0; BUFFER_BYTES];
     let mut copy = |from: &mut dyn Read| loop {
         match from.read(&mut buffer)? {
@@ -57,7 +104,6 @@ fn decode(mut input: impl Read, output: &mut PipeWriter) -> io::Result<()> {
             count => output.write_all(&buffer[..count])?,
         }
     };
-    let Some(format) = Compressed::of(&head) else { return copy(&mut input) };
     let decoded = match format {
         GZIP => gzip_members(&mut input, copy),
         _ => zstd::Decoder::with_buffer(input).and_then(|mut frames| copy(&mut frames)),
@@ -72,13 +118,6 @@ fn decode(mut input: impl Read, output: &mut PipeWriter) -> io::Result<()> {
     })
 }
 
-/// Reads no more than is needed to tell the format, so that a short line of text is not held back.
-fn read_head(input: &mut impl Read) -> io::Result<Vec<u8>> {
-    let mut head = Vec::new();
-    while Compressed::may_follow(&head) && input.take(1).read_to_end(&mut head)? > 0 {}
-    Ok(head)
-}
-
 /// Decodes concatenated members. Like gzip, ignores zeros that pad the input to a block size.
 fn gzip_members(
     input: &mut impl BufRead,
@@ -88,7 +127,12 @@ fn gzip_members(
         match input.fill_buf()? {
             [] => return Ok(()),
             [0, ..] => input.consume(1),
-            _ => copy(&mut GzDecoder::new(&mut *input))?,
+            [0x1f, ..] => copy(&mut GzDecoder::new(&mut *input))?,
+            _ => {
+                return Err(io::Error::other(
+                    "other data follows it; name each file instead of joining them",
+                ));
+            }
         }
     }
 }
@@ -131,13 +175,13 @@ mod tests {
 
     fn decoded(input: &[u8]) -> Result<String, String> {
         let (read, mut write) = io::pipe().unwrap();
-        decode(input, &mut write).map_err(|error| error.to_string())?;
+        decode(Compressed::of(input).unwrap(), input, &mut write).map_err(|error| error.to_string())?;
         drop(write);
         Ok(io::read_to_string(read).unwrap())
     }
 
     #[test]
-    fn members_and_frames_are_joined_and_other_input_is_unchanged() {
+    fn members_and_frames_are_joined() {
         let skippable = b"\x50\x2a\x4d\x18\x02\0\0\0..".to_vec();
         for parts in [
             [gzip(b"a\nb"), gzip(b""), gzip(b"c\n")],
@@ -146,9 +190,6 @@ mod tests {
             [skippable.clone(), zstd(b"a\nbc\n"), skippable],
         ] {
             assert_eq!(decoded(&parts.concat()).as_deref(), Ok("a\nbc\n"));
-        }
-        for text in ["", "(", "P", "BZh is a name\n", "a\n"] {
-            assert_eq!(decoded(text.as_bytes()).as_deref(), Ok(text));
         }
     }
 
@@ -163,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn damage_trailing_text_and_other_formats_are_errors() {
+    fn damage_trailing_text_and_huge_windows_are_errors() {
         let mut damaged = gzip(b"one\n");
         let checksum_at = damaged.len() - 8;
         damaged[checksum_at] ^= 1;
@@ -171,8 +212,6 @@ mod tests {
         for member in [gzip(b"one\n"), zstd(b"one\n")] {
             assert!(decoded(&[&member[..], b"a line that was appended\n"].concat()).is_err());
         }
-        assert!(decoded(b"\xfd7zXZ\0...").unwrap_err().contains("xzcat"));
         assert!(decoded(b"\x28\xb5\x2f\xfd\0\xa0\0\0\0").unwrap_err().contains("--long"));
-        assert!(decoded(b"BZh91AY&SY...").unwrap_err().contains("bzcat"));
     }
 }

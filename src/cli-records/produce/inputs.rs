@@ -9,9 +9,10 @@ use klamm_cli_base::text_file::ByteOrderMark;
 use klamm_storage::disk::descriptor_budget;
 
 use super::args::Args;
-use super::decompress::check_format;
+use super::decompress::{IfCompressed, check_format};
 use super::encoding::reject_utf16;
 use super::parser::Syntax;
+use super::signatures::Compressed;
 use super::source::Source;
 
 /// The inputs may keep this fraction of the limit of open files.
@@ -28,6 +29,14 @@ pub(super) enum CheckedInput {
 impl CheckedInput {
     pub(super) fn is_pipe(&self) -> bool {
         matches!(self, Self::Open(source) if source.is_pipe)
+    }
+
+    /// A second reader, if it is a regular file.
+    pub(super) fn reopen(&self) -> Option<Source> {
+        match self {
+            Self::Open(source) => source.reopen(),
+            Self::Closed(path) => Source::open(path).ok(),
+        }
     }
 
     pub(super) fn open(self) -> anyhow::Result<Source> {
@@ -59,7 +68,7 @@ pub(super) fn check_all(
                 "{file} is taken as the topic, and standard input is read; to send that file, name a topic before it"
             ));
         }
-        check_head(&source, syntax, args.decompress)?;
+        check_head(&source, syntax, IfCompressed::new(args, syntax))?;
         let is_kept = inputs.len() < kept_max || source.size.is_none();
         inputs.push(if is_kept {
             CheckedInput::Open(source.into())
@@ -70,10 +79,12 @@ pub(super) fn check_all(
     Ok(inputs)
 }
 
-fn check_head(source: &Source, syntax: &Syntax, decompresses: bool) -> anyhow::Result<()> {
-    let head = source.peek()?;
-    if decompresses {
-        check_format(&head).with_context(|| source.name.clone())?;
+fn check_head(source: &Source, syntax: &Syntax, if_compressed: IfCompressed) -> anyhow::Result<()> {
+    let head = source.peek().with_context(|| source.name.clone())?;
+    if if_compressed == IfCompressed::Decompress
+        && let Some(format) = Compressed::of(&head)
+    {
+        check_format(format, source.path()).with_context(|| source.name.clone())?;
     }
     let is_decoded = syntax.structure.is_some() && ByteOrderMark::of(&head).is_some();
     if syntax.splitter.reads_text() && !is_decoded { reject_utf16(&source.name, &head) } else { Ok(()) }

@@ -1,5 +1,5 @@
 //! The time for a line that has none: the last time that a line had, plus the wait for input since then. A stack trace thus stays
-//! with its message, and a panic after a quiet night is found in the morning.
+//! with its message, and a panic after a quiet night is found in the morning. A header gets the time of the first dated line.
 
 use std::ops::AddAssign;
 use std::time::Duration;
@@ -13,13 +13,25 @@ const WAITED_MS_MIN: i64 = 2_000;
 pub(super) struct LineTime {
     pub(super) last_ms: Option<i64>,
     pub(super) waited: Waited,
-    /// Whether `last_ms` is the modification time of the file.
-    pub(super) is_of_file: bool,
+    pub(super) origin: Origin,
+}
+
+/// Where a time comes from.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Origin {
+    #[default]
+    LineBefore,
+    FirstDatedLine,
+    FileModification,
 }
 
 impl LineTime {
     pub(super) fn at(time_ms: i64) -> Self {
         Self { last_ms: Some(time_ms), ..Self::default() }
+    }
+
+    pub(super) fn of(origin: Origin, time_ms: i64) -> Self {
+        Self { origin, ..Self::at(time_ms) }
     }
 
     pub(super) fn estimate_ms(self, now_ms: i64) -> Option<i64> {
@@ -32,12 +44,14 @@ impl LineTime {
 
     /// Completes "such lines are sent anyway".
     pub(super) fn describe(self) -> &'static str {
-        if self.is_of_file {
-            "with the modification time of their file"
-        } else if self.last_ms.is_some() && self.waited.ms() >= WAITED_MS_MIN {
-            "with the time of the line before, plus the wait for them"
-        } else {
-            "with the time of the line before"
+        match self.origin {
+            _ if self.last_ms.is_none() => "with the current time, since no line has had a time yet",
+            Origin::FileModification => "with the modification time of their file",
+            Origin::FirstDatedLine => "with the time of the first dated line",
+            Origin::LineBefore if self.waited.ms() >= WAITED_MS_MIN => {
+                "with the time of the line before, plus the wait for them"
+            }
+            Origin::LineBefore => "with the time of the line before",
         }
     }
 }

@@ -20,6 +20,7 @@ mod session;
 mod ship;
 mod signatures;
 mod source;
+mod time_search;
 mod waker;
 
 use std::collections::BTreeSet;
@@ -28,6 +29,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use args::AcksArg;
 pub use args::Args;
+use decompress::IfCompressed;
 use feed::Feed;
 use inputs::CheckedInput;
 use interrupt::{CommittingSignals, Interrupt};
@@ -140,7 +142,9 @@ fn send(
         let sender = Sender::start(&session, &options, config.producer, limit, tally, output)?;
         match shipping {
             Some(shipping) => ship::run(&session, shipping, syntax, &options, sender),
-            None => Feed::new(&session, syntax, &options, sender, args.decompress).run(inputs),
+            None => {
+                Feed::new(&session, syntax, &options, sender, IfCompressed::new(args, syntax)).run(inputs)
+            }
         }
     };
     let exit = run();

@@ -1,35 +1,59 @@
 //! Recognizes compressed input by its first bytes.
 
-/// A compression format, and the command that decompresses it to standard output.
+use klamm_types::shell_word;
+
+/// A compression format, and the command that decompresses a file to standard output.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Compressed {
     pub(super) name: &'static str,
-    pub(super) command: &'static str,
+    command: &'static str,
 }
 
 pub(super) const GZIP: Compressed = Compressed { name: "gzip", command: "zcat" };
 pub(super) const ZSTD: Compressed = Compressed { name: "zstd", command: "zstdcat" };
+pub(super) const ZIP: Compressed = Compressed { name: "zip", command: "unzip -p" };
+const SEVEN_ZIP: Compressed = Compressed { name: "7z", command: "7z x -so" };
+const BZIP2: Compressed = Compressed { name: "bzip2", command: "bzcat" };
+const LZ4: Compressed = Compressed { name: "lz4", command: "lz4cat" };
 
-/// `?` stands for any byte.
-const SIGNATURES: [(&[u8], Compressed); 7] = [
-    (b"\x1f\x8b", GZIP),
+/// Each is long enough that no text begins with it. `?` stands for any byte, `#` for a digit, and `^` for a byte below 32.
+const SIGNATURES: [(&[u8], Compressed); 15] = [
+    (b"\x1f\x8b\x08^", GZIP),
     (b"\x28\xb5\x2f\xfd", ZSTD),
     // The skippable frame with which pzstd begins.
-    (b"\x50\x2a\x4d\x18", ZSTD),
+    (b"P*M\x18???\0", ZSTD),
     (b"\xfd7zXZ\0", Compressed { name: "xz", command: "xzcat" }),
-    (b"\x04\x22\x4d\x18", Compressed { name: "lz4", command: "lz4cat" }),
-    (b"PK\x03\x04", Compressed { name: "zip", command: "unzip -p" }),
-    // Text can also begin with "BZh", so this includes the block header.
-    (b"BZh?1AY&SY", Compressed { name: "bzip2", command: "bzcat" }),
+    (b"]\0\0??\xff\xff\xff\xff\xff\xff\xff\xff", Compressed { name: "lzma", command: "xzcat" }),
+    (b"\x04\x22\x4d\x18", LZ4),
+    (b"\x02\x21\x4c\x18", LZ4),
+    (b"PK\x03\x04", ZIP),
+    (b"7z\xbc\xaf\x27\x1c", SEVEN_ZIP),
+    // With the header of the first block, or with the end of an empty stream.
+    (b"BZh#1AY&SY", BZIP2),
+    (b"BZh#\x17rE8P\x90", BZIP2),
+    (b"\x1f\x9d\x90", Compressed { name: "compress", command: "zcat" }),
+    (b"LZIP\x01", Compressed { name: "lzip", command: "lzip -dc" }),
+    (b"\x89LZO\0", Compressed { name: "lzop", command: "lzop -dc" }),
+    (b"\xff\x06\0\0sNaPpY", Compressed { name: "snappy", command: "snzip -dc" }),
 ];
 
 /// Whether the two are equal up to the end of the shorter one.
 fn agrees(head: &[u8], signature: &[u8]) -> bool {
-    head.iter().zip(signature).all(|(byte, expected)| byte == expected || *expected == b'?')
+    head.iter().zip(signature).all(|(byte, expected)| match expected {
+        b'?' => true,
+        b'#' => byte.is_ascii_digit(),
+        b'^' => *byte < 32,
+        _ => byte == expected,
+    })
 }
 
 impl Compressed {
+    /// For an input that may go on, the answer holds only once [`Self::may_follow`] is false.
     pub(super) fn of(head: &[u8]) -> Option<Self> {
+        // A file that ends here is truncated, and no line of text.
+        if matches!(head, b"\x1f\x8b" | b"\x1f\x8b\x08") {
+            return Some(GZIP);
+        }
         let is_it = |(signature, _): &(&[u8], Self)| head.len() >= signature.len() && agrees(head, signature);
         SIGNATURES.into_iter().find(is_it).map(|(_, format)| format)
     }
@@ -39,13 +63,50 @@ impl Compressed {
         SIGNATURES.iter().any(|(signature, _)| head.len() < signature.len() && agrees(head, signature))
     }
 
-    /// The warning for an input that is split as it is. `is_decompressed` means that it was compressed twice.
-    pub(super) fn warning(self, input: &str, is_decompressed: bool) -> String {
-        let Self { name, command } = self;
-        let flag = if matches!(self, GZIP | ZSTD) && !is_decompressed { "--decompress or " } else { "" };
+    pub(super) fn is_readable(self) -> bool {
+        matches!(self, GZIP | ZSTD)
+    }
+
+    /// The pipeline that sends the content of `file`, or of a stream.
+    pub(super) fn pipeline(self, file: Option<&str>) -> String {
+        let command = self.command;
+        match file {
+            Some(file) => format!("{command} {} | klamm produce …", shell_word(file)),
+            // An archive has its table of contents at its end.
+            None if matches!(self, ZIP | SEVEN_ZIP) => format!("{command} FILE | klamm produce …"),
+            None => format!("… | {command} | klamm produce …"),
+        }
+    }
+
+    /// The warning for an input that is split as it is.
+    pub(super) fn warning(self, input: &str, file: Option<&str>) -> String {
+        let remedy =
+            if self.is_readable() { "--decompress".to_owned() } else { format!("'{}'", self.pipeline(file)) };
         format!(
-            "{input} is compressed with {name} but is being split into records without decompression; use {flag}'{command} \
-             FILE | klamm produce …' to send its content, or -D '' to send the file as one record"
+            "{input} is compressed with {} but is being split into records without decompression; use {remedy} to send \
+             its content, or -D '' to send it as one record",
+            self.name
         )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_line_that_only_begins_like_a_signature_is_text_at_once() {
+        for line in [
+            &b"\n"[..],
+            b"(\n",
+            b"BZh\n",
+            b"BZh9\n",
+            b"PK\n",
+            b"P*M\x18 text\n",
+            b"\x1f\x8b\n",
+            b"\x1f\x8b\x08a\n",
+        ] {
+            assert_eq!((Compressed::of(line), Compressed::may_follow(line)), (None, false), "{line:?}");
+        }
     }
 }

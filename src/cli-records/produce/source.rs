@@ -12,6 +12,7 @@ use indicatif::ProgressBar;
 use klamm_cli_base::text_file::Utf16Decoder;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::sys::termios::{LocalFlags, tcgetattr};
 
 use super::decompress::Decompression;
 use super::encoding::HEAD_BYTES;
@@ -20,6 +21,9 @@ use super::waker::Waker;
 
 /// The initial buffer size.
 const BLOCK_BYTES: usize = 256 << 10;
+/// Linux discards the rest of a longer line, except for its newline, while a terminal is in canonical mode.
+pub(super) const TERMINAL_LINE_BYTES_MAX: usize = 4095;
+const STDIN: &str = "stdin";
 
 /// A file, or standard input.
 pub(super) struct Source {
@@ -27,6 +31,8 @@ pub(super) struct Source {
     pub(super) name: String,
     file: File,
     pub(super) is_terminal: bool,
+    /// The length of the line that was read last, if the terminal may have cut it.
+    pub(super) cut_line_bytes: Option<usize>,
     /// A pipe or a socket.
     pub(super) is_pipe: bool,
     /// Known only for a regular file.
@@ -47,9 +53,9 @@ impl Source {
     /// Opens a file, or standard input for `-`.
     pub(super) fn open(path: &Path) -> anyhow::Result<Self> {
         let is_stdin = path == Path::new("-");
-        let name = if is_stdin { "stdin".to_owned() } else { path.display().to_string() };
+        let name = if is_stdin { STDIN.to_owned() } else { path.display().to_string() };
         let file = if is_stdin {
-            File::from(io::stdin().as_fd().try_clone_to_owned().context("stdin")?)
+            File::from(io::stdin().as_fd().try_clone_to_owned().context(STDIN)?)
         } else {
             File::open(path).with_context(|| name.clone())?
         };
@@ -74,6 +80,7 @@ impl Source {
         anyhow::ensure!(!metadata.is_dir(), "{name} is a directory; name the files in it");
         Ok(Self {
             is_terminal: file.is_terminal(),
+            cut_line_bytes: None,
             is_pipe: metadata.file_type().is_fifo() || metadata.file_type().is_socket(),
             size: metadata.is_file().then_some(metadata.len()),
             name,
@@ -89,13 +96,21 @@ impl Source {
         })
     }
 
-    /// Makes the input's content be read if it is compressed. `bar` then counts the compressed bytes.
-    pub(super) fn decompress(&mut self, bar: ProgressBar) -> anyhow::Result<()> {
-        if self.is_terminal || (self.size.is_some() && Compressed::of(&self.peek()?).is_none()) {
-            return Ok(());
-        }
-        let started = self.file.try_clone().and_then(|file| Decompression::start(file, bar));
-        let (decompression, pipe) = started.with_context(|| self.name.clone())?;
+    /// The path under which another program can read the input again.
+    pub(super) fn path(&self) -> Option<&str> {
+        (self.size.is_some() && self.name != STDIN).then_some(self.name.as_str())
+    }
+
+    /// Makes the input's content be read if it is compressed. Except for a regular file, its first bytes must be in the
+    /// buffer. `bar` then counts the compressed bytes.
+    pub(super) fn decompress(&mut self, bar: ProgressBar) -> io::Result<()> {
+        let (head, _) = self.bytes();
+        let format = if head.is_empty() { Compressed::of(&self.peek()?) } else { Compressed::of(head) };
+        let Some(format) = format else { return Ok(()) };
+        let (decompression, pipe) =
+            Decompression::start(format, self.path(), head.to_vec(), self.file.try_clone()?, bar)?;
+        self.start = self.end;
+        self.is_at_end = false;
         self.file = OwnedFd::from(pipe).into();
         self.decompression = Some(decompression);
         self.is_decompressed = true;
@@ -119,13 +134,13 @@ impl Source {
     }
 
     /// The first bytes of a regular file, without consuming them. Empty for other inputs.
-    pub(super) fn peek(&self) -> anyhow::Result<Vec<u8>> {
+    pub(super) fn peek(&self) -> io::Result<Vec<u8>> {
         if self.size.is_none() {
             return Ok(Vec::new());
         }
         let mut head = vec![0; HEAD_BYTES];
-        let position = (&self.file).stream_position().with_context(|| self.name.clone())?;
-        let count = self.file.read_at(&mut head, position).with_context(|| self.name.clone())?;
+        let position = (&self.file).stream_position()?;
+        let count = self.file.read_at(&mut head, position)?;
         head.truncate(count);
         Ok(head)
     }
@@ -201,12 +216,14 @@ impl Source {
             self.end -= self.start;
             self.start = 0;
         }
-        if self.end == self.buffer.len() {
-            if self.end >= limit {
+        // A terminal's line must come in one read, to show its length.
+        let room_min = if self.is_terminal { TERMINAL_LINE_BYTES_MAX + 1 } else { 1 };
+        if self.end + room_min > self.buffer.len() {
+            if self.buffer.len() >= limit {
                 return Ok(false);
             }
             let larger = (self.buffer.len() * 2).min(limit.max(BLOCK_BYTES));
-            self.buffer.resize(larger, 0);
+            self.buffer.resize(larger.max(self.end + room_min), 0);
         }
         let count = loop {
             match (&self.file).take(self.remaining).read(&mut self.buffer[self.end..]) {
@@ -223,8 +240,15 @@ impl Source {
         self.remaining -= count as u64;
         self.end += count;
         self.is_at_end = count == 0;
+        self.cut_line_bytes = self.is_cut(&self.buffer[self.end - count..self.end]).then_some(count);
         self.decode_from(self.end - count)?;
         Ok(true)
+    }
+
+    fn is_cut(&self, line: &[u8]) -> bool {
+        self.is_terminal
+            && line.strip_suffix(b"\n").unwrap_or(line).len() >= TERMINAL_LINE_BYTES_MAX
+            && tcgetattr(&self.file).is_ok_and(|modes| modes.local_flags.contains(LocalFlags::ICANON))
     }
 }
 

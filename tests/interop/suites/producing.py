@@ -1,9 +1,11 @@
 """`produce` against Apache Kafka and against klamm: under a quota, after its transactional id has expired, with input that
 others compressed, and through a restart that loses responses."""
 
+import bz2
 import contextlib
 import gzip
 import json
+import lzma
 import select
 import socket
 import socketserver
@@ -63,6 +65,17 @@ def takes_fields_from_compressed_lines(topic: str, to: tuple[str, ...]) -> None:
     wait_until("keys and times", lambda: sorted(klamm_out("consume", topic, "-e", "-f", r"%k %T\n", *to).decode().splitlines()) == expected)
 
 
+def reads_gzip_and_refuses_other_compressions(topic: str, to: tuple[str, ...]) -> None:
+    text = b"a\nb\n"
+    for command, data in (("xzcat", lzma.compress(text)), ("xzcat", lzma.compress(text, lzma.FORMAT_ALONE)),
+                          ("bzcat", bz2.compress(text)), ("bzcat", bz2.compress(b""))):
+        code, _, err = run_klamm("produce", topic, *to, given=data)
+        expect("exit code", code, 1)
+        expect_in("the message", f"| {command} |", err.decode())
+    klamm_out("produce", topic, *to, given=gzip.compress(text))
+    expect("lines", read(topic, to), ["a", "b"])
+
+
 class LossyProxy(socketserver.ThreadingTCPServer):
     """Forwards connections to a port of this machine, and can drop the responses."""
 
@@ -117,7 +130,8 @@ def stores_lines_once_through_a_restart(world: World, kind: str) -> None:
 def cases(world: World, book: Book) -> None:
     for kind in dict.fromkeys(("kafka", world.target)):
         broker = world.broker(kind, args=SETTINGS)
-        for call in (slows_down_under_a_quota, goes_on_after_its_id_has_expired, takes_fields_from_compressed_lines):
+        for call in (slows_down_under_a_quota, goes_on_after_its_id_has_expired, takes_fields_from_compressed_lines,
+                     reads_gzip_and_refuses_other_compressions):
             book.case(f"against {kind}: {call.__name__.replace('_', ' ')}", call, call.__name__.replace("_", "-"), ("-b", broker.bootstrap))
         broker.stop()
         book.case(f"against {kind}: stores lines once through a restart", stores_lines_once_through_a_restart, world, kind)

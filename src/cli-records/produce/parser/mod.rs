@@ -37,6 +37,15 @@ impl Syntax {
         self.splitter.terminator().filter(|_| self.structure.is_none())
     }
 
+    /// With `--record-start`, the length of the complete lines in `bytes`, if there are any.
+    pub(super) fn joined_lines(&self, bytes: &[u8]) -> Option<usize> {
+        if !self.splitter.joins_lines() {
+            return None;
+        }
+        let ending = self.terminator()?;
+        Some(memchr::memmem::rfind(bytes, ending)? + ending.len())
+    }
+
     pub(super) fn csv(&self) -> Option<&CsvOptions> {
         let Some(Structure::Csv(options)) = &self.structure else { return None };
         Some(options)
@@ -129,6 +138,18 @@ impl<'a> Parser<'a> {
             Some(Structure::JsonArray) => State::JsonArray(Expected::default()),
         };
         Self { syntax, is_lenient: is_lenient && syntax.splitter.reads_text(), state }
+    }
+
+    /// A parser that goes on from the same place, to look ahead.
+    pub(super) fn fork(&self) -> Self {
+        let mut fork = Self::new(self.syntax, None, self.is_lenient);
+        if let State::JsonArray(expected) = self.state {
+            fork.state = State::JsonArray(expected);
+        }
+        if let Some(layout) = self.layout() {
+            fork.set_layout(layout.clone());
+        }
+        fork
     }
 
     /// Passes on every complete record in `bytes`. `is_last` means that no more input follows.

@@ -3,12 +3,13 @@
 use std::borrow::Cow;
 
 use klamm_cli_base::format::InputRecord;
-use klamm_cli_base::output::{message_time, warn_directly};
+use klamm_cli_base::output::warn_directly;
 use klamm_cli_base::zones;
 use klamm_query::times::TimeContext;
 use klamm_query::{LineFormat, Query, QueryError};
-use klamm_types::{MessageLimit, duration_of_ms, plural, print_duration};
+use klamm_types::plural;
 
+use super::lines::{Cause, Lack, Lines, ZONE_REMEDY};
 use super::record::Fixed;
 use crate::produce::args::Args;
 use crate::produce::line_time::LineTime;
@@ -17,10 +18,10 @@ use crate::read::flags::compile_query;
 /// The longest part of a field that an error quotes.
 const QUOTED_CHARS_MAX: usize = 60;
 const YEAR_MS: i64 = 365 * 86_400_000;
-/// After this long without a time, a warning says for how long.
-const LONG_WAIT_MS: i64 = 60_000;
 const PARSE_REMEDY: &str = "'--parse json' sends such lines anyway";
-const ZONE_REMEDY: &str = "'--time-zone' names the zone of a log";
+const TIME_FORMS: &str = "expected ISO 8601, RFC 2822, or a number of seconds, milliseconds, microseconds or nanoseconds; \
+    '.FIELD | strptime(\"%d.%m.%Y\") | strftime(\"%F %T\")' reads other forms";
+const YEAR_REMEDY: &str = "without strptime, times such as \"0517 15:04:22\", \"05-17 15:04:22\" and \"May 17 15:04:22\" need no year";
 
 #[derive(Debug, Default)]
 pub(in crate::produce) struct Fields {
@@ -35,70 +36,25 @@ pub(in crate::produce) struct Fields {
     replaces_times: bool,
 }
 
-/// What the fields of earlier lines leave for later ones.
-#[derive(Default)]
-pub(in crate::produce) struct Lines {
-    pub(in crate::produce) time: LineTime,
-    long_wait_warned_ms: i64,
-    misfits: u64,
-    /// The lines that fit, and those of them that have given a key.
-    fitting: u64,
-    keyed: u64,
-    /// The next warning, until it is taken.
-    warning: Option<String>,
-    misfit_warnings: MessageLimit,
-    /// Stack traces must not hide a wrong clock.
-    time_warnings: MessageLimit,
-}
-
-impl Lines {
-    /// `effect` completes "such lines are sent anyway".
-    fn add_misfit(&mut self, why: &str, effect: &str) {
-        self.misfits += 1;
-        if self.misfit_warnings.admit(message_time()) {
-            self.warning = Some(format!("{why}; such lines are sent anyway, {effect}"));
-        }
-    }
-
-    fn add_missing_time(&mut self, why: &str, now_ms: i64) {
-        let (effect, waited_ms) = (self.time.describe(), self.time.waited.ms());
-        self.add_misfit(why, effect);
-        // The wall clock also runs while the machine is suspended.
-        if waited_ms >= LONG_WAIT_MS && (now_ms - self.long_wait_warned_ms).abs() >= LONG_WAIT_MS {
-            self.long_wait_warned_ms = now_ms;
-            let waited = print_duration(duration_of_ms(waited_ms));
-            self.warning = Some(format!(
-                "{why}; no line has had a time for {waited}; such lines are sent anyway, {effect}"
-            ));
-        }
-    }
-
-    pub(super) fn add_rejected_times(&mut self, count: u64, why: &str) {
-        self.misfits += count;
-        if self.time_warnings.admit(message_time()) {
-            self.warning =
-                Some(format!("{why}; such lines are sent anyway, {}; {ZONE_REMEDY}", self.time.describe()));
-        }
-    }
-
-    pub(in crate::produce) fn take_warning(&mut self) -> Option<String> {
-        self.warning.take()
-    }
-
-    pub(in crate::produce) fn summary(&self, fields: &Fields) -> impl Iterator<Item = String> + use<> {
-        let lacking = if fields.timestamp.is_some() { "time" } else { "key" };
-        let misfits = (self.misfits > 1)
-            .then(|| format!("{} did not fit, or had no {lacking}", plural(self.misfits, "line")));
-        let key = fields.key.as_ref().filter(|_| fields.has_format && self.fitting > 0 && self.keyed == 0);
-        misfits.into_iter().chain(key.map(|field| format!("'{}' is null for every line", field.given)))
-    }
-}
-
 #[derive(Debug)]
 struct Field {
     /// The flag and its value, for messages.
     given: String,
     query: Query,
+    /// What an error of the query counts as.
+    failure: Cause,
+}
+
+/// What a record has in a field.
+#[derive(Debug, PartialEq, Eq)]
+enum Found<T> {
+    Value(T),
+    /// The field is missing or null, or the value is not JSON.
+    Nothing,
+    /// The query has raised an error. A default applies, with a warning.
+    Failure(Lack),
+    /// No default applies.
+    Unusable(Lack),
 }
 
 /// Why a record lacks a field.
@@ -110,24 +66,37 @@ pub(in crate::produce) enum FieldError {
 }
 
 impl Field {
-    fn new(flag: &str, text: &str, lines: Option<&LineFormat>, as_json: bool) -> anyhow::Result<Self> {
+    fn new(
+        flag: &str,
+        failure: Cause,
+        text: &str,
+        lines: Option<&LineFormat>,
+        as_json: bool,
+    ) -> anyhow::Result<Self> {
         let given = format!("{flag} {text}");
         let mut query = compile_query(flag, text, lines)?;
         if as_json {
             query = compile_query(flag, &format!("first({text}\n) | values | tojson"), lines)?;
         }
-        Ok(Self { given, query })
+        Ok(Self { given, query, failure })
     }
 
-    fn find(&self, value: Option<&[u8]>, context: TimeContext) -> Result<Option<Vec<u8>>, FieldError> {
-        self.query.find(value, context).map_err(|error: QueryError| {
-            if error == QueryError::Misfit {
-                FieldError::OfRecord("the line does not fit '--parse'".to_owned())
-            } else if error.is_of_record() {
-                FieldError::OfRecord(format!("'{}': {error}", self.given))
-            } else {
-                FieldError::OfQuery(format!("'{}': {error}", self.given))
+    fn find(&self, value: Option<&[u8]>, context: TimeContext) -> Result<Found<Vec<u8>>, FieldError> {
+        let given = &self.given;
+        Ok(match self.query.find(value, context) {
+            Ok(Ok(found)) => found.map_or(Found::Nothing, Found::Value),
+            Ok(Err(why)) => {
+                let lacks_year = self.failure == Cause::TimeFailure && why.contains("year required");
+                let (why, tip) = (format!("'{given}' failed: {why}"), lacks_year.then_some(YEAR_REMEDY));
+                Found::Failure(Lack { why, tip, cause: self.failure })
             }
+            Err(QueryError::Misfit) => {
+                Found::Unusable(misfit("the line does not fit '--parse'".to_owned(), None))
+            }
+            Err(error) if error.is_of_record() => {
+                Found::Unusable(misfit(format!("'{given}': {error}"), None))
+            }
+            Err(error) => return Err(FieldError::OfQuery(format!("'{given}': {error}"))),
         })
     }
 }
@@ -147,9 +116,11 @@ impl Fields {
         let key_is_json = args.key_schema.is_some();
         let keeps_lines = args.keeps_lines()?;
         Ok(Self {
-            key: key.map(|text| Field::new("--key-field", text, lines.as_ref(), key_is_json)).transpose()?,
+            key: key
+                .map(|text| Field::new("--key-field", Cause::KeyFailure, text, lines.as_ref(), key_is_json))
+                .transpose()?,
             timestamp: timestamp
-                .map(|text| Field::new("--timestamp-field", text, lines.as_ref(), false))
+                .map(|text| Field::new("--timestamp-field", Cause::TimeFailure, text, lines.as_ref(), false))
                 .transpose()?,
             empty_is_null: args.null,
             has_format: lines.is_some(),
@@ -164,6 +135,11 @@ impl Fields {
 
     pub(super) fn keeps_lines(&self) -> bool {
         self.keeps_lines && !self.is_empty()
+    }
+
+    /// Whether a line without a time gets that of another.
+    pub(in crate::produce) fn estimates_times(&self) -> bool {
+        self.keeps_lines && self.timestamp.is_some()
     }
 
     pub(in crate::produce) fn replaces_times(&self) -> bool {
@@ -197,88 +173,124 @@ impl Fields {
     ) -> Result<(), FieldError> {
         let context = TimeContext { now_ms, previous_ms: lines.time.last_ms };
         let own_ms = record.timestamp_ms;
-        let no_key = self.tolerate(self.fill_key(record, fixed, context))?;
-        let no_time = self.tolerate(self.fill_time(record, fixed, context))?;
+        let no_key = self.fill_key(record, fixed, context, lines)?;
+        let no_time = self.fill_time(record, fixed, context, lines)?;
         let rejection =
             record.timestamp_ms.and_then(|time_ms| self.replaces_times.then(|| check_time(time_ms))?.err());
         if no_time.is_some() || rejection.is_some() {
             record.timestamp_ms = own_ms.filter(|time_ms| check_time(*time_ms).is_ok());
         }
+        let is_dated = record.timestamp_ms.is_some();
         if let Some(time_ms) = record.timestamp_ms {
             lines.time = LineTime::at(time_ms);
         } else if no_time.is_some() || rejection.is_some() {
             record.timestamp_ms =
                 lines.time.estimate_ms(now_ms).filter(|time_ms| check_time(*time_ms).is_ok());
         }
-        match (rejection, no_time, no_key) {
-            (Some(why), ..) => lines.add_rejected_times(1, &why),
-            (None, None, None) => lines.fitting += 1,
-            _ if !self.has_format && is_blank(record) => {}
-            (_, Some(why), _) => lines.add_missing_time(&why, now_ms),
-            (.., Some(why)) => lines.add_misfit(&why, "without a key of their own, if the topic allows that"),
-        }
         lines.keyed += u64::from(record.key.is_some());
+        let has_default = is_dated || (record.timestamp_ms.is_none() && fixed.timestamp_ms.is_some());
+        if let Some(lack) = &no_key
+            && lack.cause == Cause::KeyFailure
+        {
+            lines.add(lack, describe_default_key(record, fixed));
+        }
+        match (rejection, no_time, no_key) {
+            (None, None, None) => lines.fitting += 1,
+            (Some(why), ..) if has_default => {
+                lines.add_rejected_times(1, &why, describe_default_time(record))
+            }
+            (Some(why), ..) => lines.add_rejected_times(1, &why, lines.time.describe()),
+            _ if !self.has_format && is_blank(record) => {}
+            (_, Some(lack), _) if has_default => lines.add(&lack, describe_default_time(record)),
+            (_, Some(lack), _) => lines.add_missing_time(&lack, now_ms),
+            (.., Some(lack)) if lack.cause == Cause::KeyFailure => {}
+            (.., Some(lack)) => lines.add(&lack, describe_default_key(record, fixed)),
+        }
         Ok(())
     }
 
-    /// Whether the record has a time of its own, or in its field.
-    pub(in crate::produce) fn has_time(
+    /// The time in the record's field, or else its own.
+    pub(in crate::produce) fn time_of(
         &self,
-        record: &mut InputRecord<'_>,
-        fixed: &Fixed,
-        now_ms: i64,
-    ) -> bool {
-        // `Self::fill` reports the error.
-        let _ = self.fill_time(record, fixed, now_ms.into());
-        record.timestamp_ms.is_some()
-    }
-
-    /// Turns the error of a line that is kept into the reason for a warning.
-    fn tolerate(&self, filled: Result<(), FieldError>) -> Result<Option<String>, FieldError> {
-        match filled {
-            Err(FieldError::OfRecord(why)) if self.keeps_lines => Ok(Some(why)),
-            Err(FieldError::OfRecord(why)) => Err(FieldError::OfRecord(format!("{why}; {PARSE_REMEDY}"))),
-            filled => filled.map(|()| None),
+        record: &InputRecord<'_>,
+        context: TimeContext,
+    ) -> Result<Option<i64>, FieldError> {
+        if let Some(field) = &self.timestamp
+            && let Found::Value(time_ms) = self.find_time(field, record, context)?
+        {
+            return Ok(Some(time_ms));
         }
+        Ok(record.timestamp_ms)
     }
 
+    /// Fails unless the line is kept without its field.
+    fn tolerate(&self, lack: Lack, lines: &mut Lines) -> Result<Option<Lack>, FieldError> {
+        if self.keeps_lines {
+            return Ok(Some(lack));
+        }
+        Err(FieldError::OfRecord(lines.with_tips(lack.why, lack.tip.into_iter().chain([PARSE_REMEDY]))))
+    }
+
+    /// Returns the reason for a warning, if there is one.
     fn fill_key(
         &self,
         record: &mut InputRecord<'_>,
         fixed: &Fixed,
         context: TimeContext,
-    ) -> Result<(), FieldError> {
-        let Some(field) = &self.key else { return Ok(()) };
+        lines: &mut Lines,
+    ) -> Result<Option<Lack>, FieldError> {
+        let Some(field) = &self.key else { return Ok(None) };
+        let has_default = record.key.is_some() || fixed.has_key || self.has_format;
         match self.find(field, record, context)? {
-            Some(key) => record.key = (!(self.empty_is_null && key.is_empty())).then_some(Cow::Owned(key)),
-            None if record.key.is_some() || fixed.has_key || self.has_format => {}
-            None => return Err(self.missing(field, record, "-k")),
+            Found::Value(key) => {
+                record.key = (!(self.empty_is_null && key.is_empty())).then_some(Cow::Owned(key));
+                Ok(None)
+            }
+            Found::Nothing if has_default => Ok(None),
+            Found::Nothing => self.tolerate(self.missing(field, record, "-k sets a default"), lines),
+            Found::Failure(lack) if has_default => Ok(Some(lack)),
+            Found::Failure(lack) | Found::Unusable(lack) => self.tolerate(lack, lines),
         }
-        Ok(())
     }
 
+    /// Returns why the line needs the time of another, if it does.
     fn fill_time(
         &self,
         record: &mut InputRecord<'_>,
         fixed: &Fixed,
         context: TimeContext,
-    ) -> Result<(), FieldError> {
-        let Some(field) = &self.timestamp else { return Ok(()) };
-        match self.find(field, record, context)? {
-            Some(text) => {
-                let text = String::from_utf8_lossy(&text);
-                let time = zones::utc_parser().parse(&text, context).filter(|time| time.ms >= 0);
-                let time = time.ok_or_else(|| not_a_time(field, &text))?;
-                zones::warn_of_utc(&text, time);
-                record.timestamp_ms = Some(time.ms);
+        lines: &mut Lines,
+    ) -> Result<Option<Lack>, FieldError> {
+        let Some(field) = &self.timestamp else { return Ok(None) };
+        let has_default = !self.has_format && record.timestamp_ms.or(fixed.timestamp_ms).is_some();
+        match self.find_time(field, record, context)? {
+            Found::Value(time_ms) => {
+                record.timestamp_ms = Some(time_ms);
+                Ok(None)
             }
-            None if self.has_format => {
-                return Err(FieldError::OfRecord(format!("'{}' finds nothing", field.given)));
+            Found::Nothing if has_default => Ok(None),
+            Found::Nothing => self.tolerate(self.missing(field, record, "--timestamp sets a default"), lines),
+            Found::Failure(lack) if has_default => {
+                lines.add(&lack, describe_default_time(record));
+                Ok(None)
             }
-            None if record.timestamp_ms.or(fixed.timestamp_ms).is_some() => {}
-            None => return Err(self.missing(field, record, "--timestamp")),
+            Found::Failure(lack) | Found::Unusable(lack) => self.tolerate(lack, lines),
         }
-        Ok(())
+    }
+
+    #[inline]
+    fn find_time(
+        &self,
+        field: &Field,
+        record: &InputRecord<'_>,
+        context: TimeContext,
+    ) -> Result<Found<i64>, FieldError> {
+        Ok(match self.find(field, record, context)? {
+            Found::Value(text) => parse_time(field, &String::from_utf8_lossy(&text), context),
+            Found::Nothing => Found::Nothing,
+            Found::Failure(lack) => Found::Failure(lack),
+            Found::Unusable(lack) => Found::Unusable(lack),
+        })
     }
 
     /// As under `--parse json`, a kept record that has a stack trace after its JSON has the fields of its first line.
@@ -287,24 +299,54 @@ impl Fields {
         field: &Field,
         record: &InputRecord<'_>,
         context: TimeContext,
-    ) -> Result<Option<Vec<u8>>, FieldError> {
+    ) -> Result<Found<Vec<u8>>, FieldError> {
         let value = record.value.as_deref();
         match field.find(value, context)? {
-            None if self.keeps_lines && !self.has_format => {
+            Found::Nothing if self.keeps_lines && !self.has_format => {
                 field.find(value.and_then(|value| Some(&value[..memchr::memchr(b'\n', value)?])), context)
             }
             found => Ok(found),
         }
     }
 
-    fn missing(&self, field: &Field, record: &InputRecord<'_>, default_flag: &str) -> FieldError {
+    fn missing(&self, field: &Field, record: &InputRecord<'_>, default_tip: &'static str) -> Lack {
+        let given = &field.given;
         let is_json = |value| serde_json::from_slice::<serde::de::IgnoredAny>(value).is_ok();
-        let why = match record.value.as_deref().is_some_and(is_json) {
-            true if self.keeps_lines => "the field is missing or null".to_owned(),
-            true => format!("the field is missing or null; {default_flag} sets a default"),
-            false => "the value is not JSON; '-R' and '--parse' read lines of text".to_owned(),
-        };
-        FieldError::OfRecord(format!("'{}': {why}", field.given))
+        if self.has_format {
+            misfit(format!("'{given}' finds nothing"), None)
+        } else if record.value.as_deref().is_some_and(is_json) {
+            misfit(
+                format!("'{given}': the field is missing or null"),
+                (!self.keeps_lines).then_some(default_tip),
+            )
+        } else {
+            misfit(format!("'{given}': the value is not JSON"), Some("'-R' and '--parse' read lines of text"))
+        }
+    }
+
+    /// The warnings for the end of a run.
+    pub(in crate::produce) fn summary(&self, lines: &Lines) -> Vec<String> {
+        let mut summary = Vec::new();
+        let misfits = lines.count(Cause::Misfit)
+            + lines.count(Cause::UnreadableTime)
+            + lines.count(Cause::RejectedTime);
+        if misfits > 1 {
+            let lacking = if self.timestamp.is_some() { "time" } else { "key" };
+            summary.push(format!("{} did not fit, or had no {lacking}", plural(misfits, "line")));
+        }
+        for field in self.key.iter().chain(&self.timestamp) {
+            if let count @ 2.. = lines.count(field.failure) {
+                summary.push(format!("'{}' failed for {count} lines", field.given));
+            }
+        }
+        let is_always_null = lines.fitting > 0 && lines.keyed == 0 && lines.count(Cause::KeyFailure) == 0;
+        if self.has_format
+            && is_always_null
+            && let Some(field) = &self.key
+        {
+            summary.push(format!("'{}' is null for every line", field.given));
+        }
+        summary
     }
 
     /// The warning for a time that has been taken from a field.
@@ -322,21 +364,44 @@ fn is_blank(record: &InputRecord<'_>) -> bool {
     record.value.as_deref().is_some_and(|value| value.trim_ascii().is_empty())
 }
 
-fn not_a_time(field: &Field, text: &str) -> FieldError {
+fn misfit(why: String, tip: Option<&'static str>) -> Lack {
+    Lack { why, tip, cause: Cause::Misfit }
+}
+
+fn describe_default_key(record: &InputRecord<'_>, fixed: &Fixed) -> &'static str {
+    match (&record.key, &fixed.key) {
+        (Some(_), _) => "with the key that they had",
+        (None, Some(_)) => "with the key of -k",
+        (None, None) => "without a key of their own, if the topic allows that",
+    }
+}
+
+fn describe_default_time(record: &InputRecord<'_>) -> &'static str {
+    if record.timestamp_ms.is_some() {
+        "with the timestamp that they had"
+    } else {
+        "with the time of --timestamp"
+    }
+}
+
+fn parse_time(field: &Field, text: &str, context: TimeContext) -> Found<i64> {
+    let Some(time) = zones::utc_parser().parse(text, context).filter(|time| time.ms >= 0) else {
+        return Found::Unusable(not_a_time(field, text));
+    };
+    zones::warn_of_utc(text, time);
+    Found::Value(time.ms)
+}
+
+fn not_a_time(field: &Field, text: &str) -> Lack {
     let start: String = text.chars().take(QUOTED_CHARS_MAX).collect();
     let is_abbreviation =
         |word: &&str| (3..=5).contains(&word.len()) && word.bytes().all(|byte| byte.is_ascii_uppercase());
-    let remedy = match start.split(' ').skip(1).find(is_abbreviation) {
-        Some(zone) if !matches!(zone, "UTC" | "GMT") => {
-            format!("{zone} can be read only in a zone that uses it, and {ZONE_REMEDY}")
-        }
-        _ => {
-            "expected ISO 8601, RFC 2822, or a number of seconds, milliseconds, microseconds or nanoseconds; \
-              '.FIELD | strptime(\"%d.%m.%Y\") | strftime(\"%F %T\")' reads other forms"
-                .to_owned()
-        }
+    let why = format!("'{}': {start:?} is not a time since 1970", field.given);
+    let (why, tip) = match start.split(' ').skip(1).find(is_abbreviation) {
+        None | Some("UTC" | "GMT") => (why, TIME_FORMS),
+        Some(zone) => (format!("{why}; {zone} can be read only in a zone that uses it"), ZONE_REMEDY),
     };
-    FieldError::OfRecord(format!("'{}': {start:?} is not a time since 1970; {remedy}", field.given))
+    Lack { why, tip: Some(tip), cause: Cause::UnreadableTime }
 }
 
 #[cfg(test)]
@@ -345,8 +410,8 @@ mod tests {
 
     #[test]
     fn a_key_for_a_schema_is_json() {
-        let field = Field::new("--key-field", ".user # a comment", None, true).unwrap();
-        assert_eq!(field.find(Some(br#"{"user":"a"}"#), 0.into()), Ok(Some(br#""a""#.to_vec())));
-        assert_eq!(field.find(Some(b"{}"), 0.into()), Ok(None));
+        let field = Field::new("--key-field", Cause::KeyFailure, ".user # a comment", None, true).unwrap();
+        assert_eq!(field.find(Some(br#"{"user":"a"}"#), 0.into()), Ok(Found::Value(br#""a""#.to_vec())));
+        assert_eq!(field.find(Some(b"{}"), 0.into()), Ok(Found::Nothing));
     }
 }

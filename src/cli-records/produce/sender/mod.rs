@@ -7,6 +7,7 @@ mod delay;
 mod dropped;
 mod extent;
 mod fields;
+mod lines;
 mod linger;
 mod oversize;
 mod rate;
@@ -24,7 +25,7 @@ use std::time::Duration;
 
 use anyhow::anyhow;
 pub(super) use delay::Due;
-pub(super) use fields::{FieldError, Fields, Lines};
+pub(super) use fields::{FieldError, Fields};
 use klamm_cli_base::exit::is_signalled;
 use klamm_cli_base::format::input::Delimited;
 use klamm_cli_base::format::terminal::escape_text;
@@ -35,6 +36,7 @@ use klamm_client::{
     ProducerOptions, TopicHandle,
 };
 use klamm_record::BatchHeader;
+pub(super) use lines::Lines;
 pub(super) use linger::Linger;
 pub(super) use oversize::{INPUT_BYTES_MAX, SizeLimit};
 use parking_lot::Mutex;
@@ -53,6 +55,7 @@ use super::error::{SendError, is_transient};
 use super::line_time::LineTime;
 use super::parser::{Place, Receiver};
 use super::session::Session;
+use super::time_search::TimeSearch;
 use crate::audit_tally::Tally;
 use crate::retention::{Retentions, age_ms};
 
@@ -233,6 +236,10 @@ impl<'a> Sender<'a> {
         &mut self.lines.time
     }
 
+    pub(super) fn time_search(&self) -> Option<TimeSearch<'a>> {
+        TimeSearch::after(self.lines.time, self.options, self.rules.latest, self.session.clock.now_ms())
+    }
+
     /// Says why the current input does not seem to be lines of text.
     pub(super) fn warn_of_content(&mut self, warning: String) {
         self.warnings.counts_returns = false;
@@ -297,9 +304,13 @@ impl<'a> Sender<'a> {
         self.limit.raise(self.session, topic)
     }
 
+    pub(super) fn reject_unparsed(&mut self, why: &str) {
+        self.reporter.reject(why, self.output);
+    }
+
     /// Reports a record whose input has `length` bytes, or more unless that `is_whole`.
     pub(super) fn reject_oversize(&mut self, length: usize, is_whole: bool, topic: Option<&str>) {
-        self.reporter.reject(&self.limit.error(length, is_whole), self.output);
+        self.reject_unparsed(&self.limit.error(length, is_whole));
         self.reporter.note_oversize(topic.or(self.options.topic.as_deref()).unwrap_or("TOPIC"), length);
     }
 
@@ -331,7 +342,7 @@ impl<'a> Sender<'a> {
                 self.reporter.sent()
             ));
         }
-        self.lines.summary(&self.options.fields).for_each(|summary| self.output.warn(summary));
+        self.options.fields.summary(&self.lines).iter().for_each(|summary| self.output.warn(summary));
         self.reporter.conclude(self.output);
         if let Some((topic, size)) = self.reporter.take_oversize() {
             let advice = self.limit.advice(self.session, &topic, size);
@@ -495,7 +506,10 @@ impl<'a> Sender<'a> {
         let of_time =
             record.timestamp_ms.filter(|_| is_due).and_then(|time_ms| options.fields.time_warning(time_ms));
         self.warnings.has_told_of_seconds |= of_time.is_some();
-        self.lines.take_warning().or(of_time).inspect(|warning| self.warn(Place::NextLine, warning));
+        while let Some(warning) = self.lines.take_warning() {
+            self.warn(Place::NextLine, &warning);
+        }
+        of_time.inspect(|warning| self.warn(Place::NextLine, warning));
         Ok(Ok(()))
     }
 

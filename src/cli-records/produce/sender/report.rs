@@ -103,7 +103,7 @@ pub(super) struct Reporter {
     error_count: u64,
     error_limit: MessageLimit,
     dropped: Dropped,
-    /// What follows the error for a timestamp, and for a missing key.
+    /// What follows the error for a timestamp, and for a missing key, the first time.
     time_remedy: String,
     key_remedy: &'static str,
     /// Whether no JSON line has been valid so far. Until one is, the errors probably have a single cause.
@@ -511,21 +511,22 @@ impl Reporter {
         if code == ErrorCode::MessageTooLarge {
             self.note_oversize(&delivery.topic, delivery.batch.len());
         }
-        self.report_error(&format!("{} ({})", self.record_error(delivery, &tags, why), code.name()), output);
+        let message = self.record_error(delivery, &tags, why);
+        self.report_error(&format!("{message} ({})", code.name()), output);
     }
 
-    fn record_error(&self, delivery: &Delivery, tags: &[u64], why: &str) -> String {
+    fn record_error(&mut self, delivery: &Delivery, tags: &[u64], why: &str) -> String {
         let remedy = match why {
-            _ if is_about_missing_key(why) => self.key_remedy,
-            _ if is_about_timestamp(why) => &self.time_remedy,
-            _ => "",
+            _ if is_about_missing_key(why) => std::mem::take(&mut self.key_remedy).to_owned(),
+            _ if is_about_timestamp(why) => std::mem::take(&mut self.time_remedy),
+            _ => String::new(),
         };
         let (which, why) = (self.inputs.records(tags), why.trim_end_matches('.'));
         format!("{which} to {}-{}: {why}{remedy}", delivery.topic, delivery.partition)
     }
 
     /// One message for each of the broker's per-record errors. Such an error fails the whole batch.
-    fn record_errors(&self, delivery: &Delivery, records: &[(usize, String)]) -> Vec<String> {
+    fn record_errors(&mut self, delivery: &Delivery, records: &[(usize, String)]) -> Vec<String> {
         let tags: Vec<u64> = delivery.tags.iter().collect();
         let message = |alike: &[(usize, String)]| {
             let blamed: Vec<u64> = alike.iter().filter_map(|(index, _)| tags.get(*index).copied()).collect();

@@ -107,7 +107,7 @@ impl Found {
         let mut source = source.map_err(unreadable)?;
         match length {
             Some(length) => source.limit(length - start),
-            None => source.decompress(ProgressBar::hidden()).map_err(unreadable)?,
+            None => source.decompress(ProgressBar::hidden())?,
         }
         let tail = Tail { window: Vec::new(), end: start };
         let mut content = Content { source, file, tail, truncation: None };

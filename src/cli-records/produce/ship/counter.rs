@@ -12,6 +12,7 @@ use crate::produce::error::SendError;
 use crate::produce::line_time::LineTime;
 use crate::produce::parser::{Place, Receiver};
 use crate::produce::sender::{FieldError, Lines, SendOptions, SizeLimit, TopicRules};
+use crate::produce::time_search::TimeSearch;
 
 /// Further bad lines of a file are only counted.
 const NAMED_LINES_MAX: u64 = 10;
@@ -68,8 +69,16 @@ impl<'a> Counter<'a> {
         self.lines.time = position.line_time().unwrap_or(self.lines.time);
     }
 
+    /// Gives the lines at the start of a log the time that `find` finds.
+    pub(super) fn use_first_time(&mut self, find: impl FnOnce(TimeSearch<'a>) -> Option<LineTime>) {
+        if self.lines.time.last_ms.is_none() {
+            let search = TimeSearch::after(self.lines.time, self.options, self.rules, self.now_ms);
+            self.lines.time = search.and_then(find).unwrap_or_default();
+        }
+    }
+
     pub(super) fn print_summary(&self) {
-        self.lines.summary(&self.options.fields).for_each(warn_directly);
+        self.options.fields.summary(&self.lines).into_iter().for_each(warn_directly);
     }
 
     /// Fails with the reason for which the producer or the broker would reject the record.
@@ -111,7 +120,7 @@ impl Receiver for Counter<'_> {
             Err(FieldError::OfRecord(why)) => Err(why),
             Err(FieldError::OfQuery(why)) => return Err(anyhow!("{}: {why}", self.file.name).into()),
         };
-        if let Some(warning) = self.lines.take_warning() {
+        while let Some(warning) = self.lines.take_warning() {
             self.warn(Place::NextLine, &warning);
         }
         if let Err(why) | Ok(Err(why)) = checked {

@@ -15,6 +15,7 @@ use super::content::FileError;
 use super::counter::Counter;
 use super::ending::Ending;
 use super::held::HeldFiles;
+use super::line_times::first_time;
 use super::look::{self, FamilyLook, Look};
 use super::matching::Basis;
 use super::notice::Notices;
@@ -154,6 +155,7 @@ fn row_of(
     counter.begin_file(name_of(&entry.file.path), before);
     let mut passed_over = passed_over(before);
     let mut read = || {
+        counter.use_first_time(|search| first_time(family, &family.family, index, shipping, format, search));
         let mut reading = Reading::open(&entry.file, &position, ending, format)?;
         while !counter.is_stopped() && reading.step(&mut position, counter)? {}
         reading.content_warning.iter().for_each(|warning| output.warn(warning));

@@ -1,17 +1,17 @@
-//! What a shipper knows of the time of lines that have none: how long it has waited for them, or else when their file was written.
+//! What a shipper knows of the time of lines that have none: how long it has waited for them, when their file was written, and
+//! which dated line follows them.
 
 use std::collections::HashMap;
 
-use klamm_cli_base::format::InputRecord;
-use klamm_cli_base::format::input::Delimited;
-
+use super::Shipping;
+use super::ending::Ending;
 use super::look::FamilyLook;
-use super::position::Position;
-use super::reading::Reading;
-use crate::produce::error::SendError;
-use crate::produce::line_time::{Moment, Waited};
-use crate::produce::parser::{Place, Receiver};
-use crate::produce::sender::SendOptions;
+use super::position::{Family, Position};
+use super::reading::{Format, Reading};
+use crate::produce::line_time::{LineTime, Moment, Waited};
+use crate::produce::parser::Receiver as _;
+use crate::produce::sender::{SendOptions, TopicRules};
+use crate::produce::time_search::{SEARCHED_BYTES_MAX, TimeSearch};
 
 /// A follower's waits for input. They enter a position only with its next lines, so that an idle follower commits nothing.
 pub(super) struct Waits {
@@ -84,46 +84,37 @@ pub(super) fn lacks_times(
     options: &SendOptions,
     now_ms: i64,
 ) -> bool {
-    let mut search = TimeSearch { options, now_ms, has_records: false, has_time: false };
-    while !search.has_time && matches!(reading.step(&mut position, &mut search), Ok(true)) {}
-    search.has_records && !search.has_time
+    let mut search = TimeSearch::new(options, TopicRules::default(), now_ms.into());
+    while !search.is_stopped() && matches!(reading.step(&mut position, &mut search), Ok(true)) {}
+    search.has_records && search.found.is_none()
 }
 
-struct TimeSearch<'a> {
-    options: &'a SendOptions,
-    now_ms: i64,
-    has_records: bool,
-    has_time: bool,
-}
-
-impl Receiver for TimeSearch<'_> {
-    fn is_stopped(&self) -> bool {
-        self.has_time
+/// The time of the first unsent line that has one, from the entry at `first` on. It reads with copies of the positions in
+/// `family`, so that none is committed behind a line that has not been sent.
+pub(super) fn first_time(
+    look: &FamilyLook,
+    family: &Family,
+    first: usize,
+    shipping: &Shipping,
+    format: Format<'_>,
+    mut search: TimeSearch<'_>,
+) -> Option<LineTime> {
+    let mut searched_bytes = 0;
+    for (index, entry) in look.entries.iter().enumerate().skip(first) {
+        let mut position = family.positions.get(&entry.id)?.clone();
+        let mut ending = Ending::of(look, index, &position, shipping, search.context.now_ms);
+        // A record of several lines shows its time before it is complete.
+        ending.idle_ms = i64::MAX;
+        let Ok(mut reading) = Reading::open(&entry.file, &position, ending, format) else { continue };
+        let mut has_more = true;
+        while has_more {
+            let start = position.sent_bytes;
+            has_more = matches!(reading.step(&mut position, &mut search), Ok(true));
+            searched_bytes += position.sent_bytes - start;
+            if search.is_stopped() || searched_bytes >= SEARCHED_BYTES_MAX as u64 {
+                return search.found;
+            }
+        }
     }
-
-    fn admit(&mut self, _: usize) -> Result<bool, SendError> {
-        Ok(!self.has_time)
-    }
-
-    fn record(&mut self, record: &mut InputRecord<'_>, _: &[u8]) -> Result<(), SendError> {
-        self.has_records = true;
-        self.has_time |= self.options.fields.has_time(record, &self.options.fixed, self.now_ms);
-        Ok(())
-    }
-
-    fn records(&mut self, _: &Delimited, _: &[u8]) -> Result<usize, SendError> {
-        Ok(0)
-    }
-
-    fn header(&mut self, _: &[u8]) -> Result<(), SendError> {
-        Ok(())
-    }
-
-    fn skip(&mut self, _: u64) {}
-
-    fn reject(&mut self, _: String, _: bool) {}
-
-    fn reject_too_large(&mut self, _: usize) {}
-
-    fn warn(&mut self, _: Place, _: &str) {}
+    None
 }

@@ -9,6 +9,7 @@ use super::content::{Content, FileError, Found};
 use super::ending::Ending;
 use super::notice::Notice;
 use super::position::{Fingerprint, Position};
+use crate::produce::decompress::reject_nested;
 use crate::produce::encoding::{not_lines, reject_utf16};
 use crate::produce::error::SendError;
 use crate::produce::parser::{Parser, Place, Receiver, Syntax, line_end};
@@ -71,6 +72,7 @@ impl<'a> Reading<'a> {
         let name = &content.source.name;
         let mut content_warning = None;
         if format.syntax.splitter.reads_text() {
+            reject_nested(name, file.head()?).map_err(|error| FileError::Malformed(error.to_string()))?;
             reject_utf16(name, file.head()?).map_err(|error| FileError::Malformed(error.to_string()))?;
             let text = without_zeros(file.head()?);
             let text = &text[..hole_in(text).unwrap_or(text.len())];

@@ -22,7 +22,7 @@ use super::agreement::Destination;
 use super::content::{FileError, Found};
 use super::ending::Ending;
 use super::held::HeldFiles;
-use super::line_times::{Waits, lacks_times};
+use super::line_times::{Waits, first_time, lacks_times};
 use super::look::{self, FamilyLook};
 use super::notice::{Notice, Notices};
 use super::position::Position;
@@ -31,7 +31,7 @@ use super::store::Stored;
 use super::topic::PositionsTopic;
 use super::{LOOKS_MAX, Shipping};
 use crate::produce::error::SendError;
-use crate::produce::line_time::{LineTime, Moment};
+use crate::produce::line_time::{LineTime, Moment, Origin};
 use crate::produce::parser::Syntax;
 use crate::produce::sender::{SendOptions, Sender};
 use crate::produce::session::{REPORT_AFTER, Session, outlast_outage};
@@ -442,6 +442,7 @@ impl<'a> Shipper<'a> {
                 if !self.has_caught_up && (position.is_appended || (was_unsent && continues_earlier_run)) {
                     self.use_file_time(&entry.file, position, ending);
                 }
+                self.use_first_time(family, index, &positions.stored);
                 match self.send_file(family, index, ending, positions) {
                     Ok(()) => {}
                     Err(ReadError::Send(error)) => return Err(error),
@@ -457,8 +458,8 @@ impl<'a> Shipper<'a> {
             }
             let Some(position) = positions.stored.position(root, entry.id) else { break };
             if position.has_sent() {
-                continues_earlier_run =
-                    position.sent_bytes == sent_bytes || self.sender.line_time().is_of_file;
+                continues_earlier_run = position.sent_bytes == sent_bytes
+                    || self.sender.line_time().origin == Origin::FileModification;
             }
             self.report(ending.waiting(&entry.file.path, position));
             if was_unsent
@@ -482,7 +483,18 @@ impl<'a> Shipper<'a> {
             && lacks_times(reading, position.clone(), self.options, now_ms)
         {
             let modified_ms = (file.stamp.modified_ns / 1_000_000).clamp(0, now_ms);
-            *self.sender.line_time() = LineTime { is_of_file: true, ..LineTime::at(modified_ms) };
+            *self.sender.line_time() = LineTime::of(Origin::FileModification, modified_ms);
+        }
+    }
+
+    /// Gives the lines at the start of a log the time of its first dated line.
+    fn use_first_time(&mut self, look: &FamilyLook, index: usize, stored: &Stored) {
+        if self.sender.line_time().last_ms.is_none()
+            && let Some(search) = self.sender.time_search()
+            && let Some(time) =
+                first_time(look, &stored.families[&look.root], index, self.shipping, self.format, search)
+        {
+            *self.sender.line_time() = time;
         }
     }
 

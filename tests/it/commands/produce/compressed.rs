@@ -1,6 +1,7 @@
-//! `--decompress`.
+//! Compressed input.
 
 use super::LogDir;
+use crate::support::{Process, run_with_input};
 
 /// `printf 'one\ntwo\n' | gzip -n`
 const GZIP: &[u8] =
@@ -25,7 +26,7 @@ fn each_input_is_decompressed_according_to_its_content() {
     let root = tempfile::tempdir().unwrap();
     let many: String = (0..200_000).map(|number| format!("{number}\n")).collect();
     let [gzip, plain, large] = files(&root, [&GZIP.repeat(2), b"plain\n", &zstd(&many)]);
-    assert_eq!(dir.produce(&["t", "--decompress", &gzip, "-", &plain, &large], &zstd("no newline")), "");
+    assert_eq!(dir.produce(&["t", &gzip, "-", &plain, &large], &zstd("no newline")), "");
     assert!(dir.consume("t", "%v\\n") == format!("one\ntwo\none\ntwo\nno newline\nplain\n{many}"));
     assert_eq!(dir.produce(&["first", "--decompress", "-c", "2", &large], b""), "");
     assert_eq!(dir.consume("first", "%v|"), "0|1|");
@@ -38,7 +39,7 @@ fn a_truncated_file_is_an_error_and_its_unfinished_line_is_not_sent() {
     let dir = LogDir::new();
     let input = [zstd("a\nb\nthe start of "), zstd("c\n")].concat();
     let cut = &input[..input.len() - 4];
-    let message = dir.klamm(&["produce", "t", "--decompress"], cut).failed(1);
+    let message = dir.klamm(&["produce", "t"], cut).failed(1);
     assert!(message.contains("stdin, after line 2: the zstd data is truncated"), "{message}");
     assert_eq!(dir.consume("t", "%v|"), "a|b|");
     dir.klamm(&["produce", "all", "--decompress", "--transactional-id", "all"], cut).failed(1);
@@ -50,15 +51,88 @@ fn another_format_is_rejected_before_anything_is_sent() {
     let dir = LogDir::new();
     let root = tempfile::tempdir().unwrap();
     let [gzip, xz] = files(&root, [GZIP, b"\xfd7zXZ\0..."]);
-    let message = dir.klamm(&["produce", "t", "--decompress", &gzip, &xz], b"").failed(1);
-    assert!(message.contains("log.1") && message.contains("xzcat"), "{message}");
+    let message = dir.klamm(&["produce", "t", &gzip, &xz], b"").failed(1);
+    assert!(message.contains(&format!("xzcat {xz} | klamm produce")), "{message}");
     assert_eq!(dir.0.path().read_dir().unwrap().count(), 0);
 }
 
 #[test]
-fn without_the_flag_there_is_a_warning_that_names_it() {
+fn a_pipe_of_lines_csv_or_json_is_decompressed() {
     let dir = LogDir::new();
-    for arguments in [&["t"][..], &["t", "-D", "\\0"]] {
-        assert!(dir.produce(arguments, GZIP).contains("use --decompress"), "{arguments:?}");
+    for (flags, text) in [
+        (&["-D", "\\r\\n"][..], "a\r\n"),
+        (&["--csv", "--types", "auto"], "b\ntrue\n"),
+        (&["--json"], r#"{"value":"c"}"#),
+        (&["--json-array"], "[4]"),
+    ] {
+        run_with_input(dir.command(&["produce", "t"]).args(flags), zstd(text)).succeeded();
     }
+    run_with_input(&mut dir.command(&["produce", "t", "--decompress", "-D", ""]), "").succeeded();
+    assert_eq!(dir.consume("t", "%v|"), r#"a|{"b":true}|c|4||"#);
+}
+
+#[test]
+fn nothing_is_sent_of_a_pipe_in_another_format_or_of_one_that_is_compressed_twice() {
+    let dir = LogDir::new();
+    for (input, words) in
+        [(&b"BZh91AY&SY\n\n"[..], "| bzcat |"), (&zstd::encode_all(GZIP, 3).unwrap(), "twice")]
+    {
+        let message = run_with_input(&mut dir.command(&["produce", "t"]), input).failed(1);
+        assert!(message.contains(words), "{message}");
+    }
+    assert_eq!(dir.consume("t", "%o"), "");
+}
+
+#[test]
+fn a_line_that_begins_like_a_signature_leaves_an_open_pipe() {
+    let dir = LogDir::new();
+    let producer = Process::with_input(&mut dir.command(&["produce", "t", "--report"]), "BZh\n");
+    assert_eq!(producer.line(), "t\t0\t0");
+}
+
+#[test]
+fn other_delimiters_and_a_flag_keep_the_bytes() {
+    let dir = LogDir::new();
+    assert!(dir.produce(&["t", "-D", "\\n--\\n"], GZIP).contains("use --decompress"));
+    for arguments in [&["t", "--no-decompress"][..], &["t", "-D", ""], &["t", "-f", "%v"]] {
+        assert_eq!(dir.produce(arguments, GZIP), "", "{arguments:?}");
+    }
+    assert_eq!(dir.consume("t", "%V|"), format!("{}|", GZIP.len()).repeat(4));
+}
+
+#[test]
+fn a_header_is_sent_before_the_damage_behind_it_is_reported() {
+    let dir = LogDir::new();
+    let root = tempfile::tempdir().unwrap();
+    let [cut, later] = files(&root, [&GZIP[..GZIP.len() - 4], b"later\n"]);
+    let message =
+        dir.klamm(&["produce", "t", "--parse=json", "--timestamp-field=.t", &cut, &later], b"").failed(1);
+    assert!(
+        message.contains("after line 2: the gzip data is truncated") && message.contains("1 later file"),
+        "{message}"
+    );
+    assert_eq!(dir.consume("t", "%v|"), "one|two|");
+}
+
+#[test]
+fn a_file_without_any_time_takes_that_of_its_neighbour() {
+    let dir = LogDir::new();
+    let root = tempfile::tempdir().unwrap();
+    let [undated, dated] = files(&root, [b"trace\n", &zstd("{\"t\":1}\n{\"t\":2}\n")]);
+    dir.produce(&["t", "--parse=json", "--timestamp-field=.t", &undated, &undated, &dated, &undated], b"");
+    assert_eq!(dir.consume("t", "%T|"), "1000|1000|1000|2000|2000|");
+}
+
+#[test]
+fn a_shipper_names_the_files_that_it_cannot_decompress_and_sends_the_others() {
+    let dir = LogDir::new();
+    let root = tempfile::tempdir().unwrap();
+    let [xz, twice, plain] =
+        files(&root, [b"\xfd7zXZ\0...", &zstd::encode_all(GZIP, 3).unwrap(), b"plain\n"]);
+    let output = dir.klamm(&["produce", "t", "--resume", &xz, &twice, &plain], b"");
+    assert!(
+        output.code != Some(0) && output.err.contains("xzcat") && output.err.contains("twice"),
+        "{output:?}"
+    );
+    assert_eq!(dir.consume("t", "%v|"), "plain|");
 }

@@ -33,18 +33,14 @@ fn a_mark_is_skipped_before_lines_and_before_a_format_that_begins_with_digits() 
 }
 
 #[test]
-fn compressed_and_binary_files_are_sent_as_lines_with_one_warning_that_names_their_type() {
+fn binary_files_are_sent_as_lines_with_one_warning() {
     let dir = LogDir::new();
-    for (input, words) in [
-        (&b"\x1f\x8b\x08\0a\r\nb"[..], "zcat"),
-        (b"\x28\xb5\x2f\xfda\r\nb", "zstdcat"),
-        (b"\x89PNG\r\n\x1a\0", "binary"),
-    ] {
+    for input in [&b"\x1f\x8b\0\0a\r\nb"[..], b"\x89PNG\r\n\x1a\0"] {
         let message = dir.produce(&["t"], input);
-        assert!(message.contains(words) && message.lines().count() == 1, "{message}");
+        assert!(message.contains("binary") && message.lines().count() == 1, "{message}");
         assert_eq!(dir.produce(&["whole", "-D", ""], input), "");
     }
-    assert_eq!(dir.consume("t", "%o"), "012345");
+    assert_eq!(dir.consume("t", "%o"), "0123");
     let message = dir.produce(&["t"], b"a\rb\r");
     assert!(message.contains("\\r alone") && message.lines().count() == 1, "{message}");
     assert_eq!(dir.produce(&["t", "-D", "\\r"], b"a\rb\r"), "");

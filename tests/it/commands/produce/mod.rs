@@ -14,6 +14,7 @@ mod signals;
 mod sizes;
 mod table_flags;
 mod tables;
+mod terminal;
 mod zones;
 
 use std::io::{Seek as _, Write as _};

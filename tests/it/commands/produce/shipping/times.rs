@@ -70,3 +70,15 @@ fn short_waits_add_up_in_a_pipe_and_in_a_follower() {
         assert!(times.iter().all(|seconds| matches!(seconds, 0 | 2..86_400)), "{times:?}");
     }
 }
+
+#[test]
+fn a_header_gets_the_first_time_in_a_dry_run_and_across_runs_and_files() {
+    let site = site();
+    let script = r#"printf 'a\nb\n' | gzip > app.log.1.gz; printf 'c\n{"t":1700000007}\n' > app.log"#;
+    for (script, flag) in [(script, "--dry-run"), ("", "-c 1")] {
+        let message = site.ship_after(script, &format!("app.log* {FLAGS} {flag}"), 0);
+        assert!(message.contains("with the time of the first dated line"), "{flag}: {message}");
+    }
+    site.ship_after("", &format!("app.log* {FLAGS}"), 0);
+    assert_eq!(times(&site), [7; 4]);
+}

@@ -1,30 +1,31 @@
 //! The loop that sends standard input or files once. One thread reads, parses and appends records, and handles delivery
 //! reports, idle input and signals between blocks.
 
+mod first_time;
+mod skipping;
+mod start;
+
+use std::collections::VecDeque;
+use std::io;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use indicatif::ProgressBar;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::format::input::{RECORD_IDLE, Resume, Splitter};
-use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
+use klamm_cli_base::format::input::RECORD_IDLE;
 use klamm_types::{ByteSize, plural};
 
-use super::encoding::{HEAD_BYTES, not_lines, reject_utf16};
+use self::first_time::Lookahead;
+use super::decompress::IfCompressed;
 use super::inputs::CheckedInput;
 use super::line_time::{Moment, Waited};
-use super::parser::{Parser, Place, Receiver as _, Survey, Syntax, is_array};
-use super::sender::{INPUT_BYTES_MAX, SendOptions, Sender};
+use super::parser::{Parser, Place, Receiver as _, Syntax};
+use super::sender::{SendOptions, Sender};
 use super::session::Session;
-use super::signatures::Compressed;
 use super::source::{Source, Wake};
 
 /// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The types of a table in a pipe are chosen by so much of it, or by what arrives in this time.
-const GATHERED_BYTES: usize = 1 << 20;
-const GATHER_TIME: Duration = Duration::from_secs(1);
 
 /// A program that writes this much after a signal is not shutting down.
 const DRAINED_BYTES_MAX: u64 = 64 << 20;
@@ -34,7 +35,10 @@ pub(super) struct Feed<'a> {
     syntax: &'a Syntax,
     options: &'a SendOptions,
     sender: Sender<'a>,
-    decompresses: bool,
+    if_compressed: IfCompressed,
+    /// Those after the one that is being read, and whether they have been searched for a time.
+    later_inputs: VecDeque<CheckedInput>,
+    has_searched_later_inputs: bool,
     /// How much has been read since a signal.
     drained_bytes: u64,
 }
@@ -45,6 +49,10 @@ struct Input<'a> {
     parser: Parser<'a>,
     /// Whether it begins like a JSON array, although it is read as lines.
     is_array: bool,
+    /// `None` once the search for its first dated line is over.
+    lookahead: Option<Lookahead>,
+    /// Whether the buffer begins within a record that is not sent.
+    is_skipping: bool,
 }
 
 impl<'a> Feed<'a> {
@@ -53,9 +61,18 @@ impl<'a> Feed<'a> {
         syntax: &'a Syntax,
         options: &'a SendOptions,
         sender: Sender<'a>,
-        decompresses: bool,
+        if_compressed: IfCompressed,
     ) -> Self {
-        Self { session, syntax, options, sender, decompresses, drained_bytes: 0 }
+        Self {
+            session,
+            syntax,
+            options,
+            sender,
+            if_compressed,
+            later_inputs: VecDeque::new(),
+            has_searched_later_inputs: false,
+            drained_bytes: 0,
+        }
     }
 
     /// Sends everything and waits until it is acknowledged.
@@ -86,17 +103,26 @@ impl<'a> Feed<'a> {
     }
 
     fn send_all(&mut self, inputs: Vec<CheckedInput>) -> anyhow::Result<()> {
-        for (index, input) in inputs.into_iter().enumerate() {
+        self.later_inputs = inputs.into();
+        let mut is_first = true;
+        while let Some(input) = self.later_inputs.pop_front() {
             let source = input.open()?;
             self.session.interrupt.set_drains(source.is_pipe);
-            if index > 0 && self.is_over(&source) {
+            if !is_first && self.is_over(&source) {
                 break;
             }
             self.announce_terminal(&source);
-            if index == 0 {
+            if is_first {
+                is_first = false;
                 self.begin(&source)?;
             }
-            self.send_source(source)?;
+            let name = source.name.clone();
+            let sent = self.send_source(source);
+            if sent.is_err() && !self.later_inputs.is_empty() && !self.sender.is_over() {
+                let later = plural(self.later_inputs.len() as u64, "later file");
+                self.sender.output().warn(format_args!("stopping at {name}, without reading {later}"));
+            }
+            sent?;
         }
         if !self.sender.has_failures() && !self.session.interrupt.is_set() {
             self.sender.open_topic()?;
@@ -176,22 +202,28 @@ impl<'a> Feed<'a> {
         let bar = bar.unwrap_or_else(ProgressBar::hidden);
         let chooses_types = self.syntax.csv().is_some_and(|csv| csv.types.depend_on_cells());
         let survey = chooses_types.then(|| self.survey(source.reopen()?)).flatten();
-        if self.decompresses {
-            source.decompress(bar.clone())?;
+        let size = source.size;
+        let decompresses = self.if_compressed == IfCompressed::Decompress && !source.is_terminal;
+        if decompresses && size.is_some() {
+            source.decompress(bar.clone()).with_context(|| source.name.clone())?;
         }
         self.sender.begin_input(&source.name, 0, source.size.is_none());
         self.sender.set_file_name(&source.name);
-        self.sender.separate_file(source.size.unwrap_or(0));
+        self.sender.separate_file(size.unwrap_or(0));
         self.sender.set_input_open(source.is_pipe || source.is_terminal);
         // The decompression counts the bytes of the file itself.
         let counted = Some(&bar).filter(|_| !source.is_decompressed);
-        let mut parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
+        let parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
+        let lookahead = Some(Lookahead::default());
+        let mut input = Input { source, parser, is_array: false, lookahead, is_skipping: false };
+        if decompresses && size.is_none() {
+            self.decompress_stream(&mut input)?;
+        }
         match survey {
-            Some(survey) => parser.set_survey(survey),
-            None if chooses_types => self.gather(&mut source)?,
+            Some(survey) => input.parser.set_survey(survey),
+            None if chooses_types => self.gather(&mut input.source)?,
             None => {}
         }
-        let mut input = Input { source, parser, is_array: false };
         let rejected = self.sender.rejected();
         let outcome = self.send_input(&mut input, counted);
         self.sender.set_input_open(false);
@@ -215,58 +247,18 @@ impl<'a> Feed<'a> {
         outcome
     }
 
-    /// Reads a whole table for its types. It stops at the first problem, which the pass that sends it reports.
-    fn survey(&self, mut source: Source) -> Option<Survey> {
-        if self.decompresses {
-            source.decompress(ProgressBar::hidden()).ok()?;
-        }
-        let mut parser = Parser::new(self.syntax, None, false);
-        let mut survey = Survey::default();
-        source.fill(0).ok()?;
-        if let Some(mark) = ByteOrderMark::of(source.bytes().0) {
-            source.consume(mark.bytes().len());
-            Utf16Decoder::new(mark).map_or(Ok(()), |decoder| source.decode(decoder)).ok()?;
-        }
-        loop {
-            let (bytes, is_last) = source.bytes();
-            let length = parser.survey(bytes, is_last, &mut survey)?;
-            source.consume(length);
-            if is_last
-                || self.sender.is_over()
-                || !source.fill(self.sender.input_bytes_max()).unwrap_or(false)
-            {
-                return Some(survey);
-            }
-        }
-    }
-
-    /// Fills the buffer from a pipe for a moment, so that more than its first write chooses the types.
-    fn gather(&mut self, source: &mut Source) -> anyhow::Result<()> {
-        let Session { clock, waker, .. } = self.session;
-        let mut end = None;
-        while !source.bytes().1 && source.bytes().0.len() < GATHERED_BYTES && !self.sender.is_over() {
-            let left = end.map(|end: Duration| end.saturating_sub(clock.elapsed()));
-            match source.wait(waker, left)? {
-                _ if left == Some(Duration::ZERO) => break,
-                Wake::Input if !self.fill(source)? => break,
-                Wake::Input => drop(end.get_or_insert(clock.elapsed() + GATHER_TIME)),
-                Wake::Waker | Wake::Nothing => {}
-            }
-        }
-        Ok(())
-    }
-
     fn send_input(&mut self, input: &mut Input<'_>, bar: Option<&ProgressBar>) -> anyhow::Result<()> {
         let mut is_begun = false;
         let mut searched = 0;
-        let mut has_unread = !input.source.bytes().0.is_empty();
-        while !input.source.is_exhausted() {
+        // What has been read to recognize the input, which may be just its end.
+        let mut has_unread = !matches!(input.source.bytes(), ([], false));
+        while has_unread || !input.source.is_exhausted() {
             let is_gathered = std::mem::take(&mut has_unread);
             if !is_gathered {
                 self.wait_for_input(input)?;
-            }
-            if self.is_over(&input.source) {
-                break;
+                if self.is_over(&input.source) {
+                    break;
+                }
             }
             if !is_gathered && !self.fill(&mut input.source)? {
                 self.too_long(input)?;
@@ -276,14 +268,23 @@ impl<'a> Feed<'a> {
                     break;
                 }
             }
-            let is_cut_short = self.is_cut_short(&input.source);
             is_begun = is_begun || self.examine_start(input)?;
+            let looked_ahead = if is_begun { self.find_first_time(input) } else { Ok(()) };
+            if input.source.cut_line_bytes.is_some() {
+                if !self.skip_cut_lines(input)? {
+                    break;
+                }
+                searched = 0;
+            }
+            let is_cut_short = self.is_cut_short(&input.source);
             if is_begun && input.source.may_have_record(searched, self.syntax.terminator()) {
                 let (bytes, is_last) = input.source.bytes();
                 let length = bytes.len();
                 let taken = self.take(input, length, is_last && !is_cut_short)?;
                 bar.inspect(|bar| bar.inc(taken as u64));
             }
+            // The lines before damage are sent first.
+            looked_ahead.with_context(|| self.sender.name(Place::AfterLastRecord))?;
             if is_cut_short {
                 break;
             }
@@ -316,10 +317,8 @@ impl<'a> Feed<'a> {
 
     /// With `--record-start`, sends the complete lines in the buffer without waiting for the next record.
     fn end_joined_record(&mut self, input: &mut Input<'_>) -> anyhow::Result<()> {
-        let (bytes, _) = input.source.bytes();
-        let ending = self.syntax.terminator().filter(|_| self.syntax.splitter.joins_lines());
-        if let Some(length) =
-            ending.and_then(|ending| Some(memchr::memmem::rfind(bytes, ending)? + ending.len()))
+        if !input.is_skipping
+            && let Some(length) = self.syntax.joined_lines(input.source.bytes().0)
         {
             self.take(input, length, true)?;
         }
@@ -360,6 +359,11 @@ impl<'a> Feed<'a> {
 
     /// [`Source::fill`]. Its error says how far the input was read.
     fn fill(&mut self, source: &mut Source) -> anyhow::Result<bool> {
+        self.read(source).with_context(|| self.sender.name(Place::AfterLastRecord))
+    }
+
+    /// [`Source::fill`], counted against the limit of a drain.
+    fn read(&mut self, source: &mut Source) -> io::Result<bool> {
         let before = source.bytes().0.len();
         let has_room = source.fill(self.sender.input_bytes_max());
         if self.session.interrupt.ends_input() {
@@ -368,51 +372,7 @@ impl<'a> Feed<'a> {
                 self.session.interrupt.end_drain();
             }
         }
-        has_room.with_context(|| self.sender.name(Place::AfterLastRecord))
-    }
-
-    /// Examines the first bytes of an input. Returns false if more are needed.
-    fn examine_start(
-        &mut self,
-        Input { source, is_array: array, .. }: &mut Input<'_>,
-    ) -> anyhow::Result<bool> {
-        let Syntax { splitter, structure, .. } = self.syntax;
-        let (bytes, is_last) = source.bytes();
-        if let Some(format) = Compressed::of(bytes).filter(|_| splitter.terminator().is_some()) {
-            let Compressed { name, command } = format;
-            ensure!(
-                structure.is_none(),
-                "{} is compressed with {name}; use '--decompress' or '{command}', and save a workbook as CSV",
-                source.name
-            );
-            self.sender.warn_of_content(format.warning(&source.name, source.is_decompressed));
-            return Ok(true);
-        }
-        if !splitter.skips_bom() {
-            return Ok(true);
-        }
-        if !is_last && ByteOrderMark::may_follow(bytes) {
-            return Ok(false);
-        }
-        let mark = ByteOrderMark::of(bytes);
-        if let Some((mark, decoder)) = mark.zip(mark.and_then(Utf16Decoder::new))
-            && structure.is_some()
-        {
-            source.consume(mark.bytes().len());
-            return source.decode(decoder).map(|()| true).with_context(|| source.name.clone());
-        }
-        if splitter.reads_text() {
-            let head = &bytes[..bytes.len().min(HEAD_BYTES)];
-            reject_utf16(&source.name, head)?;
-            *array = structure.is_none() && is_array(head);
-            if let Some(warning) = not_lines(&source.name, head, self.syntax.terminator()) {
-                self.sender.warn_of_content(warning);
-            }
-        }
-        if mark == Some(ByteOrderMark::Utf8) {
-            source.consume(ByteOrderMark::Utf8.bytes().len());
-        }
-        Ok(true)
+        has_room
     }
 
     /// Returns when the input is readable or the run is over. Meanwhile it sends the batches that become due.
@@ -467,61 +427,4 @@ impl<'a> Feed<'a> {
         }
         Ok(())
     }
-
-    /// Handles a full buffer without a complete record: raises the limit if the topic allows it, or else skips the
-    /// record.
-    fn too_long(&mut self, input: &mut Input<'_>) -> anyhow::Result<()> {
-        let topic = self.options.topic.clone().or_else(|| topic_at_front(input.source.bytes().0));
-        if topic.as_deref().is_some_and(|topic| self.sender.raise_limit(topic)) {
-            return Ok(());
-        }
-        let (length, is_whole) = self.skip_record(input)?;
-        self.sender.reject_oversize(length, is_whole, topic.as_deref());
-        ensure!(
-            is_whole || self.sender.is_over(),
-            "{}: cannot find the start of the next record; the rest was not sent",
-            input.source.name
-        );
-        Ok(())
-    }
-
-    /// Consumes the first record. Returns its length and whether its end was found.
-    fn skip_record(&mut self, input: &mut Input<'_>) -> anyhow::Result<(usize, bool)> {
-        let is_whole_input = matches!(self.syntax.splitter, Splitter::Whole { .. });
-        if is_whole_input && let Some(size) = input.source.size {
-            input.source.abandon();
-            return Ok((usize::try_from(size).unwrap_or(usize::MAX), true));
-        }
-        let mut length = 0_usize;
-        loop {
-            let (bytes, is_last) = input.source.bytes();
-            let (count, is_end) = match input.parser.resume(bytes) {
-                Some(Resume::At(at)) => (at, true),
-                Some(Resume::Later(count)) if !is_last => (count, false),
-                Some(Resume::Later(_)) => (bytes.len(), true),
-                None if is_whole_input && length < INPUT_BYTES_MAX => (bytes.len(), is_last),
-                None => return Ok((length.saturating_add(bytes.len()), false)),
-            };
-            length = length.saturating_add(count);
-            input.source.consume(count);
-            if is_end {
-                if is_whole_input {
-                    input.source.abandon();
-                }
-                return Ok((length, true));
-            }
-            self.wait_for_input(input)?;
-            if self.sender.is_over() {
-                return Ok((length, false));
-            }
-            self.fill(&mut input.source)?;
-        }
-    }
-}
-
-/// Extracts the topic from the start of a JSON line printed by `consume --json` or `kcat -J`.
-fn topic_at_front(line: &[u8]) -> Option<String> {
-    let rest = line.strip_prefix(b"{\"topic\":")?.trim_ascii_start().strip_prefix(b"\"")?;
-    let length = rest.iter().take(256).position(|&byte| byte == b'"')?;
-    String::from_utf8(rest[..length].to_vec()).ok()
 }

@@ -1,0 +1,124 @@
+//! What has to be known of an input before its first record: its compression, its encoding, and the types of a table.
+
+use std::time::Duration;
+
+use anyhow::Context as _;
+use indicatif::ProgressBar;
+use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
+
+use super::{Feed, Input};
+use crate::produce::decompress::{IfCompressed, reject_nested};
+use crate::produce::encoding::{HEAD_BYTES, not_lines, reject_utf16};
+use crate::produce::parser::{Parser, Survey, Syntax, is_array};
+use crate::produce::session::Session;
+use crate::produce::signatures::Compressed;
+use crate::produce::source::{Source, Wake};
+
+/// The types of a table in a pipe are chosen by so much of it, or by what arrives in this time.
+const GATHERED_BYTES: usize = 1 << 20;
+const GATHER_TIME: Duration = Duration::from_secs(1);
+
+impl Feed<'_> {
+    /// Waits only for the bytes that tell whether a stream is compressed, so that a short line of text is not held back.
+    pub(super) fn decompress_stream(&mut self, input: &mut Input<'_>) -> anyhow::Result<()> {
+        while let (head, false) = input.source.bytes()
+            && Compressed::may_follow(head)
+        {
+            self.wait_for_input(input)?;
+            if self.is_over(&input.source) {
+                return Ok(());
+            }
+            self.fill(&mut input.source)?;
+        }
+        input.source.decompress(ProgressBar::hidden()).with_context(|| input.source.name.clone())
+    }
+
+    /// Reads a whole table for its types. It stops at the first problem, which the pass that sends it reports.
+    pub(super) fn survey(&self, mut source: Source) -> Option<Survey> {
+        if self.if_compressed == IfCompressed::Decompress {
+            source.decompress(ProgressBar::hidden()).ok()?;
+        }
+        let mut parser = Parser::new(self.syntax, None, false);
+        let mut survey = Survey::default();
+        source.fill(0).ok()?;
+        if let Some(mark) = ByteOrderMark::of(source.bytes().0) {
+            source.consume(mark.bytes().len());
+            Utf16Decoder::new(mark).map_or(Ok(()), |decoder| source.decode(decoder)).ok()?;
+        }
+        loop {
+            let (bytes, is_last) = source.bytes();
+            let length = parser.survey(bytes, is_last, &mut survey)?;
+            source.consume(length);
+            if is_last
+                || self.sender.is_over()
+                || !source.fill(self.sender.input_bytes_max()).unwrap_or(false)
+            {
+                return Some(survey);
+            }
+        }
+    }
+
+    /// Fills the buffer from a pipe for a moment, so that more than its first write chooses the types.
+    pub(super) fn gather(&mut self, source: &mut Source) -> anyhow::Result<()> {
+        let Session { clock, waker, .. } = self.session;
+        let mut end = (!source.bytes().0.is_empty()).then(|| clock.elapsed() + GATHER_TIME);
+        while !source.bytes().1 && source.bytes().0.len() < GATHERED_BYTES && !self.sender.is_over() {
+            let left = end.map(|end: Duration| end.saturating_sub(clock.elapsed()));
+            match source.wait(waker, left)? {
+                _ if left == Some(Duration::ZERO) => break,
+                Wake::Input if !self.fill(source)? => break,
+                Wake::Input if source.cut_line_bytes.is_some() => break,
+                Wake::Input => drop(end.get_or_insert(clock.elapsed() + GATHER_TIME)),
+                Wake::Waker | Wake::Nothing => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Examines the first bytes of an input. Returns false if more are needed.
+    pub(super) fn examine_start(
+        &mut self,
+        Input { source, is_array: array, .. }: &mut Input<'_>,
+    ) -> anyhow::Result<bool> {
+        let Syntax { splitter, structure, .. } = self.syntax;
+        let (bytes, is_last) = source.bytes();
+        if splitter.terminator().is_some()
+            && let Some(format) = Compressed::of(bytes)
+        {
+            if source.is_decompressed {
+                // Between other delimiters, the first record may be compressed by itself.
+                if splitter.reads_text() {
+                    reject_nested(&source.name, bytes)?;
+                }
+            } else if self.if_compressed != IfCompressed::Keep {
+                self.sender.warn_of_content(format.warning(&source.name, source.path()));
+            }
+            return Ok(true);
+        }
+        if !splitter.skips_bom() {
+            return Ok(true);
+        }
+        if !is_last && ByteOrderMark::may_follow(bytes) {
+            return Ok(false);
+        }
+        let mark = ByteOrderMark::of(bytes);
+        if let Some((mark, decoder)) = mark.zip(mark.and_then(Utf16Decoder::new))
+            && structure.is_some()
+        {
+            source.consume(mark.bytes().len());
+            return source.decode(decoder).map(|()| true).with_context(|| source.name.clone());
+        }
+        if splitter.reads_text() {
+            let head = &bytes[..bytes.len().min(HEAD_BYTES)];
+            reject_utf16(&source.name, head)?;
+            *array = structure.is_none() && is_array(head);
+            if let Some(warning) = not_lines(&source.name, head, self.syntax.terminator()) {
+                self.sender.warn_of_content(warning);
+            }
+        }
+        if mark == Some(ByteOrderMark::Utf8) {
+            source.consume(ByteOrderMark::Utf8.bytes().len());
+        }
+        Ok(true)
+    }
+}

@@ -1,0 +1,80 @@
+//! Finds the first dated line in input that has not been sent yet. It reports nothing: the pass that sends the lines does.
+
+use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::format::input::Delimited;
+use klamm_query::times::TimeContext;
+
+use super::error::SendError;
+use super::line_time::{LineTime, Origin};
+use super::parser::{Place, Receiver};
+use super::sender::{SendOptions, TopicRules};
+
+/// So much input without a time is no header.
+pub(super) const SEARCHED_BYTES_MAX: usize = 1 << 20;
+
+pub(super) struct TimeSearch<'a> {
+    options: &'a SendOptions,
+    /// A time that the topic rejects does not count.
+    rules: TopicRules,
+    pub(super) context: TimeContext,
+    pub(super) has_records: bool,
+    pub(super) found: Option<LineTime>,
+    /// Whether the query would fail for every line, and perhaps slowly.
+    has_failed: bool,
+}
+
+impl<'a> TimeSearch<'a> {
+    pub(super) fn new(options: &'a SendOptions, rules: TopicRules, context: TimeContext) -> Self {
+        Self { options, rules, context, has_records: false, found: None, has_failed: false }
+    }
+
+    /// The search for the lines after `time`. `None` if those without a time are rejected, or get that of `--timestamp`.
+    pub(super) fn after(
+        time: LineTime,
+        options: &'a SendOptions,
+        rules: TopicRules,
+        now_ms: i64,
+    ) -> Option<Self> {
+        let has_default = options.fixed.timestamp_ms.is_some() && time.last_ms.is_none();
+        let context = TimeContext { now_ms, previous_ms: time.last_ms };
+        (options.fields.estimates_times() && !has_default).then(|| Self::new(options, rules, context))
+    }
+}
+
+impl Receiver for TimeSearch<'_> {
+    fn is_stopped(&self) -> bool {
+        self.found.is_some() || self.has_failed
+    }
+
+    fn admit(&mut self, _: usize) -> Result<bool, SendError> {
+        Ok(!self.is_stopped())
+    }
+
+    fn record(&mut self, record: &mut InputRecord<'_>, _: &[u8]) -> Result<(), SendError> {
+        self.has_records = true;
+        match self.options.fields.time_of(record, self.context) {
+            Ok(Some(time_ms)) if self.rules.check_time(time_ms, self.context.now_ms).is_ok() => {
+                self.found = Some(LineTime::of(Origin::FirstDatedLine, time_ms));
+            }
+            Ok(_) => {}
+            Err(_) => self.has_failed = true,
+        }
+        Ok(())
+    }
+
+    fn records(&mut self, _: &Delimited, _: &[u8]) -> Result<usize, SendError> {
+        Ok(0)
+    }
+
+    fn header(&mut self, _: &[u8]) -> Result<(), SendError> {
+        Ok(())
+    }
+
+    fn skip(&mut self, _: u64) {}
+
+    fn reject(&mut self, _: String, _: bool) {}
+
+    fn reject_too_large(&mut self, _: usize) {}
+
+    fn warn(&mut self, _: Place, _: &str) {}
+}
