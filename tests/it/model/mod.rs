@@ -6,6 +6,7 @@ mod copies;
 mod damage;
 mod disasters;
 mod erasing;
+mod imports;
 mod log_files;
 mod positions;
 mod programs;
@@ -278,4 +279,15 @@ fn times_are_found_with_and_without_indexes_in_a_sample_of_histories() {
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn times_are_found_with_and_without_indexes_in_a_long_run() {
     run_long::<times::Plan>(times::run);
+}
+
+#[test]
+fn imports_have_every_line_at_its_time_in_a_sample_of_histories() {
+    run_sample::<imports::Plan>(imports::run, &Vec::from_iter(1..=20), 1);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn imports_have_every_line_at_its_time_in_a_long_run() {
+    run_long::<imports::Plan>(imports::run);
 }
