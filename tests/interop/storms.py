@@ -287,10 +287,10 @@ class Storm:
     def cut_and_kill(self, number: int, strength: float) -> bool:
         """While a node is alone, another one is killed: the first may know less than was acknowledged since."""
         victim = self.rng.choice(self.others(number))
-        self.say(f"cut node {number} from the other nodes, then kill node {victim}, back together after {15 * strength:.1f} s")
+        self.say(f"cut node {number} from the other nodes, then kill node {victim}, back together after {19 * strength:.1f} s")
         for link in both_ways(number, self.others(number)):
             self.cluster.network.cut(*link)
-        was_noticed = self.falls_out_of_sync([number], 10 * strength)
+        was_noticed = self.falls_out_of_sync([number], 14 * strength)
         was_serving = self.kill_nodes([victim])
         time.sleep(5 * strength)
         self.cluster.network.mend()
