@@ -22,7 +22,8 @@ log as it stands in the end. `violations()` says what must not be, a line each, 
     said                   what a client itself says must not happen
 """
 
-from collections import defaultdict
+import re
+from collections import Counter, defaultdict
 from collections.abc import Container
 from typing import Any
 
@@ -30,6 +31,7 @@ SHIFT = 40
 SHOWN = 5
 # A new epoch repeats only the batches in flight, but after an outage those hold the records of several seconds.
 SENT_AGAIN_MAX, SENT_AGAIN_SHARE_MAX = 1_000, 0.02
+OUT_OF_ORDER = re.compile(r"code=OUT_OF_ORDER_SEQUENCE_NUMBER.*PID\{Id:(\d+),Epoch:\d+\}, base seq (\d+)")
 
 
 def value(identity, number):
@@ -42,12 +44,14 @@ def name(record):
 
 
 class History:
-    def __init__(self, strict: Container[int] = ()) -> None:
-        self.strict = strict
+    def __init__(self, strict: Container[int] = (), rejected_by_kafka: Container[tuple[int, int]] = ()) -> None:
+        """`rejected_by_kafka` has the producer ids and sequence numbers of retries whose rejection excuses a fatal error."""
+        self.strict, self.rejected_by_kafka = strict, rejected_by_kafka
+        self.excused: set[int] = set()
         self.sent_again = 0
         self.sent: dict[int, int] = {}
         self.acknowledged: dict[int, dict[int, int]] = defaultdict(dict)
-        self.given_up = 0
+        self.given_up: Counter[int] = Counter()
         self.log: dict[int, list[int]] = defaultdict(list)
         self.epochs: dict[int, dict[int, tuple[int, int]]] = defaultdict(dict)
         self.readers: list[tuple[str, Any, bool]] = []
@@ -63,11 +67,18 @@ class History:
                 partition, offset, identity, number = map(int, words[1:5])
                 self.acknowledge(identity, partition, offset, number)
             elif words[0] == "-":
-                self.given_up += 1
+                self.given_up[int(words[2])] += 1
             elif words[0] == "~":
-                self.found.append(f"fatal: {title} could not go on: {' '.join(words[2:])}")
+                self.fatal_error(title, int(words[1]), " ".join(words[2:]))
             elif words[0] == "=":
                 self.sent[int(words[1])] = int(words[2])
+
+    def fatal_error(self, title: str, identity: int, why: str) -> None:
+        batch = OUT_OF_ORDER.search(why)
+        if batch and (int(batch[1]), int(batch[2])) in self.rejected_by_kafka:
+            self.excused.add(identity)
+        else:
+            self.found.append(f"fatal: {title} could not go on: {why}")
 
     def acknowledge(self, identity, partition, offset, number):
         self.acknowledged[partition][(identity << SHIFT) + number] = offset
@@ -116,8 +127,8 @@ class History:
             found += self.group_violations(group, events)
         for group in self.looks:
             found += self.commit_violations(group)
-        if self.given_up:
-            found.append(f"given-up: {self.given_up} records were never acknowledged")
+        for identity in self.given_up.keys() - self.excused:
+            found.append(f"given-up: {self.given_up[identity]} records of producer {identity} were never acknowledged")
         if self.sent_again > max(SENT_AGAIN_MAX, SENT_AGAIN_SHARE_MAX * self.acknowledged_count()):
             found.append(f"duplicate: {self.sent_again} records were sent again under new epochs")
         return found
@@ -271,6 +282,9 @@ def self_test():
         wrong.append("a duplicate of an acknowledged record under a new epoch is not found")
     if not planted(log=[(0, 3 + at, 2, (7, 1 + at)) for at in range(SENT_AGAIN_MAX + 1)]):
         wrong.append("duplicates under new epochs have no limit")
+    fatal = ["- 0 1 3 _PURGE_QUEUE\n", "~ 1 code=OUT_OF_ORDER_SEQUENCE_NUMBER (PID{Id:7,Epoch:0}, base seq 3\n"]
+    if [len(planted(producer=fatal, rejected_by_kafka={batch})) for batch in ((7, 3), (7, 2), (8, 3))] != [0, 2, 2]:
+        wrong.append("a fatal error beside a rejection by Apache Kafka is misjudged")
     member = PLANTED["nonmonotonic-commit"]["member"]
     for offsets, is_stale in (([1, 2], True), ([1, 1], False), ([2, 1, 2], False)):
         watcher = [f"o {2 + at} 0 {offset}\n" for at, offset in enumerate(offsets)]

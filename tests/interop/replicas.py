@@ -22,12 +22,18 @@ def stop_and_compare(cluster: Cluster) -> list[str]:
             found.append(f"node {node.number} ended with {code} after SIGTERM: {tail(node.out, 2_000)}")
     for node in cluster.nodes.values():
         code, out, err = run_klamm("verify", node.directory, "--quiet", seconds=PATIENCE, env=cluster.env)
-        if code != 0:
+        if code != 0 and not (code == 3 and is_only_in_strays(out)):
             found.append(f"verify of node {node.number}: exit {code}: {(out + err).decode(errors='replace')}")
     for partition, nodes in assigned.items():
         if how := difference(partition, nodes, ends.get(partition)):
             found.append(f"replicas: those of {partition} on nodes {[node.number for node in nodes]} {how}")
     return found + cluster.faults()
+
+
+def is_only_in_strays(findings: bytes) -> bool:
+    """A power failure may take the topic ID of a new replica. Its folder is then set aside without recovery, torn writes included."""
+    damage = [line for line in findings.splitlines() if line.startswith(b"damage: ")]
+    return bool(damage) and all(b"-stray/" in line.split(b": ")[1] for line in damage)
 
 
 def await_equal_ends(assigned: dict[str, list[Node]]) -> dict[str, int]:

@@ -318,11 +318,13 @@ def conclude(cluster, clients, storm, mover):
     judged = judge(cluster, clients)
     violations = judged.violations()
     total = judged.acknowledged_count()
-    print(f"        {total:,} records acknowledged, {judged.given_up} given up, {sum(map(len, judged.log.values())):,} in the log; "
+    print(f"        {total:,} records acknowledged, {judged.given_up.total()} given up, {sum(map(len, judged.log.values())):,} in the log; "
           f"{mover.done} partitions moved ({mover.refused} commands in vain); {len(violations)} violations", flush=True)
     print(f"        {storm.tally()}", flush=True)
     if clients.locked_up:
         print(f"        locked up by librdkafka itself (#5476), and killed: {', '.join(clients.locked_up)}", flush=True)
+    if judged.excused:
+        print(f"        {len(judged.excused)} fatal errors excused: Apache Kafka rejected the retry of a batch that it had", flush=True)
     if judged.sent_again:
         print(f"        {judged.sent_again} records sent again by librdkafka under a new epoch", flush=True)
     violations += transaction_violations(cluster, clients, [f"transactor-{identity}" for identity in TRANSACTORS])
@@ -337,7 +339,7 @@ def lag(cluster, group):
 
 
 def judge(cluster, clients):
-    judged = History(strict={KLAMM_PRODUCER, STRICT_PRODUCER})
+    judged = History(strict={KLAMM_PRODUCER, STRICT_PRODUCER}, rejected_by_kafka=retries_rejected_by_kafka(cluster))
     for identity in PYTHON_PRODUCERS:
         judged.producer(f"producer-{identity}", clients.lines(f"producer-{identity}"))
     judged.sent[KLAMM_PRODUCER] = clients.feeders["producer-klamm"].count
@@ -354,6 +356,14 @@ def judge(cluster, clients):
             judged.watcher(title.split("-")[1], title, clients.lines(title))
     whole_log(cluster, judged)
     return judged
+
+
+def retries_rejected_by_kafka(cluster: Cluster) -> set[tuple[int, int]]:
+    """Kafka restarts from a snapshot with only the last batch of each producer. It then calls the retry of an earlier one out of
+    order, and logs that. Returns producer ids and sequence numbers."""
+    rejected = re.compile(rf"OutOfOrderSequenceException: .* producer (\d+) .* {TOPIC}-\d+: (\d+) \(incoming seq. number\), (\d+) ")
+    found = (one for node in cluster.nodes.values() for one in rejected.findall(node.out.read_text(errors="replace")))
+    return {(int(producer), int(sequence)) for producer, sequence, last in found if int(sequence) <= int(last)}
 
 
 def whole_log(cluster, judged):
