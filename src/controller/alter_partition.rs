@@ -60,7 +60,7 @@ fn alter_one(
     let registered = context.image().partition(topic.name.as_str(), index).ok_or(unknown)?;
     let in_sync = in_sync(requested);
     check(context, sender, registered, requested, &in_sync)?;
-    let mut change = PartitionChange::new(context.image(), context.config, topic, index, registered);
+    let mut change = PartitionChange::new(context.cluster(), topic, index, registered);
     change.isr = in_sync.iter().map(|replica| replica.broker_id).collect();
     change.recovery = recovery_of(requested);
     if let Some(record) = change.build() {

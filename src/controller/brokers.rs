@@ -17,7 +17,7 @@ use klamm_protocol::messages::register_controller_record::{
 use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::Uuid;
 
-use super::decision::Context;
+use super::decision::{ClusterState, Context};
 use super::elections::stop_leading;
 use super::placement::is_online;
 
@@ -177,7 +177,8 @@ pub(super) fn elect_after_restart(
     was_clean: bool,
 ) -> Vec<MetadataRecord> {
     let broker_id = node.node_id;
-    let mut records = stop_leading(image, config, broker_id, &node.log_dirs);
+    let cluster = ClusterState { image, config, voters_compare_logs: false };
+    let mut records = stop_leading(cluster, broker_id, &node.log_dirs);
     for topic in image.topics().iter() {
         for (&partition_id, partition) in &topic.partitions {
             let leads = partition.leader == broker_id && partition.isr == [broker_id];
@@ -210,8 +211,6 @@ fn lead(partition: &PartitionRegistration, broker_id: i32) -> PartitionChangeRec
 /// Whether the broker is in the ISR or ELR, or was the last leader, so that no other replica has more committed
 /// records.
 fn may_lead(partition: &PartitionRegistration, broker_id: i32) -> bool {
-    let in_sync =
-        partition.isr.contains(&broker_id) || partition.eligible_leader_replicas.contains(&broker_id);
-    let nobody_else = partition.isr.is_empty() && partition.eligible_leader_replicas.is_empty();
-    in_sync || (nobody_else && partition.last_known_elr.contains(&broker_id))
+    partition.eligible_leader_replicas.contains(&broker_id)
+        || partition.leader_candidates().contains(&broker_id)
 }

@@ -59,6 +59,15 @@ pub(super) struct QuorumFeatures {
     pub unready_voter: Option<i32>,
 }
 
+/// What the change of a partition depends on, besides that partition.
+#[derive(Clone, Copy)]
+pub(super) struct ClusterState<'a> {
+    pub(super) image: &'a Image,
+    pub(super) config: &'a BrokerConfig,
+    /// Whether every voter, as the next controller, would finish an election that waits for the ends of the logs.
+    pub(super) voters_compare_logs: bool,
+}
+
 /// The state that a handler reads and updates.
 pub(super) struct Context<'a> {
     /// The metadata image, including uncommitted decisions.
@@ -97,8 +106,15 @@ impl Context<'_> {
         self.builder.image()
     }
 
+    pub(super) fn cluster(&self) -> ClusterState<'_> {
+        let image = self.image();
+        let voters_compare_logs = self.quorum.voters.iter().all(|voter| image.supports_log_ends(*voter));
+        ClusterState { image, config: self.config, voters_compare_logs }
+    }
+
     /// Applies records to the image, so that later decisions see them.
     pub(super) fn apply(&mut self, records: &[MetadataRecord]) -> Result<(), ApiError> {
+        self.sessions.leaderless.watch(records, self.elapsed_ms);
         records.iter().try_for_each(|record| self.builder.apply(record.clone())).map_err(ApiError::from)
     }
 

@@ -1,10 +1,10 @@
 //! Partition leader elections when a broker leaves, returns or has shut down uncleanly, and periodic preferred and
 //! unclean elections.
 
-use klamm_config::BrokerConfig;
-use klamm_metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
+use klamm_metadata::{MetadataRecord, PartitionRegistration, Topic};
 use klamm_types::Uuid;
 
+use super::decision::ClusterState;
 use super::partition_change::{Election, NO_LEADER, PartitionChange, may_elect_uncleanly};
 use super::placement::is_online;
 
@@ -12,64 +12,54 @@ use super::placement::is_online;
 const BALANCED_MAX: usize = 1_000;
 
 /// Removes a broker that is fenced, shutting down or unregistered from all ISRs.
-pub(super) fn leave(image: &Image, config: &BrokerConfig, broker: i32) -> Vec<MetadataRecord> {
-    leave_where(image, config, broker, |_, _, partition| partition.isr.contains(&broker))
+pub(super) fn leave(cluster: ClusterState<'_>, broker: i32) -> Vec<MetadataRecord> {
+    leave_where(cluster, broker, |_, _, partition| partition.isr.contains(&broker))
 }
 
 /// Like [`leave`], for the partitions that `concerns` selects. A partition without another candidate becomes
 /// leaderless.
 pub(super) fn leave_where(
-    image: &Image,
-    config: &BrokerConfig,
+    cluster: ClusterState<'_>,
     broker: i32,
     concerns: impl Fn(&Topic, i32, &PartitionRegistration) -> bool,
 ) -> Vec<MetadataRecord> {
-    changes(image, config, concerns, |change| {
+    changes(cluster, concerns, |change| {
         change.leaving = Some(broker);
         change.isr.retain(|replica| *replica != broker);
     })
 }
 
 /// Removes `broker` as the leader of partitions whose replica is not in an `online` directory.
-pub(super) fn stop_leading(
-    image: &Image,
-    config: &BrokerConfig,
-    broker: i32,
-    online: &[Uuid],
-) -> Vec<MetadataRecord> {
-    leave_where(image, config, broker, |_, _, partition| {
+pub(super) fn stop_leading(cluster: ClusterState<'_>, broker: i32, online: &[Uuid]) -> Vec<MetadataRecord> {
+    leave_where(cluster, broker, |_, _, partition| {
         partition.leader == broker && !is_online(partition.directory_of(broker), online)
     })
 }
 
 /// Elects leaders for leaderless partitions when a broker is unfenced.
-pub(super) fn arrive(image: &Image, config: &BrokerConfig, broker: i32) -> Vec<MetadataRecord> {
+pub(super) fn arrive(cluster: ClusterState<'_>, broker: i32) -> Vec<MetadataRecord> {
     let concerns = |_: &Topic, _: i32, partition: &PartitionRegistration| partition.leader == NO_LEADER;
-    changes(image, config, concerns, |change| change.arriving = Some(broker))
+    changes(cluster, concerns, |change| change.arriving = Some(broker))
 }
 
 /// Removes a broker from all ISRs and ELRs, because its logs may have lost records.
-pub(super) fn handle_unclean_shutdown(
-    image: &Image,
-    config: &BrokerConfig,
-    broker: i32,
-) -> Vec<MetadataRecord> {
+pub(super) fn handle_unclean_shutdown(cluster: ClusterState<'_>, broker: i32) -> Vec<MetadataRecord> {
     let concerns = |_: &Topic, _: i32, partition: &PartitionRegistration| {
         partition.isr.contains(&broker) || partition.eligible_leader_replicas.contains(&broker)
     };
-    changes(image, config, concerns, |change| {
+    changes(cluster, concerns, |change| {
         change.stopped_uncleanly = Some(broker);
         change.isr.retain(|replica| *replica != broker);
     })
 }
 
 /// Moves leadership to preferred replicas that are in sync. Returns the records, and whether more moves remain.
-pub(super) fn balance(image: &Image, config: &BrokerConfig) -> (Vec<MetadataRecord>, bool) {
+pub(super) fn balance(cluster: ClusterState<'_>) -> (Vec<MetadataRecord>, bool) {
     let away = |_: &Topic, _: i32, partition: &PartitionRegistration| {
         partition.leader != NO_LEADER
             && partition.replicas.first().is_some_and(|first| *first != partition.leader)
     };
-    let mut records = changes(image, config, away, |change| change.election = Election::Preferred);
+    let mut records = changes(cluster, away, |change| change.election = Election::Preferred);
     let has_more = records.len() > BALANCED_MAX;
     records.truncate(BALANCED_MAX);
     (records, has_more)
@@ -77,24 +67,23 @@ pub(super) fn balance(image: &Image, config: &BrokerConfig) -> (Vec<MetadataReco
 
 /// Elects leaders for leaderless partitions that allow unclean election, which may have been enabled after the leader
 /// was lost.
-pub(super) fn elect_uncleanly(image: &Image, config: &BrokerConfig) -> Vec<MetadataRecord> {
+pub(super) fn elect_uncleanly(cluster: ClusterState<'_>) -> Vec<MetadataRecord> {
     let concerns = |topic: &Topic, _: i32, partition: &PartitionRegistration| {
-        partition.leader == NO_LEADER && may_elect_uncleanly(image, config, topic)
+        partition.leader == NO_LEADER && may_elect_uncleanly(cluster.image, cluster.config, topic)
     };
-    changes(image, config, concerns, |_| {})
+    changes(cluster, concerns, |_| {})
 }
 
 fn changes(
-    image: &Image,
-    config: &BrokerConfig,
+    cluster: ClusterState<'_>,
     concerns: impl Fn(&Topic, i32, &PartitionRegistration) -> bool,
     set: impl Fn(&mut PartitionChange<'_>),
 ) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
-    for topic in image.topics().iter() {
+    for topic in cluster.image.topics().iter() {
         for (&partition_id, partition) in &topic.partitions {
             if concerns(topic, partition_id, partition) {
-                let mut change = PartitionChange::new(image, config, topic, partition_id, partition);
+                let mut change = PartitionChange::new(cluster, topic, partition_id, partition);
                 set(&mut change);
                 records.extend(change.build());
             }

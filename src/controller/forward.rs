@@ -3,8 +3,8 @@
 //! retried until it times out with NOT_CONTROLLER.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use super::Controller;
 use super::any_request::{AnyRequest, AnyResponse};
 use super::decision::{Context, Decision, DecisionResponse, RequiredAcl, on_behalf_of};
+use super::elect_leaders::expects_report;
 use super::envelope::{Client, wrap_in_envelope};
 use super::job::Pending;
 use super::own_keys::{KeyCheck, SetsTopicKeys};
@@ -29,6 +30,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long to wait for one response; the controller may be unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+/// How long a requested election waits for reports. It is below the default timeout of the commands.
+const REPORTS_WAIT_MS: i64 = 3_000;
 
 type Slot = Arc<tokio::sync::Mutex<Option<(Destination, Connection)>>>;
 
@@ -252,6 +255,41 @@ impl Controller {
             R::append(&mut response, rejected);
         }
         response
+    }
+
+    /// As [`Self::submit`], once the live brokers have reported the ends of their leaderless logs. The wait takes at most
+    /// half of the request's `timeout_ms`.
+    pub(super) async fn submit_after_reports<R>(
+        &self,
+        request: R,
+        timeout_ms: i32,
+        needs: RequiredAcl,
+        decide: fn(&mut Context<'_>, &R) -> Decision<R::Response>,
+    ) -> R::Response
+    where
+        R: Request + Clone + Send + Sync + 'static,
+        R::Response: DecisionResponse,
+    {
+        let wait_ms = REPORTS_WAIT_MS.min(i64::from(timeout_ms) / 2);
+        // The wait begins when this node first decides, which may be after a failover.
+        let begun_ms = Arc::new(OnceLock::new());
+        let is_postponed = Arc::new(AtomicBool::new(false));
+        let postpone = Arc::clone(&is_postponed);
+        let attempt = move |context: &mut Context<'_>, request: &R| {
+            let waited_ms = context.elapsed_ms - *begun_ms.get_or_init(|| context.elapsed_ms);
+            if waited_ms < wait_ms && expects_report(context) {
+                postpone.store(true, Ordering::Relaxed);
+                return Decision { records: Vec::new(), response: R::Response::default() };
+            }
+            decide(context, request)
+        };
+        loop {
+            let response = self.submit(request.clone(), needs, attempt.clone()).await;
+            if !is_postponed.swap(false, Ordering::Relaxed) {
+                return response;
+            }
+            self.channel.clock().wait(RETRY_BACKOFF).await;
+        }
     }
 
     /// Submits a delegation token request, whose handler also needs the principal and the current time.

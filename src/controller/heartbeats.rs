@@ -11,10 +11,10 @@ use klamm_protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 
 use super::brokers::{check_epoch, fence, unfence};
-use super::cordons;
 use super::decision::{Context, Decision, DecisionResponse};
 use super::elections::{arrive, balance, elect_uncleanly, leave};
 use super::log_dirs::fail_directories;
+use super::{cordons, unclean_recovery};
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum BrokerState {
@@ -62,6 +62,10 @@ fn process_heartbeat(
     }
     if next == BrokerState::ControlledShutdown {
         context.sessions.begin_shutdown(id, context.next_offset + records.len() as i64 - 1);
+    }
+    if next == BrokerState::ShutdownNow {
+        // Elections wait for a fenced broker that has a session.
+        context.sessions.lose(id);
     }
     let response = BrokerHeartbeatResponse {
         is_caught_up,
@@ -129,7 +133,7 @@ pub(super) fn fence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec
     let Some(epoch) = context.image().broker(broker).map(|broker| broker.epoch) else {
         return Ok(Vec::new());
     };
-    let mut records = leave(context.image(), context.config, broker);
+    let mut records = leave(context.cluster(), broker);
     records.push(fence(broker, epoch));
     context.apply(&records)?;
     Ok(records)
@@ -140,7 +144,7 @@ fn unfence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<Metadata
         return Ok(Vec::new());
     };
     let mut records = vec![unfence(broker, epoch)];
-    records.extend(arrive(context.image(), context.config, broker));
+    records.extend(arrive(context.cluster(), broker));
     context.apply(&records)?;
     Ok(records)
 }
@@ -158,19 +162,20 @@ fn begin_controlled_shutdown(
         in_controlled_shutdown: 1,
         ..BrokerRegistrationChangeRecord::default()
     })];
-    records.extend(leave(context.image(), context.config, broker));
+    records.extend(leave(context.cluster(), broker));
     context.apply(&records)?;
     Ok(records)
 }
 
 /// Fences brokers with expired sessions one at a time, so that each election sees the previous ones, and then runs the
-/// periodic elections if they are due.
+/// elections that are due.
 pub(super) fn tick(context: &mut Context<'_>) -> Vec<MetadataRecord> {
     let mut records = Vec::new();
     for broker in context.sessions.expired(context.builder.image(), context.elapsed_ms) {
         records.append(&mut fence_broker(context, broker).unwrap_or_default());
     }
     records.append(&mut run_periodic_elections(context));
+    records.append(&mut unclean_recovery::elect_due(context));
     records
 }
 
@@ -189,12 +194,12 @@ fn run_periodic_elections(context: &mut Context<'_>) -> Vec<MetadataRecord> {
         }
     }
     context.sessions.next_election_check_ms = Some(next_ms);
-    let mut records = elect_uncleanly(context.image(), context.config);
+    let mut records = elect_uncleanly(context.cluster());
     if context.apply(&records).is_err() {
         return Vec::new();
     }
     if settings.rebalance_enable {
-        let (mut balanced, has_more) = balance(context.image(), context.config);
+        let (mut balanced, has_more) = balance(context.cluster());
         if context.apply(&balanced).is_ok() {
             records.append(&mut balanced);
         }

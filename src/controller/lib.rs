@@ -27,6 +27,8 @@ mod heartbeats;
 mod history;
 mod incarnation;
 mod job;
+mod leaderless;
+mod log_comparison;
 mod log_dirs;
 mod member;
 mod metadata_log;
@@ -57,6 +59,7 @@ mod tokens;
 mod topic_changes;
 mod topics;
 mod trial;
+mod unclean_recovery;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -111,6 +114,8 @@ use klamm_protocol::messages::delete_acls_request::DeleteAclsRequest;
 use klamm_protocol::messages::delete_acls_response::DeleteAclsResponse;
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::delete_topics_response::DeleteTopicsResponse;
+use klamm_protocol::messages::describe_log_ends_request::DescribeLogEndsRequest;
+use klamm_protocol::messages::describe_log_ends_response::DescribeLogEndsResponse;
 use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::describe_mirror_topics_response::DescribeMirrorTopicsResponse;
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
@@ -123,6 +128,8 @@ use klamm_protocol::messages::list_partition_reassignments_request::ListPartitio
 use klamm_protocol::messages::list_partition_reassignments_response::ListPartitionReassignmentsResponse;
 use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
 use klamm_protocol::messages::renew_delegation_token_response::RenewDelegationTokenResponse;
+use klamm_protocol::messages::report_log_ends_request::ReportLogEndsRequest;
+use klamm_protocol::messages::report_log_ends_response::ReportLogEndsResponse;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm_protocol::messages::unregister_broker_response::UnregisterBrokerResponse;
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
@@ -144,6 +151,7 @@ pub use term::{Term, TermContext};
 use thread::{Command, ControllerThread, Shared};
 pub use thread::{Leader, QuorumDescription};
 use tokio::sync::{oneshot, watch};
+pub use unclean_recovery::log_ends_request;
 
 /// The most assignments in one AssignReplicasToDirs request, as in Kafka.
 const ASSIGNMENTS_MAX: usize = 2_250;
@@ -457,7 +465,26 @@ impl Controller {
     }
 
     pub async fn elect_leaders(&self, request: ElectLeadersRequest) -> ElectLeadersResponse {
-        self.submit(request, RequiredAcl::Cluster(Operation::Alter), elect_leaders::elect_leaders).await
+        let timeout_ms = if request.election_type == elect_leaders::UNCLEAN { request.timeout_ms } else { 0 };
+        let needs = RequiredAcl::Cluster(Operation::Alter);
+        self.submit_after_reports(request, timeout_ms, needs, elect_leaders::elect_leaders).await
+    }
+
+    /// Takes the ends of a broker's logs that have no leader.
+    pub async fn report_log_ends(&self, request: ReportLogEndsRequest) -> ReportLogEndsResponse {
+        self.submit(
+            request,
+            RequiredAcl::Cluster(Operation::ClusterAction),
+            unclean_recovery::report_log_ends,
+        )
+        .await
+    }
+
+    /// Describes the replicas of the partitions without a leader, and what an unclean election would do.
+    pub async fn describe_log_ends(&self, request: DescribeLogEndsRequest) -> DescribeLogEndsResponse {
+        let timeout_ms = request.timeout_ms;
+        let needs = RequiredAcl::Cluster(Operation::Describe);
+        self.submit_after_reports(request, timeout_ms, needs, elect_leaders::describe_log_ends).await
     }
 
     /// Starts, replaces or cancels partition reassignments.

@@ -128,7 +128,7 @@ fn assign_one(
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     let online = context.image().broker(broker).map(|broker| broker.log_dirs.clone()).unwrap_or_default();
-    let mut change = PartitionChange::new(context.image(), context.config, &topic, index, partition);
+    let mut change = PartitionChange::new(context.cluster(), &topic, index, partition);
     change.moved = Some((broker, directory));
     if is_online(directory, &online) {
         change.election = Election::Online;
@@ -167,7 +167,7 @@ pub(super) fn fail_directories(
         return Ok(Vec::new());
     }
     let online: Vec<Uuid> = broker.log_dirs.iter().copied().filter(|it| !failed.contains(it)).collect();
-    let mut records = leave_where(image, context.config, id, |_, _, partition| {
+    let mut records = leave_where(context.cluster(), id, |_, _, partition| {
         partition.isr.contains(&id) && failed.contains(&partition.directory_of(id))
     });
     // An empty list would mean "unchanged". A broker without directories is about to stop anyway.

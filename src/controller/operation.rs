@@ -5,6 +5,7 @@ use klamm_metadata::{ImageBuilder, MetadataRecord};
 use klamm_protocol::messages::alter_partition_reassignments_request::AlterPartitionReassignmentsRequest;
 use klamm_protocol::messages::alter_partition_request::AlterPartitionRequest;
 use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
+use klamm_protocol::messages::assign_replicas_to_dirs_request::AssignReplicasToDirsRequest;
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use klamm_protocol::messages::broker_heartbeat_response::BrokerHeartbeatResponse;
 use klamm_protocol::messages::broker_registration_request::BrokerRegistrationRequest;
@@ -13,13 +14,15 @@ use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
 use klamm_protocol::messages::create_topics_response::CreateTopicsResponse;
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
+use klamm_protocol::messages::report_log_ends_request::ReportLogEndsRequest;
 use klamm_types::Uuid;
 
 use super::brokers::feature_records;
 use super::decision::{Context, Decision, DecisionResponse};
 use super::term::{Term, TermContext, opening};
 use super::{
-    alter_partition, elect_leaders, heartbeats, reassignments, registrations, topic_changes, topics,
+    alter_partition, elect_leaders, heartbeats, log_dirs, reassignments, registrations, topic_changes,
+    topics, unclean_recovery,
 };
 
 #[derive(Clone, Debug)]
@@ -40,7 +43,11 @@ pub enum ControllerOperation {
     CreateTopics(CreateTopicsRequest),
     /// DeleteTopics (20).
     DeleteTopics(DeleteTopicsRequest),
-    /// ElectLeaders (43).
+    /// AssignReplicasToDirs (73).
+    AssignReplicasToDirs(AssignReplicasToDirsRequest),
+    /// ReportLogEnds (32003).
+    ReportLogEnds(ReportLogEndsRequest),
+    /// ElectLeaders (43). An unclean one with a timeout does nothing while a live broker has yet to report.
     ElectLeaders(ElectLeadersRequest),
     /// AlterPartitionReassignments (45).
     Reassign(AlterPartitionReassignmentsRequest),
@@ -99,6 +106,17 @@ fn decide(context: &mut Context<'_>, question: &ControllerOperation) -> (Vec<Met
         }
         ControllerOperation::CreateTopics(request) => with(topics::create(context, request), Reply::Created),
         ControllerOperation::DeleteTopics(request) => done(topic_changes::delete(context, request)),
+        ControllerOperation::AssignReplicasToDirs(request) => done(log_dirs::assign(context, request)),
+        ControllerOperation::ReportLogEnds(request) => {
+            done(unclean_recovery::report_log_ends(context, request))
+        }
+        ControllerOperation::ElectLeaders(request)
+            if request.election_type == elect_leaders::UNCLEAN
+                && request.timeout_ms > 0
+                && elect_leaders::expects_report(context) =>
+        {
+            (Vec::new(), Reply::Done)
+        }
         ControllerOperation::ElectLeaders(request) => done(elect_leaders::elect_leaders(context, request)),
         ControllerOperation::Reassign(request) => done(reassignments::alter(context, request)),
     }

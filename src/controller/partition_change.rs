@@ -2,8 +2,8 @@
 //! reassignment. This corresponds to Kafka's `PartitionChangeBuilder`.
 //!
 //! Invariants: the leader, if any, is in the ISR; the ISR and ELR are disjoint; the ELR is empty while the ISR has at
-//! least `min.insync.replicas` members. A leader outside both is chosen only in an unclean election, or if both are
-//! empty and the last known leader has returned. It is then marked as recovering.
+//! least `min.insync.replicas` members. A leader outside both is marked as recovering. `unclean_recovery` chooses it by the
+//! ends of the logs, unless the cluster cannot compare them.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,8 @@ use klamm_metadata::{
 use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_types::Uuid;
 
-use super::placement::{default_directory, is_active, is_online};
+use super::decision::ClusterState;
+use super::placement::{default_directory, has_assigned_directory, is_active, is_online};
 
 pub(super) const NO_LEADER: i32 = -1;
 /// In a change record: the leader and the leader epoch are unchanged.
@@ -42,8 +43,11 @@ pub(super) struct PartitionChange<'a> {
     partition_id: i32,
     image: &'a Image,
     is_elr_enabled: bool,
+    voters_compare_logs: bool,
     min_isr: usize,
     pub(super) election: Election,
+    /// The replica that leads if none can do so cleanly.
+    pub(super) unclean_leader: Option<i32>,
     /// A broker that may lead although the image still has it fenced.
     pub(super) arriving: Option<i32>,
     /// A broker that must not lead although the image still has it active.
@@ -86,12 +90,12 @@ fn min_isr(image: &Image, config: &BrokerConfig, topic: &Topic) -> usize {
 impl<'a> PartitionChange<'a> {
     /// Starts from the current state, with the election type that the topic allows.
     pub(super) fn new(
-        image: &'a Image,
-        config: &BrokerConfig,
+        cluster: ClusterState<'a>,
         topic: &'a Topic,
         partition_id: i32,
         partition: &'a PartitionRegistration,
     ) -> Self {
+        let ClusterState { image, config, voters_compare_logs } = cluster;
         let is_unclean = may_elect_uncleanly(image, config, topic);
         Self {
             partition,
@@ -99,8 +103,10 @@ impl<'a> PartitionChange<'a> {
             partition_id,
             image,
             is_elr_enabled: is_elr_enabled(image),
+            voters_compare_logs,
             min_isr: min_isr(image, config, topic),
             election: if is_unclean { Election::Unclean } else { Election::Online },
+            unclean_leader: None,
             arriving: None,
             leaving: None,
             stopped_uncleanly: None,
@@ -131,7 +137,7 @@ impl<'a> PartitionChange<'a> {
             change.isr.as_ref().is_some_and(|isr| self.partition.isr.iter().any(|it| !isr.contains(it)));
         let level = self.image.feature(METADATA_VERSION);
         self.begin_epoch_if(shrinks && level < LEVEL_SHRINKS_KEEP_EPOCH, &mut change);
-        self.set_last_leader(&mut change);
+        self.set_last_known_elr(&mut change);
         self.set_assignment(&mut change);
         if self.recovery != self.partition.leader_recovery_state {
             change.leader_recovery_state = i8::from(self.recovery == LeaderRecoveryState::Recovering);
@@ -207,14 +213,30 @@ impl<'a> PartitionChange<'a> {
         if let Some(leader) = self.isr.iter().copied().find(|replica| self.lacks_only_space(*replica)) {
             return (leader, false);
         }
-        if let Some(leader) = self.last_known_leader() {
+        if let Some(leader) = self.unclean_leader {
             return (leader, true);
         }
-        let any = self.replicas.iter().copied().find(|replica| self.is_up(*replica));
-        match any.filter(|_| self.election == Election::Unclean) {
-            Some(leader) => (leader, true),
-            None => (NO_LEADER, false),
+        match self.fallback_leader() {
+            Some(leader) if !self.compares_logs() => (leader, true),
+            _ => (NO_LEADER, false),
         }
+    }
+
+    /// The unclean leader that Kafka elects, without knowing the logs. `None` if Kafka leaves the partition offline.
+    pub(super) fn fallback_leader(&self) -> Option<i32> {
+        if let Some(leader) = self.last_known_leader() {
+            return Some(leader);
+        }
+        if self.election != Election::Unclean {
+            return None;
+        }
+        self.replicas.iter().copied().find(|replica| self.is_up(*replica))
+    }
+
+    /// Whether an unclean election is left to `unclean_recovery`.
+    pub(super) fn compares_logs(&self) -> bool {
+        let never_answers = |replica: &i32| self.is_up(*replica) && !self.image.supports_log_ends(*replica);
+        self.voters_compare_logs && self.replicas.len() > 1 && !self.replicas.iter().any(never_answers)
     }
 
     fn may_lead_cleanly(&self, replica: i32) -> bool {
@@ -229,11 +251,11 @@ impl<'a> PartitionChange<'a> {
             && ![self.leaving, self.stopped_uncleanly].contains(&Some(replica))
     }
 
-    /// If the ISR and ELR are empty, the last known leader is the best candidate once it returns.
+    /// If the ISR and ELR are empty, the last known leader may lead once it returns.
     fn last_known_leader(&self) -> Option<i32> {
         let nobody = self.is_elr_enabled && self.isr.is_empty() && self.eligible.is_empty();
         match self.partition.last_known_elr[..] {
-            [last] if nobody && self.replicas.contains(&last) && self.is_up(last) => Some(last),
+            [last, ..] if nobody && self.replicas.contains(&last) && self.is_up(last) => Some(last),
             _ => None,
         }
     }
@@ -272,22 +294,54 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
-    /// Records the last leader when the ISR becomes empty. It is cleared when a leader is elected, or when that broker
-    /// stops being a replica, because it would start empty if added again.
-    fn set_last_leader(&self, change: &mut PartitionChangeRecord) {
-        if !self.is_elr_enabled {
-            return;
+    fn set_last_known_elr(&self, change: &mut PartitionChangeRecord) {
+        let leader = if change.leader == SAME_LEADER { self.partition.leader } else { change.leader };
+        let is_unclean = leader != NO_LEADER && !self.isr.contains(&leader);
+        let mut known = Vec::new();
+        if leader == NO_LEADER {
+            if !self.is_elr_enabled {
+                return;
+            }
+            if let Some(last) = self.last_leader() {
+                known.push(last);
+                known.extend(self.formerly_eligible().into_iter().filter(|replica| *replica != last));
+            }
+        } else if self.is_elr_enabled && !is_unclean {
+            known = self.formerly_eligible();
         }
-        let last = &self.partition.last_known_elr;
-        let leads_on =
-            change.leader >= 0 || (self.partition.leader != NO_LEADER && change.leader == SAME_LEADER);
-        let is_over = leads_on || last.iter().any(|replica| !self.replicas.contains(replica));
-        let holds_it = self.replicas.contains(&self.partition.leader);
-        if change.isr.as_ref().is_some_and(Vec::is_empty) && holds_it {
-            change.last_known_elr = Some(vec![self.partition.leader]).filter(|leader| leader != last);
-        } else if is_over && !last.is_empty() {
-            change.last_known_elr = Some(Vec::new());
+        if known != self.partition.last_known_elr {
+            change.last_known_elr = Some(known);
         }
+    }
+
+    /// The last leader of a partition that has none after this change. It is forgotten when it stops being a replica,
+    /// because it would start empty if added again.
+    fn last_leader(&self) -> Option<i32> {
+        let last = match self.partition.leader {
+            NO_LEADER => *self.partition.last_known_elr.first()?,
+            leader => leader,
+        };
+        self.replicas.contains(&last).then_some(last)
+    }
+
+    /// The replicas that had all committed records until an unclean shutdown, and have not got an empty log since.
+    fn formerly_eligible(&self) -> Vec<i32> {
+        // Apache Kafka and earlier releases elect the last leader only if the list has no other entry.
+        let is_understood = self.voters_compare_logs
+            && self.replicas.iter().all(|replica| self.image.supports_log_ends(*replica));
+        if self.isr.len() >= self.min_isr || !is_understood {
+            return Vec::new();
+        }
+        let mut former: BTreeSet<i32> = self.partition.last_known_elr.iter().copied().collect();
+        former.extend(self.stopped_uncleanly);
+        former.retain(|replica| self.replicas.contains(replica));
+        former.retain(|replica| !self.isr.contains(replica) && !self.eligible.contains(replica));
+        if let Some((moved, _)) = self.moved
+            && !has_assigned_directory(self.image, self.partition, moved)
+        {
+            former.remove(&moved);
+        }
+        Vec::from_iter(former)
     }
 
     fn set_assignment(&self, change: &mut PartitionChangeRecord) {

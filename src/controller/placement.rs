@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_metadata::Image;
+use klamm_metadata::{Image, PartitionRegistration};
 use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::Uuid;
 
@@ -28,6 +28,11 @@ pub(super) fn is_online(directory: Uuid, online: &[Uuid]) -> bool {
     } else {
         online.is_empty() || online.contains(&directory)
     }
+}
+
+/// Whether the broker has registered with the directory that the metadata names for its replica.
+pub(super) fn has_assigned_directory(image: &Image, partition: &PartitionRegistration, broker: i32) -> bool {
+    image.broker(broker).is_some_and(|it| it.log_dirs.contains(&partition.directory_of(broker)))
 }
 
 /// Whether a broker is registered, unfenced and not in controlled shutdown.

@@ -70,7 +70,7 @@ fn alter_one(
     };
     let topic = context.image().topic(name).cloned().ok_or_else(unknown)?;
     let partition = topic.partitions.get(&index).ok_or_else(unknown)?;
-    let mut change = PartitionChange::new(context.image(), context.config, &topic, index, partition);
+    let mut change = PartitionChange::new(context.cluster(), &topic, index, partition);
     match &requested.replicas {
         None => cancel(context, &topic, index, partition, &mut change)?,
         Some(target) => {
@@ -137,9 +137,8 @@ fn cancel(
     change.adding = Vec::new();
     change.removing = Vec::new();
     // The replicas that are known to have all committed records.
-    let holders = [&partition.isr, &partition.eligible_leader_replicas, &partition.last_known_elr];
-    let holders = holders.into_iter().find(|ids| !ids.is_empty());
-    if holders.is_some_and(|holders| !holders.iter().any(|it| change.replicas.contains(it))) {
+    let holders = partition.leader_candidates();
+    if !holders.is_empty() && !holders.iter().any(|it| change.replicas.contains(it)) {
         let first = change.replicas.first().copied();
         if first.is_none() || !may_elect_uncleanly(context.image(), context.config, topic) {
             let message = format!(
@@ -149,7 +148,7 @@ fn cancel(
             );
             return Err(ApiError::new(ErrorCode::InvalidReplicaAssignment, message));
         }
-        // The election picks any live replica. Without ELR the ISR must not be empty.
+        // The election picks a live replica. Without ELR the ISR must not be empty.
         if !is_elr_enabled(context.image()) {
             change.isr.extend(first);
         }

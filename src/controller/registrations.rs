@@ -75,7 +75,7 @@ fn register(
         let was_clean = existing.as_ref().is_some_and(|it| it.epoch == request.previous_broker_epoch);
         let tracks = context.image().feature(METADATA_VERSION) >= LEVEL_ELIGIBLE_REPLICAS;
         let end = if tracks && !was_clean { handle_unclean_shutdown } else { leave };
-        records = end(context.image(), context.config, id);
+        records = end(context.cluster(), id);
         record.broker_epoch = context.next_offset + records.len() as i64;
     }
     let epoch = record.broker_epoch;
@@ -306,7 +306,7 @@ fn unregister(context: &mut Context<'_>, id: i32) -> Result<Vec<MetadataRecord>,
         let message = format!("Broker {id} is running: it is the active controller.");
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
-    let mut records = leave_where(context.image(), context.config, id, |_, _, partition| {
+    let mut records = leave_where(context.cluster(), id, |_, _, partition| {
         partition.isr.contains(&id) || partition.eligible_leader_replicas.contains(&id)
     });
     let record = UnregisterBrokerRecord { broker_id: id, broker_epoch, ..UnregisterBrokerRecord::default() };

@@ -7,6 +7,8 @@ use std::collections::BTreeMap;
 
 use klamm_metadata::Image;
 
+use super::leaderless::LeaderlessPartitions;
+
 /// The soft state of the active controller.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerSessions {
@@ -15,6 +17,7 @@ pub struct BrokerSessions {
     contacts: BTreeMap<i32, BrokerSession>,
     /// When the periodic leader elections run next.
     pub(super) next_election_check_ms: Option<i64>,
+    pub(super) leaderless: LeaderlessPartitions,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +36,7 @@ impl BrokerSessions {
     pub fn new(image: &Image, timeout_ms: i64, colocated: Option<i32>, now_ms: i64) -> Self {
         let contact = BrokerSession { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
         let contacts = image.brokers().keys().map(|broker| (*broker, contact)).collect();
-        Self { timeout_ms, colocated, contacts, next_election_check_ms: None }
+        Self { timeout_ms, colocated, contacts, ..Self::default() }
     }
 
     /// Whether this is a standalone node's own broker, which needs no heartbeats.
@@ -82,7 +85,7 @@ impl BrokerSessions {
         unfenced.filter(|broker| !self.is_alive(*broker, now_ms)).collect()
     }
 
-    /// The monotonic time of the next session expiry or periodic election, which may be in the past. `None` if nothing
+    /// The monotonic time of the next session expiry or check for elections, which may be in the past. `None` if nothing
     /// is scheduled.
     pub fn next_deadline_ms(&self, image: &Image) -> Option<i64> {
         let watched =
@@ -90,7 +93,7 @@ impl BrokerSessions {
         let sessions = watched.map(|broker| self.deadline_ms(broker.id).unwrap_or(i64::MIN)).min();
         // If the elections are not scheduled yet in this term, wake up now to schedule them.
         let leaders = (image.brokers().len() > 1).then(|| self.next_election_check_ms.unwrap_or(i64::MIN));
-        [sessions, leaders].into_iter().flatten().min()
+        [sessions, leaders, self.leaderless.next_check_ms()].into_iter().flatten().min()
     }
 
     /// Sets the offset that the other brokers must reach before this one may shut down. The first value is kept.

@@ -9,11 +9,13 @@ use std::collections::BTreeSet;
 use crate::Image;
 
 /// The feature that marks a klamm node: name, minimum and maximum level.
-pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_PROMISES);
+pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_LOG_ENDS);
 /// From this level on, a node knows klamm's tiered storage.
 pub const LEVEL_TIERING: i16 = 2;
 /// From this level on, a broker keeps the cluster's [`crate::Promises`].
 const LEVEL_PROMISES: i16 = 3;
+/// From this level on, a broker reports the ends of its leaderless logs, and a controller elects by them.
+const LEVEL_LOG_ENDS: i16 = 4;
 /// Only a broker with a tier has it. Its maximum level is a hash of the tier's address.
 pub const TIER_FEATURE: &str = "klamm.tier";
 
@@ -49,6 +51,16 @@ impl Image {
             controller.features.iter().find(|it| it.name == name).map(|it| it.max_supported_version)
         });
         broker.into_iter().chain(controller).min()
+    }
+
+    /// Whether the node takes part in electing the most complete replica. A node with both roles registers as a broker
+    /// first, so that registration decides.
+    pub fn supports_log_ends(&self, node_id: i32) -> bool {
+        let level = match self.broker(node_id) {
+            Some(broker) => broker.features.get(KLAMM_FEATURE.0).map(|range| range.max),
+            None => self.klamm_level(node_id).flatten(),
+        };
+        level >= Some(LEVEL_LOG_ENDS)
     }
 
     /// Like [`Image::nodes_of_other_programs`], with the versions of klamm that have no tiered storage.

@@ -38,7 +38,7 @@ pub struct PartitionRegistration {
     pub adding_replicas: Vec<i32>,
     /// The ELR: replicas outside the ISR that are known to have every committed record.
     pub eligible_leader_replicas: Vec<i32>,
-    /// The last known ELR, after an unclean shutdown.
+    /// While there is no leader, the last one comes first. The others would be in the ELR, but have shut down uncleanly.
     pub last_known_elr: Vec<i32>,
     /// The leader, or -1.
     pub leader: i32,
@@ -70,6 +70,17 @@ impl PartitionRegistration {
 
     pub fn epoch(&self) -> LeaderEpoch {
         LeaderEpoch(self.leader_epoch)
+    }
+
+    /// The replicas whose presence allows an election: the ISR, or else the ELR, or else the last leader.
+    pub fn leader_candidates(&self) -> &[i32] {
+        if !self.isr.is_empty() {
+            &self.isr
+        } else if !self.eligible_leader_replicas.is_empty() {
+            &self.eligible_leader_replicas
+        } else {
+            self.last_known_elr.get(..1).unwrap_or_default()
+        }
     }
 
     /// All zeros if unknown.

@@ -4,6 +4,7 @@
 //! none of this until another node joins it: its controller registers its broker directly.
 
 use std::collections::BTreeSet;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -188,6 +189,23 @@ pub(crate) async fn register_controller(
             code => warn!(code = code.name(), "this node is not registered as a controller yet; retrying"),
         }
         clock.wait(CONTROLLER_RETRY_BACKOFF).await;
+    }
+}
+
+/// Keeps the session of a broker that is opening its logs, so that elections wait for it. The broker stays fenced.
+pub(crate) async fn keep_session(controller: &Controller, broker_id: i32, clock: &dyn Clock) -> Infallible {
+    let interval = duration_of_ms(controller.broker_config().cluster.heartbeat_interval_ms);
+    loop {
+        clock.wait(interval).await;
+        // Without `want_fence`, because the request may arrive after the one that unfences the broker.
+        let request = BrokerHeartbeatRequest {
+            broker_id,
+            broker_epoch: controller.broker_epoch(),
+            current_metadata_offset: -1,
+            ..BrokerHeartbeatRequest::default()
+        };
+        // The regular heartbeats report any lasting error.
+        controller.heartbeat(request).await;
     }
 }
 

@@ -11,6 +11,7 @@ pub mod codec;
 pub mod errors;
 pub mod frame;
 pub mod in_flight;
+pub mod log_ends;
 pub mod messages;
 pub mod mirror;
 pub mod programs;

@@ -25,6 +25,7 @@ use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::describe_client_quotas_request::DescribeClientQuotasRequest;
 use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_log_ends_request::DescribeLogEndsRequest;
 use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
 use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
@@ -187,6 +188,7 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     decided::<AlterMirrorTopicRequest, _>(),
     decided::<DescribeMirrorTopicsRequest, _>(),
     named(ApiKey::WriteMirrorRecords, |broker, _, call| mirror::write(&broker.core, call)),
+    decided::<DescribeLogEndsRequest, _>(),
 ]);
 
 /// A share coordinator API, which only brokers may call.

@@ -13,6 +13,7 @@ mod random;
 mod reassignment;
 mod stored_settings;
 mod tokens;
+mod unclean_recovery;
 
 use std::sync::Arc;
 
@@ -61,6 +62,8 @@ struct Cluster {
     authorization: Authorization,
     mutations: MutationQuotas,
     quorum: QuorumFeatures,
+    /// Whether the next brokers register as this klamm, and not as Apache Kafka.
+    runs_klamm: bool,
 }
 
 impl Cluster {
@@ -82,6 +85,7 @@ impl Cluster {
             authorization: Authorization::ALL,
             mutations: MutationQuotas::default(),
             quorum: QuorumFeatures { voters: vec![100], kraft_version: 1, unready_voter: None },
+            runs_klamm: false,
         };
         let finalised = FEATURES.iter().filter(|(name, ..)| is_elr_enabled || !name.starts_with("eligible"));
         let records = finalised.map(|&(name, .., default)| {
@@ -166,7 +170,12 @@ impl Cluster {
 
     fn registration(&mut self, broker: i32, previous_broker_epoch: i64) -> BrokerRegistrationRequest {
         self.incarnations += 1;
-        registration(broker, self.incarnations, previous_broker_epoch)
+        let mut request = registration(broker, self.incarnations, previous_broker_epoch);
+        if self.runs_klamm {
+            let (name, _, max_supported_version) = klamm_metadata::KLAMM_FEATURE;
+            request.features.push(Feature { name: name.into(), max_supported_version, ..Default::default() });
+        }
+        request
     }
 
     fn register(&mut self, request: &BrokerRegistrationRequest) -> BrokerRegistrationResponse {
@@ -373,7 +382,10 @@ fn check_partition(image: &Image, partition: &PartitionRegistration) -> Result<(
         (tracks || !isr.is_empty(), "nobody is in sync, and nobody keeps track of who was"),
         (*leader == -1 || isr.contains(leader), "the leader is not in sync"),
         (*leader == -1 || image.broker(*leader).is_some_and(|it| !it.fenced), "the leader is fenced"),
-        (*leader == -1 || partition.last_known_elr.is_empty(), "there is a leader, and a last known one"),
+        (
+            partition.last_known_elr.iter().all(|id| replicas.contains(id) && !isr.contains(id)),
+            "the last known ELR is outdated",
+        ),
         (!tracks || *leader != -1 || isr.is_empty(), "somebody in sync does not lead"),
         (
             partition

@@ -51,7 +51,7 @@ pub(super) async fn start(
     controller.note_cordoned_directories(directories.cordoned_ids());
     let tier_url = super::tier::note(&config, &directories, &controller.image())?;
     let controller_options = calls.controllers.clone();
-    let mut broker = RunningBroker::start(BrokerOptions {
+    let mut broker = open_logs(BrokerOptions {
         node_id,
         cluster_id,
         config,
@@ -90,6 +90,16 @@ pub(super) async fn start(
         listed.map_err(|_| StartError::Internal("the controller thread has stopped".to_owned()))?;
     }
     Ok((broker, registration))
+}
+
+async fn open_logs(options: BrokerOptions) -> Result<RunningBroker, StartError> {
+    let controller = options.controller.clone();
+    let clock = Arc::clone(&options.clock);
+    let session = lifecycle::keep_session(&controller, options.node_id, &*clock);
+    tokio::select! {
+        started = RunningBroker::start(options) => Ok(started?),
+        never = session, if controller.is_member() => match never {},
+    }
 }
 
 /// Gives each new log directory a checkpoint before it gets a partition; see [`OffsetCheckpoints::are_missing`]. The metadata log must exist,

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use klamm_metadata::{Image, PartitionRegistration};
+use klamm_metadata::Image;
 use klamm_storage::log_files::UNFINISHED_REPAIR_FILE;
 use klamm_storage::{LogDirectories, PartitionDir};
 use klamm_types::TopicPartition;
@@ -43,23 +43,15 @@ impl LostReplicas {
         self.0.is_empty()
     }
 
-    /// Fails if this broker would be elected for one of them. `image` must have its registration.
+    /// Fails if this broker could be elected for one of them. `image` must have its registration.
     pub(super) fn check(mut self, image: &Image, node_id: i32) -> Result<(), Incomplete> {
         self.0.retain(|partition, _| {
             let registered = image.partition(partition.topic.as_str(), partition.partition);
-            registered.is_some_and(|it| it.replicas.len() > 1 && is_only_candidate(it, node_id))
+            registered.is_some_and(|it| it.replicas.len() > 1 && it.leader_candidates() == [node_id])
         });
         if self.is_empty() {
             return Ok(());
         }
         Err(Incomplete::LeaderLost { dirs: self.0.into_values().collect() })
     }
-}
-
-fn is_only_candidate(partition: &PartitionRegistration, node_id: i32) -> bool {
-    let by_precedence = [&partition.isr, &partition.eligible_leader_replicas, &partition.last_known_elr];
-    by_precedence
-        .into_iter()
-        .find(|replicas| !replicas.is_empty())
-        .is_some_and(|replicas| *replicas == [node_id])
 }

@@ -196,6 +196,8 @@ apis! {
     32000 AlterMirrorTopic alter_mirror_topic_request::AlterMirrorTopicRequest 0..=0 Both CLUSTER FORWARDED;
     32001 DescribeMirrorTopics describe_mirror_topics_request::DescribeMirrorTopicsRequest 0..=0 Both ANYONE FORWARDED;
     32002 WriteMirrorRecords write_mirror_records_request::WriteMirrorRecordsRequest 0..=0 Broker CLUSTER HERE;
+    32003 ReportLogEnds report_log_ends_request::ReportLogEndsRequest 0..=0 Controller CLUSTER HERE;
+    32004 DescribeLogEnds describe_log_ends_request::DescribeLogEndsRequest 0..=0 Both ANYONE FORWARDED;
 }
 
 impl ApiKey {

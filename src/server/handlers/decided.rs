@@ -21,11 +21,13 @@ use klamm_protocol::messages::create_partitions_request::CreatePartitionsRequest
 use klamm_protocol::messages::create_topics_request::CreateTopicsRequest;
 use klamm_protocol::messages::delete_acls_request::DeleteAclsRequest;
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
+use klamm_protocol::messages::describe_log_ends_request::DescribeLogEndsRequest;
 use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::expire_delegation_token_request::ExpireDelegationTokenRequest;
 use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
+use klamm_protocol::messages::report_log_ends_request::ReportLogEndsRequest;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
@@ -86,6 +88,8 @@ decided! {
     UnregisterControllerRequest => unregister_controller,
     AlterMirrorTopicRequest => alter_mirror_topic,
     DescribeMirrorTopicsRequest => describe_mirror_topics,
+    ReportLogEndsRequest => report_log_ends,
+    DescribeLogEndsRequest => describe_log_ends,
 }
 
 /// The handler of every [`ControllerRequest`] request.

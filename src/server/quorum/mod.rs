@@ -36,6 +36,7 @@ use klamm_protocol::messages::delete_acls_request::DeleteAclsRequest;
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::describe_acls_request::DescribeAclsRequest;
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_log_ends_request::DescribeLogEndsRequest;
 use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
 use klamm_protocol::messages::describe_user_scram_credentials_request::DescribeUserScramCredentialsRequest;
@@ -48,6 +49,7 @@ use klamm_protocol::messages::fetch_snapshot_request::FetchSnapshotRequest;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_protocol::messages::remove_raft_voter_request::RemoveRaftVoterRequest;
 use klamm_protocol::messages::renew_delegation_token_request::RenewDelegationTokenRequest;
+use klamm_protocol::messages::report_log_ends_request::ReportLogEndsRequest;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm_protocol::messages::unregister_controller_request::UnregisterControllerRequest;
 use klamm_protocol::messages::update_features_request::UpdateFeaturesRequest;
@@ -137,6 +139,8 @@ static APIS: ApiTable<ControllerService> = ApiTable::new(&[
     decided::<UnregisterControllerRequest, _>(),
     decided::<AlterMirrorTopicRequest, _>(),
     decided::<DescribeMirrorTopicsRequest, _>(),
+    decided::<ReportLogEndsRequest, _>(),
+    decided::<DescribeLogEndsRequest, _>(),
 ]);
 
 impl ControllerService {

@@ -101,15 +101,15 @@ fn report_absent_directories(options: &BrokerOptions, image: &Image, partitions:
     }
     for (id, partitions) in absent {
         let from_tier = match partitions.iter().any(|it| image.is_tiered(it.topic.as_str())) {
-            true => {
-                "A tiered one continues after its records in the tier with 'klamm cluster elect-leaders --unclean -b HOST:PORT'. "
-            }
+            true => ", or lets a tiered partition continue after its records in the tier",
             false => "",
         };
         error!(
             "{}. They stay offline until another replica leads, or the node is started with that directory: mount its disk, and \
-            name it with -d or in log.dirs. {from_tier}If all replicas of a partition that is not tiered are permanently lost, \
-            delete its topic once its other partitions are saved ('klamm backup'), and restore it",
+            name it with -d or in log.dirs. If the disk is lost and no leader is elected, \
+            'klamm cluster elect-leaders --unclean TOPIC -b HOST:PORT' elects the most complete replica{from_tier}. Only if all \
+            replicas of a partition that is not tiered are permanently lost, delete its topic once its other partitions are \
+            saved ('klamm backup'), and restore it",
             AbsentDirectory { id, partitions }
         );
     }

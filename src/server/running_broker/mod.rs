@@ -39,7 +39,7 @@ use crate::metrics::MetricsSource;
 use crate::schema_check::SchemaValidator;
 use crate::tasks::flusher::Flusher;
 use crate::tasks::replica_directories::{self, PendingAssignments};
-use crate::tasks::{cleaner, full_disks, housekeeping, isr, mover, tier};
+use crate::tasks::{cleaner, full_disks, housekeeping, isr, log_ends, mover, tier};
 use crate::transactions::lost_markers;
 use crate::transactions::verifier::VerifyTransactions;
 
@@ -171,6 +171,7 @@ impl RunningBroker {
         self.spawn_worker(full_disks::run(core()));
         self.spawn_worker(isr::run(core(), Arc::clone(&broker.isr)));
         self.spawn_worker(replica_directories::run(core(), assignments));
+        self.spawn(log_ends::run(core()));
         if broker.core.config().tier.url.is_some() {
             self.spawn_worker(tier::run(core()));
         }

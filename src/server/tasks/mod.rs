@@ -8,6 +8,7 @@ pub(crate) mod full_disks;
 pub(crate) mod housekeeping;
 pub(crate) mod isr;
 pub mod leaderless;
+pub(crate) mod log_ends;
 pub(crate) mod mover;
 pub mod observer;
 mod partition_queue;

@@ -65,7 +65,8 @@ fn every_message_decodes_prints_and_encodes_as_kafka_does() {
 #[test]
 fn every_version_of_every_message_has_a_vector() {
     let vectors = vectors();
-    let own = [klamm_protocol::mirror::FAMILY, klamm_protocol::tier::FAMILY];
+    let own =
+        [klamm_protocol::log_ends::FAMILY, klamm_protocol::mirror::FAMILY, klamm_protocol::tier::FAMILY];
     for entry in ALL.iter().filter(|entry| !own.contains(&entry.schema.family)) {
         for version in entry.schema.versions() {
             let found =

@@ -37,6 +37,7 @@ use klamm_protocol::messages::describe_client_quotas_request::DescribeClientQuot
 use klamm_protocol::messages::describe_configs_request as described;
 use klamm_protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
+use klamm_protocol::messages::describe_log_ends_request::DescribeLogEndsRequest;
 use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::describe_producers_request as producers;
 use klamm_protocol::messages::describe_quorum_request::DescribeQuorumRequest;
@@ -331,6 +332,7 @@ fn rows() -> Vec<Row> {
         CreateDelegationTokenRequest 3 "of somebody else" { owner_principal_type: Some("User".into()), owner_principal_name: Some("u".into()), }
             => |it| it.error_code, [(User, "User:u", CreateTokens)];
         DeleteGroupsRequest 2 "" { groups_names: vec!["g".into()], } => |it| it.results[0].error_code, [(Group, "g", Delete)];
+        DescribeLogEndsRequest 0 "" { timeout_ms: 0, } => |it| it.error_code, [(Cluster, CLUSTER, Describe)];
         ElectLeadersRequest 2 "" { topic_partitions: Some(vec![]), } => |it| it.error_code, [(Cluster, CLUSTER, Alter)];
         AlterPartitionReassignmentsRequest 0 "" {} => |it| it.error_code, [(Cluster, CLUSTER, Alter)];
         ListPartitionReassignmentsRequest 0 "" {} => |it| it.error_code, [(Cluster, CLUSTER, Describe)];
