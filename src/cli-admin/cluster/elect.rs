@@ -4,22 +4,24 @@ use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand};
-use klamm_client::admin::Election;
-use klamm_client::{BrokerError, ClusterMetadata, Topics};
+use klamm_client::admin::{Election, ElectionPreview};
+use klamm_client::{BrokerError, Cluster, ClusterMetadata, Topics};
 use klamm_protocol::ErrorCode;
+use klamm_protocol::log_ends::ReplicaLog;
 use klamm_types::{TopicName, TopicPartition, plural};
-use serde_json::json;
+use serde_json::{Value, json};
 
 /// Move leadership back to the preferred leaders.
 ///
 /// The preferred leader is a partition's first replica. Use --unclean for partitions that have no leader because no
-/// in-sync replica is available: it elects a replica that may lack acknowledged records, and those records are lost.
+/// in-sync replica is available: it elects the most complete running replica, which may lack acknowledged records. Its
+/// preview shows where each replica ends.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
   klamm cluster elect-leaders
   klamm cluster elect-leaders orders:0,2-4
-  klamm cluster elect-leaders orders:0 --unclean             # shows what it would do
+  klamm cluster elect-leaders orders:0 --unclean             # shows which replica would lead
   klamm cluster elect-leaders orders:0 --unclean --execute")]
 pub(super) struct Args {
     /// Topics and partitions: orders, orders:0,2-4 [default: all]
@@ -37,7 +39,8 @@ pub(super) struct Args {
     #[command(flatten)]
     _dry_run: DryRun,
 
-    /// Print one JSON object per line for each partition whose leader changed: topic, partition, elected
+    /// Print one JSON object per line for each partition whose leader changed: topic, partition, elected. A preview has
+    /// elected=false, candidate and replicas
     #[arg(long)]
     json: bool,
 
@@ -60,11 +63,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             return Ok(Exit::failed_if(!complete));
         }
         if args.unclean && !args.execute {
-            for partition in &selected {
-                output.info(format_args!(
-                    "{partition} would be led by a replica that may lack acknowledged records"
-                ));
-            }
+            preview(args, &cluster, &selected, output).await?;
             output.info("nothing was changed; add --execute to apply it");
             return Ok(Exit::failed_if(!complete));
         }
@@ -103,6 +102,77 @@ fn needing_election(
         })
     });
     (selected, complete)
+}
+
+/// Prints where each replica ends, and which would lead.
+async fn preview(
+    args: &Args,
+    cluster: &Cluster,
+    selected: &[TopicPartition],
+    output: &mut Output,
+) -> anyhow::Result<()> {
+    let previews = match cluster.describe_log_ends().await {
+        Ok(previews) => previews,
+        Err(error) => {
+            if error.is_unsupported() || error.code() == Some(ErrorCode::UnsupportedVersion) {
+                output.warn(
+                    "the replicas cannot be compared while a node runs Apache Kafka or an earlier klamm",
+                );
+            } else {
+                output.warn(format_args!("the replicas cannot be compared: {error}"));
+            }
+            for partition in selected {
+                output.info(format_args!(
+                    "{partition} would be led by a replica that may lack acknowledged records"
+                ));
+            }
+            return Ok(());
+        }
+    };
+    for partition in selected {
+        match previews.get(partition) {
+            Some(preview) if args.json => output.json(&preview_json(partition, preview))?,
+            Some(preview) => print_preview(partition, preview, output),
+            None => output.info(format_args!("{partition} has got a leader meanwhile")),
+        }
+    }
+    Ok(())
+}
+
+fn print_preview(partition: &TopicPartition, preview: &ElectionPreview, output: &mut Output) {
+    match preview.leader {
+        Some(id) if preview.replicas.contains(&(id, ReplicaLog::Replaced)) => {
+            output.info(format_args!(
+                "{partition} would be led by broker {id}, with only the records in its tier"
+            ));
+        }
+        Some(id) => output.info(format_args!(
+            "{partition} would be led by broker {id}, which may lack acknowledged records"
+        )),
+        None => output
+            .warn(format_args!("{partition} has no replica that can lead; start a broker that has its log")),
+    }
+    for (id, log) in &preview.replicas {
+        output.info(format_args!("  broker {id} {log}"));
+    }
+}
+
+fn preview_json(partition: &TopicPartition, preview: &ElectionPreview) -> Value {
+    let replica = |(id, log): &(i32, ReplicaLog)| {
+        json!({
+            "broker": id,
+            "state": log.name(),
+            "last_epoch": log.end().map(|end| end.epoch),
+            "end_offset": log.end().map(|end| end.offset),
+        })
+    };
+    json!({
+        "topic": partition.topic.as_str(),
+        "partition": partition.partition,
+        "elected": false,
+        "candidate": preview.leader,
+        "replicas": preview.replicas.iter().map(replica).collect::<Vec<_>>(),
+    })
 }
 
 /// Prints the result for each partition. Returns whether any election failed.

@@ -23,6 +23,7 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
 const FETCH_POLL_INTERVAL: Duration = Duration::from_millis(150);
 /// How many names a message lists.
 const NAMES_MAX: usize = 5;
+const START_REPLICAS: &str = "start the brokers of their replicas, and let them catch up";
 const MIN_IN_SYNC: &str = "min.insync.replicas";
 
 /// Something that makes it unsafe to stop a node.
@@ -151,14 +152,13 @@ impl Snapshot {
                 Err(error) => self.note(&format!("broker {id}"), error, &start_it(id))?,
             }
         }
-        for (names, state) in
-            [(unsettled.leaderless, "without a leader"), (unsettled.under_replicated, "not in sync")]
-        {
-            if !names.is_empty() {
-                let remedy = "start the brokers of their replicas, and let them catch up";
-                let found = format!("{state}: {}", some_of(names));
-                self.blockers.push(Blocker::new("partitions", found, remedy));
-            }
+        if !unsettled.leaderless.is_empty() {
+            let found = format!("without a leader: {}", some_of(unsettled.leaderless));
+            self.blockers.push(Blocker::new("partitions", found, remedy_for_leaderless(&metadata)));
+        }
+        if !unsettled.under_replicated.is_empty() {
+            let found = format!("not in sync: {}", some_of(unsettled.under_replicated));
+            self.blockers.push(Blocker::new("partitions", found, START_REPLICAS));
         }
         Ok(())
     }
@@ -257,6 +257,34 @@ impl Snapshot {
             }
         }
     }
+}
+
+/// Names the unclean election if a partition without a leader has a replica on a running broker.
+fn remedy_for_leaderless(metadata: &ClusterMetadata) -> String {
+    let mut stopped = BTreeSet::new();
+    let mut electable = BTreeSet::new();
+    for (topic, partition) in partitions(metadata).filter(|(_, partition)| partition.leader.is_none()) {
+        for replica in &partition.replicas {
+            if metadata.brokers.contains_key(replica) {
+                electable.insert(topic);
+            } else {
+                stopped.insert(replica.0);
+            }
+        }
+    }
+    if electable.is_empty() {
+        return START_REPLICAS.to_owned();
+    }
+    let first_step = if stopped.is_empty() {
+        "their brokers are running, so bring back the disks that the brokers' logs name as missing or failed"
+            .to_owned()
+    } else {
+        format!("start the brokers of their replicas ({})", some_of(stopped))
+    };
+    let command = suggest!("cluster elect-leaders")
+        .with_arguments(electable.into_iter().take(NAMES_MAX))
+        .with_flags(["--unclean"]);
+    format!("{first_step}; if that is impossible, {command} shows which replica could lead")
 }
 
 fn start_it(id: i32) -> String {

@@ -41,7 +41,7 @@ pub use permissions::{AuthorizedOperations, AuthorizedTopic, describe_topic_at, 
 pub use quorum::{Quorum, QuorumMember, VoterEndpoint};
 pub use quota_entity::QuotaEntity;
 pub use quotas::Quotas;
-pub use reassignments::{Election, Reassignment};
+pub use reassignments::{Election, ElectionPreview, Reassignment};
 pub use share_offsets::{ShareOffset, ShareOffsets};
 use tokio::task::JoinSet;
 pub use topics::{CreatedTopic, NewTopic, TopicResults};

@@ -1,10 +1,12 @@
-//! Moves replicas and leaders: ListPartitionReassignments, AlterPartitionReassignments and ElectLeaders.
+//! Moves replicas and leaders: ListPartitionReassignments, AlterPartitionReassignments, ElectLeaders and DescribeLogEnds.
 
 use std::collections::BTreeMap;
 
+use klamm_protocol::log_ends::{LogEnd, ReplicaLog};
 use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
+use klamm_protocol::messages::describe_log_ends_request::DescribeLogEndsRequest;
 use klamm_protocol::messages::elect_leaders_request::{ElectLeadersRequest, TopicPartitions};
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 use klamm_types::TopicPartition;
@@ -12,6 +14,14 @@ use klamm_types::TopicPartition;
 use super::{TIMEOUT_MS, by_topic, named};
 use crate::cluster::Cluster;
 use crate::error::{BrokerError, ClientError};
+
+/// What an unclean election would do with a partition.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ElectionPreview {
+    /// `None` if no replica can lead.
+    pub leader: Option<i32>,
+    pub replicas: Vec<(i32, ReplicaLog)>,
+}
 
 /// A reassignment in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,6 +119,29 @@ impl Cluster {
             }
         }
         Ok(rejected)
+    }
+
+    /// Previews the unclean election of each partition without a leader. Apache Kafka does not support the request.
+    pub async fn describe_log_ends(&self) -> Result<BTreeMap<TopicPartition, ElectionPreview>, ClientError> {
+        let response =
+            self.controller(&DescribeLogEndsRequest { timeout_ms: TIMEOUT_MS, ..Default::default() }).await?;
+        BrokerError::check(response.error_code, || "the ends of the replicas".to_owned(), None)?;
+        let mut previews = BTreeMap::new();
+        for described in &response.partitions {
+            let Some(partition) = named(&described.topic, described.index) else { continue };
+            let mut replicas = Vec::new();
+            for replica in &described.replicas {
+                let end = LogEnd {
+                    epoch: replica.last_epoch,
+                    offset: replica.end_offset,
+                    is_whole: replica.is_whole,
+                };
+                replicas.push((replica.broker_id, ReplicaLog::from_wire(replica.state, end)));
+            }
+            let leader = (described.candidate >= 0).then_some(described.candidate);
+            previews.insert(partition, ElectionPreview { leader, replicas });
+        }
+        Ok(previews)
     }
 
     pub async fn elect_leaders(

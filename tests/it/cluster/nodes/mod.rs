@@ -15,6 +15,7 @@ mod joining;
 mod leaderless;
 mod losses;
 mod placement;
+mod power_failures;
 mod promises;
 mod refetch;
 mod replicas;
