@@ -163,18 +163,29 @@ impl Segment {
         let mut torn_end = None;
         if bytes_truncated > 0 {
             torn_end = self.claimed_end(location, position, next_offset)?;
-            self.size = position;
-            let path = location.file(self.base, Suffix::Log);
-            self.log_file(location)?.set_len(position).map_err(StorageError::io("truncate", &path))?;
-            if !rules.is_only_copy {
-                // Otherwise another power failure could bring removed batches back, among those that are fetched next.
-                self.log_file(location)?.sync().map_err(StorageError::io("sync", &path))?;
-            }
+            self.cut_at(location, position, rules)?;
         }
         self.largest = Cell::new(Some(marks.largest));
         self.offset_index = OnceCell::from(offsets);
         self.time_index = OnceCell::from(times);
         Ok(RecoveredSegment { next_offset, bytes_truncated, torn_end, error, lost_aborts: old_aborted })
+    }
+
+    fn cut_at(
+        &mut self,
+        location: &LogLocation,
+        position: u64,
+        rules: &RecoveryRules,
+    ) -> Result<(), StorageError> {
+        self.size = position;
+        let path = location.file(self.base, Suffix::Log);
+        let file = self.log_file(location)?;
+        file.set_len(position).map_err(StorageError::io("truncate", &path))?;
+        if !rules.is_only_copy {
+            // Otherwise another power failure could bring removed batches back, among those that are fetched next.
+            file.sync().map_err(StorageError::io("sync", &path))?;
+        }
+        Ok(())
     }
 
     /// Where the invalid batch at `position` would end, if it begins with the offset `expected`.
