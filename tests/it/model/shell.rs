@@ -43,8 +43,19 @@ impl Shell {
         Self::start_as(&["bash"], binary)
     }
 
-    /// A shell whose directory `disk` is a small file system. `None` if this machine allows no mount namespace.
-    pub fn with_small_disk(binary: &Path) -> Option<Self> {
+    /// A shell whose directory `disk` is a small file system. If this machine allows no mount namespace, it returns `None`, and
+    /// tells `.ci/run` what is `skipped`.
+    pub fn with_small_disk(binary: &Path, skipped: &str) -> Option<Self> {
+        let shell = Self::mount_small_disk(binary);
+        if shell.is_none() {
+            // Cargo hides what a passing test prints with `eprintln!`.
+            let notice = format!("SKIPPED  {skipped}: 'unshare -rm' cannot mount a disk\n");
+            std::io::stderr().write_all(notice.as_bytes()).unwrap();
+        }
+        shell
+    }
+
+    fn mount_small_disk(binary: &Path) -> Option<Self> {
         Command::new("unshare").args(["-rm", "true"]).output().ok().filter(|it| it.status.success())?;
         let mut shell = Self::start_as(&["unshare", "-rm", "bash"], binary);
         shell.must("mkdir disk && mount -t tmpfs -o size=32m disk disk # in 'unshare -rm'").ok()?;

@@ -39,12 +39,9 @@ pub struct World {
 
 impl World {
     pub fn new(binary: &Path) -> Self {
-        let shell = Shell::with_small_disk(binary);
+        let shell = Shell::with_small_disk(binary, "the full disks of model::programs");
         let has_small_disk = shell.is_some();
-        let mut shell = shell.unwrap_or_else(|| {
-            eprintln!("no disk is filled, because 'unshare -rm' cannot mount one");
-            Shell::start(binary)
-        });
+        let mut shell = shell.unwrap_or_else(|| Shell::start(binary));
         shell.must(PROGRAM).unwrap();
         let address = format!("127.0.0.1:{}", free_port());
         Self { shell, has_small_disk, address, pipeline: None, has_other_writer: false, runs: 0, commands: 0 }

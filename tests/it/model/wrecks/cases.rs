@@ -50,7 +50,8 @@ fn a_backup_keeps_what_its_source_has_lost() {
 
 #[test]
 fn a_restore_reports_a_full_disk_and_continues_later() {
-    let Some(shell) = Shell::with_small_disk(&binary()) else { return };
+    let test = std::thread::current();
+    let Some(shell) = Shell::with_small_disk(&binary(), test.name().unwrap()) else { return };
     let mut user = User(shell);
     user.run("yes $(printf %01000d 0) | head -n 9000 | klamm produce t -X compression.type=none -d d", 0);
     user.run("head -c 24M /dev/zero > disk/filler", 0);
