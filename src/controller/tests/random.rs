@@ -1,6 +1,4 @@
 //! Random sequences of broker events, after each of which the image must be valid ([`super::check_image`]).
-//!
-//! For a long run: `KLAMM_SEEDS=100000 cargo test --release -p klamm-controller tests::random`.
 
 use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -8,6 +6,7 @@ use klamm_protocol::messages::alter_partition_reassignments_request::{
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
+use klamm_test_support::simulation::Simulation;
 
 use super::*;
 use crate::{elect_leaders, reassignments, registrations, topic_changes};
@@ -166,9 +165,5 @@ fn forget_some(cluster: &mut Cluster, random: &mut Random, broker_id: i32) {
 
 #[test]
 fn whatever_happens_to_brokers_every_image_is_sound() {
-    let seeds = std::env::var("KLAMM_SEEDS").ok().and_then(|seeds| seeds.parse().ok()).unwrap_or(30);
-    for seed in 0..seeds {
-        let outcome = std::panic::catch_unwind(|| run(seed));
-        assert!(outcome.is_ok(), "seed {seed}");
-    }
+    Simulation::with_seeds(30, 1_000).run(run);
 }

@@ -6,5 +6,4 @@ mod conversions;
 pub(in crate::group) mod fixture;
 pub(in crate::group) mod planted_bugs;
 mod protocol;
-pub(in crate::group) mod seeds;
 mod simulation;

@@ -2,12 +2,16 @@
 
 use std::collections::HashMap;
 
+use klamm_test_support::simulation::assert_detected;
+
 use super::fixture::{Fixture, GROUP};
-use super::seeds::expect_found;
 use super::simulation::Run;
 use crate::Request;
 use crate::group::Group;
 use crate::group::consumer::ConsumerGroup;
+
+/// How many seeds a planted bug may take to be found.
+const SEEDS_TO_FIND: u64 = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::group) enum PlantedBug {
@@ -95,6 +99,6 @@ fn the_simulation_finds_every_planted_bug() {
         (PlantedBug::ReplaysOutOfOrder, &["replayed state differs"]),
     ];
     for (bug, invariants) in planted_bugs {
-        expect_found(bug, invariants, |seed| Run::new(seed, Some(bug)).run());
+        assert_detected(bug, invariants, SEEDS_TO_FIND, |seed| Run::new(seed, Some(bug)).run());
     }
 }

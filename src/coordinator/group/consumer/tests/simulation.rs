@@ -3,8 +3,6 @@
 //!
 //! The invariants: a partition never has two owners among the current members; only an owner's commit is accepted; the
 //! group converges, with every subscribed partition owned by a subscriber; and replay reproduces the state.
-//!
-//! `KLAMM_SIMULATION_SEEDS=100000 cargo test --lib consumer::tests::simulation` is the long run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,12 +10,12 @@ use klamm_protocol::Str;
 use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use klamm_test_support::simulation::{Simulation, count};
 
 use super::classic::Classic;
 use super::consumers::{Consumer, PATTERNS, Partition, Random, Subscription, reads};
 use super::fixture::{Fixture, GROUP, recorded};
 use super::planted_bugs::PlantedBug;
-use super::seeds::for_each_seed;
 use crate::group::Group;
 use crate::{Request, Response};
 
@@ -38,7 +36,8 @@ pub(super) struct Run {
 
 #[test]
 fn members_converge_and_no_partition_has_two_owners() {
-    for_each_seed(|seed| Run::new(seed, None).run());
+    let faults = ["leaves", "crashes", "reloads", "compactions", "lost requests", "lost responses"];
+    Simulation::with_seeds(60, 1_000).requiring(&faults).run(|seed| Run::new(seed, None).run());
 }
 
 impl Run {
@@ -181,11 +180,13 @@ impl Run {
         let request = member.request();
         let reports_owned = request.topic_partitions.is_some();
         if with_faults && self.random.one_in(12) {
+            count("lost requests");
             member.on_timeout(reports_owned);
             return;
         }
         let response = self.fixture.heartbeat(request);
         if with_faults && self.random.one_in(10) {
+            count("lost responses");
             member.on_timeout(reports_owned);
             return;
         }
@@ -200,6 +201,7 @@ impl Run {
         let mut member = self.members.swap_remove(at);
         let for_a_while = member.instance.is_some() && self.random.one_in(2);
         if member.epoch > 0 {
+            count("leaves");
             let request = member.leave(if for_a_while { -2 } else { -1 });
             self.fixture.heartbeat(request);
         }
@@ -210,6 +212,7 @@ impl Run {
 
     fn crash(&mut self) {
         if !self.members.is_empty() && self.random.one_in(2) {
+            count("crashes");
             let at = self.random.below(self.members.len());
             let member = self.members.swap_remove(at);
             if member.instance.is_some() {
@@ -256,9 +259,11 @@ impl Run {
         let live = recorded(self.fixture.group());
         if self.random.one_in(2) {
             self.fixture.log = self.fixture.compacted();
+            count("compactions");
         }
         let is_consumer_group = self.fixture.consumer_group().is_some();
         self.fixture.reload();
+        count("reloads");
         self.classic.iter_mut().for_each(Classic::lose_coordinator);
         // A classic group's join state is in memory only.
         if is_consumer_group || self.fixture.consumer_group().is_some() {

@@ -1,7 +1,8 @@
 //! The sticky assignor's balance and stickiness.
 
+use klamm_test_support::simulation::Simulation;
+
 use crate::group::consumer::tests::consumers::Random;
-use crate::group::consumer::tests::seeds::for_each_seed;
 use crate::group::streams::assignor::{TaskSpec, assign};
 use crate::group::streams::member::Member;
 use crate::group::streams::tasks::{Role, Tasks};
@@ -29,7 +30,7 @@ fn active(tasks: &Tasks) -> Vec<i32> {
 
 #[test]
 fn a_new_process_takes_an_even_share_and_nothing_else_moves() {
-    for_each_seed(|seed| {
+    Simulation::with_seeds(60, 1_000).run(|seed| {
         let mut random = Random::new(seed);
         let tasks = stateful(1 + random.below(40));
         let standbys = random.below(3);

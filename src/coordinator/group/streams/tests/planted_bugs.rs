@@ -4,12 +4,15 @@ use klamm_protocol::messages::create_topics_request::CreatableTopic;
 use klamm_protocol::messages::offset_commit_request::OffsetCommitRequest;
 use klamm_protocol::messages::streams_group_heartbeat_request::StreamsGroupHeartbeatRequest;
 use klamm_protocol::messages::streams_group_heartbeat_response::StreamsGroupHeartbeatResponse;
+use klamm_test_support::simulation::assert_detected;
 
 use super::simulation::Run;
 use crate::group::Group;
 use crate::group::consumer::tests::fixture::{Fixture, GROUP};
 use crate::group::consumer::tests::planted_bugs::PlantedBug;
-use crate::group::consumer::tests::seeds::expect_found;
+
+/// How many seeds a planted bug may take to be found.
+const SEEDS_TO_FIND: u64 = 100;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StreamsBug {
@@ -81,6 +84,6 @@ fn the_simulation_finds_every_planted_bug() {
         (StreamsBug::Shared(PlantedBug::LosesRecords), "replayed state differs"),
         (StreamsBug::Shared(PlantedBug::ReplaysOutOfOrder), "replayed state differs"),
     ] {
-        expect_found(bug, &[invariant], |seed| Run::new(seed, Some(bug)).run());
+        assert_detected(bug, &[invariant], SEEDS_TO_FIND, |seed| Run::new(seed, Some(bug)).run());
     }
 }

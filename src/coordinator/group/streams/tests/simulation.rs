@@ -4,20 +4,18 @@
 //! The invariants: among the current members, a task is never active twice, nor open twice in one process; a commit is
 //! rejected once another member has run the task; replay reproduces the state; and the group converges, with every
 //! task active and with as many standbys as there can be.
-//!
-//! `KLAMM_SIMULATION_SEEDS=100000 cargo test -p klamm-coordinator streams::tests::simulation` is the long run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_protocol::messages::offset_commit_request::OffsetCommitRequest;
 use klamm_protocol::{ErrorCode, Str};
+use klamm_test_support::simulation::{Simulation, count, count_if};
 
 use super::planted_bugs::StreamsBug;
 use super::threads::{CHANGELOG, REPARTITION, SOURCE, STATEFUL, Thread};
 use crate::group::Group;
 use crate::group::consumer::tests::consumers::Random;
 use crate::group::consumer::tests::fixture::{Fixture, GROUP};
-use crate::group::consumer::tests::seeds::for_each_seed;
 use crate::group::streams::tasks::{Role, Task};
 
 const STEPS: usize = 200;
@@ -39,7 +37,8 @@ pub(super) struct Run {
 
 #[test]
 fn threads_converge_and_no_task_runs_twice() {
-    for_each_seed(|seed| Run::new(seed, None).run());
+    let faults = ["leaves", "crashes", "reloads", "compactions", "lost responses"];
+    Simulation::with_seeds(60, 1_000).requiring(&faults).run(|seed| Run::new(seed, None).run());
 }
 
 impl Run {
@@ -80,7 +79,10 @@ impl Run {
             _ if self.threads.is_empty() => self.join(),
             0..=2 if self.threads.len() < 6 => self.join(),
             3 => self.leave(at),
-            4 if self.random.one_in(2) => drop(self.threads.swap_remove(at)),
+            4 if self.random.one_in(2) => {
+                self.threads.swap_remove(at);
+                count("crashes");
+            }
             5 if self.random.one_in(2) => self.change_topics(),
             6 => self.change_standbys(),
             7 => self.reload(),
@@ -106,6 +108,7 @@ impl Run {
     }
 
     fn leave(&mut self, at: usize) {
+        count("leaves");
         let mut thread = self.threads.swap_remove(at);
         thread.epoch = if thread.instance.is_some() && !self.random.one_in(3) { -2 } else { -1 };
         self.fixture.streams_heartbeat(thread.request());
@@ -120,6 +123,7 @@ impl Run {
             self.commits.retain(|(commit, ..)| commit.member_id != thread.id);
         }
         let (response, missing_topics) = self.fixture.streams_heartbeat_with(self.bug, thread.request());
+        count_if("lost responses", is_lost);
         if !is_lost {
             thread.hear(&response);
             for task in thread.tasks(Role::Active) {
@@ -193,8 +197,10 @@ impl Run {
         let before = recorded(self.fixture.group());
         if self.random.one_in(2) {
             self.fixture.log = self.fixture.compacted();
+            count("compactions");
         }
         self.fixture.reload();
+        count("reloads");
         // A client that has lost its coordinator sends all fields again.
         self.threads.iter_mut().for_each(|thread| thread.reported = None);
         let after = recorded(self.fixture.group());
