@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use klamm_controller::quorum::RoleName;
-use klamm_metadata::{Image, LeaderRecoveryState, PartitionRegistration, Replay};
+use klamm_metadata::{Image, PartitionRegistration, Replay};
 use klamm_record::Batch;
 use klamm_types::{LeaderEpoch, Offset};
 
@@ -124,6 +124,8 @@ impl World {
         }
         let image = Arc::new(replay.finish());
         self.check_step(&before, &image);
+        let basis = self.bases.remove(&(epoch, base)).unwrap_or_default();
+        self.check_elections(&before, &image, &basis);
         let digest = digest(self.agreed.digest_at(base).unwrap_or_default(), epoch, crc);
         self.agreed.batches.push(AgreedBatch { end, epoch, crc, digest, image });
     }
@@ -140,10 +142,8 @@ impl World {
         }
     }
 
-    /// Every change of a partition is one that may be: epochs grow, the leader is in sync and serves, nobody leads who
-    /// may lack what was committed.
+    /// Every change of a partition is one that may be: epochs grow, and the leader is in sync and serves.
     fn check_step(&mut self, before: &Image, after: &Image) {
-        self.note_unclean_starts(before, after);
         let Some(topic) = after.topic(TOPIC) else { return };
         let earlier = before.topic_by_id(topic.id);
         if earlier.is_some_and(|earlier| Arc::ptr_eq(earlier, topic)) && before.brokers() == after.brokers() {
@@ -154,9 +154,8 @@ impl World {
         }
         for (index, now) in &topic.partitions {
             let then = earlier.and_then(|topic| topic.partitions.get(index));
-            let sound = check_partition(after, now).and_then(|()| {
-                then.map_or(Ok(()), |then| check_change(after, then, now, self.elects_uncleanly()))
-            });
+            let sound = check_partition(after, now)
+                .and_then(|()| then.map_or(Ok(()), |then| check_change(after, then, now)));
             if let Err(why) = sound {
                 self.broken(&format!("{TOPIC}-{index}: {why}: {then:?} -> {now:?}"));
             }
@@ -175,29 +174,11 @@ impl World {
                     )
                 });
             }
-            if let Some((_, truths)) = self.truths.last_mut() {
-                let truth = &mut truths[*index as usize];
-                truth.register(now);
-                let was_last_known = |then: &PartitionRegistration| {
-                    !then.isr.contains(&now.leader)
-                        && !then.eligible_leader_replicas.contains(&now.leader)
-                        && then.last_known_elr.contains(&now.leader)
-                };
-                if now.leader != -1 && then.is_some_and(was_last_known) {
-                    truth.take_last_known(now.leader_epoch);
-                }
+            if let Some(then) = then {
+                self.check_joined(after, *index as usize, then, now);
             }
-        }
-    }
-
-    /// Whoever is registered as another process than before, and did not end cleanly, may have lost what it had.
-    fn note_unclean_starts(&mut self, before: &Image, after: &Image) {
-        for (id, broker) in after.brokers() {
-            let state = &mut self.nodes[*id as usize - 1];
-            let is_newly_registered = before.broker(*id).is_none_or(|known| known.epoch != broker.epoch);
-            let is_this_life = broker.incarnation_id == state.incarnation;
-            if is_newly_registered && is_this_life && state.clean_mark.is_none() {
-                state.unclean_start = Some(self.steps);
+            if let Some((_, truths)) = self.truths.last_mut() {
+                truths[*index as usize].register(now);
             }
         }
     }
@@ -289,20 +270,7 @@ fn check_change(
     after: &Image,
     then: &PartitionRegistration,
     now: &PartitionRegistration,
-    elects_uncleanly: bool,
 ) -> Result<(), &'static str> {
-    let may_lead = |id: &i32| {
-        let last = &then.last_known_elr;
-        // The change that completes a move may take the old leader away and the last new replica in.
-        let moved = then.replicas != now.replicas && now.adding_replicas.is_empty();
-        let stays_clean =
-            [then.leader_recovery_state, LeaderRecoveryState::Recovered].contains(&now.leader_recovery_state);
-        elects_uncleanly
-            || then.isr.contains(id)
-            || then.eligible_leader_replicas.contains(id)
-            || last.contains(id)
-            || (moved && now.isr.contains(id) && stays_clean)
-    };
     let comes_in = now.isr.iter().filter(|id| !then.isr.contains(id) && now.leader != **id);
     let is_active = |id: &i32| after.broker(*id).is_some_and(|it| !it.fenced && !it.in_controlled_shutdown);
     let rules = [
@@ -312,7 +280,6 @@ fn check_change(
             now.leader == then.leader || now.leader_epoch > then.leader_epoch,
             "another leader in the same epoch",
         ),
-        (now.leader == then.leader || now.leader == -1 || may_lead(&now.leader), "an unclean election"),
         (comes_in.into_iter().all(is_active), "somebody came in who does not serve"),
     ];
     rules.iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, why)| Err(*why))

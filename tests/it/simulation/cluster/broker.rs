@@ -13,13 +13,14 @@ use klamm_protocol::messages::alter_partition_response::AlterPartitionResponse;
 use klamm_protocol::messages::broker_heartbeat_request::BrokerHeartbeatRequest;
 use klamm_replication::divergence::{Resume, resume};
 use klamm_replication::{AlterPartitionOutcome, BrokerStatus, CommittedIsr, IsrParams, ReplicaFetch};
+use klamm_test_support::simulation::{count, count_if};
 use klamm_types::{LeaderEpoch, Offset};
 
+use super::files::Files;
 use super::flaw::Flaw;
 use super::node::Life;
 use super::queue::Event;
 use super::replica::{Body, PendingFetch, Replica, Role};
-use super::tier::Tiering;
 use super::world::{LAG_MAX_MS, PARTITIONS, TOPIC, World};
 
 /// How long a fetch is waited for.
@@ -39,8 +40,10 @@ impl World {
         IsrParams { now_ms: self.local_time(node), lag_max_ms: LAG_MAX_MS, min_isr: self.min_isr }
     }
 
-    fn must(&self, node: usize, partition: usize, outcome: Result<(), String>) {
-        if let (Err(why), false) = (outcome, self.elects_uncleanly()) {
+    pub fn must(&self, node: usize, partition: usize, outcome: Result<(), String>) {
+        if let Err(why) = outcome
+            && self.tracks_commits()
+        {
             self.broken(&format!("node {} of partition {partition}: {why}", node + 1));
         }
     }
@@ -81,6 +84,10 @@ impl World {
         let life = self.nodes[node].life_number;
         if let Some(question) = question {
             self.question(node, number, question);
+        }
+        if let Some(epoch) = self.nodes[node].broker_epoch() {
+            self.assign_directories(node, epoch);
+            self.report_log_ends(node, epoch);
         }
         let after = again + self.random.below(30) as i64;
         self.push(after, Event::Beat { node, life });
@@ -154,8 +161,10 @@ impl World {
         let id = node as i32 + 1;
         let now_ms = self.local_time(node);
         let flaw = self.flaw;
+        let has_disk = self.has_disk(registered, id);
         let slot = &mut self.nodes[node].replicas[partition];
         if !registered.replicas.contains(&id) {
+            count_if("removed replicas", slot.is_some());
             *slot = None;
             return;
         }
@@ -167,7 +176,14 @@ impl World {
         } else if is_stray {
             *slot = None;
         }
-        let replica = slot.get_or_insert_with(|| Replica::new(topic, self.tiering != Tiering::Off));
+        // As in `replication/absent_logs`, a replica on a replaced disk starts again only once another one leads.
+        if slot.is_none() && !has_disk && [-1, id].contains(&registered.leader) {
+            return;
+        }
+        let replica = slot.get_or_insert_with(|| {
+            let create = || Box::new(Files::create(partition, &self.scenario, &mut self.random));
+            Replica::new(topic, self.scenario.is_tiered, self.scenario.has_files.then(create))
+        });
         let epoch = replica.leader_epoch;
         let outcome = replica.assume(id, registered, now_ms, flaw);
         let is_new = replica.leader_epoch > epoch;
@@ -195,16 +211,9 @@ impl World {
     fn take_charge(&mut self, node: usize, partition: usize, registered: &PartitionRegistration) {
         let Some(replica) = &self.nodes[node].replicas[partition] else { return };
         let truth = &mut self.truths[replica.topic].1[partition];
-        let outcome = truth.take_office(registered.leader_epoch, replica);
+        let outcome = truth.take_office(registered.leader_epoch, replica, self.scenario.is_durable);
         let epoch = registered.leader_epoch;
         let end = replica.end();
-        let unclean_starts =
-            registered.replicas.iter().filter_map(|id| self.nodes[*id as usize - 1].unclean_start);
-        if outcome.is_err() && truth.is_excused(epoch, unclean_starts, self.min_isr) {
-            self.note(|| format!("node {} leads {TOPIC}-{partition} without what was committed", node + 1));
-            self.is_excused = true;
-            return;
-        }
         self.note(|| format!("node {} leads {TOPIC}-{partition} in epoch {epoch} from {end} on", node + 1));
         self.must(node, partition, outcome);
     }
@@ -245,7 +254,7 @@ impl World {
             fetch,
             leader_epoch: epoch,
             last_epoch,
-            records_max: if self.is_pursued { RECORDS_MAX_PURSUED } else { RECORDS_MAX },
+            records_max: if self.scenario.is_pursued { RECORDS_MAX_PURSUED } else { RECORDS_MAX },
             life,
             number,
         };
@@ -272,6 +281,11 @@ impl World {
         let statuses = |id| status_of(statuses, id);
         let Some(replica) = &mut state.replicas[partition] else { return };
         let mut body = replica.serve(&pending, &statuses, now_ms, flaw);
+        if let Body::OutOfRange { start, end } = body
+            && (start..=end).contains(&pending.fetch.fetch_offset.0)
+        {
+            self.broken(&format!("node {} is refused an offset in range, and would ask for ever", from + 1));
+        }
         if let Body::Records { high_watermark, .. } = &mut body {
             let offsets = replica.offsets();
             let mixes = flaw == Some(Flaw::MixesReplicaStates);
@@ -346,10 +360,24 @@ impl World {
         let source = &self.nodes[from];
         let is_same = source.is_up() && source.life_number == from_life;
         let sent = source.replicas[partition].as_ref().filter(|it| is_same && it.topic == replica.topic);
-        let outcome = match sent {
-            Some(sent) => replica.take(body, &sent.records, damaged, self.flaw),
-            None => Ok(()),
-        };
+        let mut outcome = sent.map_or(Ok(()), |sent| replica.take(body, sent, damaged, self.flaw));
+        let truth = &self.truths[replica.topic].1[partition];
+        if truth.is_outdated(&replica) {
+            // It may have to truncate below its high watermark.
+            outcome = Ok(());
+        }
+        if let Some(files) = &mut replica.files {
+            outcome = outcome.and(truth.check_discarded(&std::mem::take(&mut files.discarded)));
+        }
+        if replica.end() < before_end {
+            self.note(|| {
+                format!(
+                    "node {} truncates {TOPIC}-{partition} from {before_end} to {}",
+                    to + 1,
+                    replica.end()
+                )
+            });
+        }
         let is_busy = replica.end() != before_end || matches!(body, Body::Diverging(_));
         let moved = replica.high_watermark != before;
         self.nodes[to].replicas[partition] = Some(replica);
@@ -378,13 +406,13 @@ impl World {
         let Role::Leader(leader) = &replica.role else { return now };
         let may_acknowledge = leader.may_acknowledge(&terms);
         let epoch = leader.epoch().0;
-        let truth = &self.truths[replica.topic].1[partition];
+        let truth = &mut self.truths[replica.topic].1[partition];
         let mut outcome = Ok(());
         while let Some(offset) = replica.in_flight.front().copied().filter(|offset| *offset <= now) {
             replica.in_flight.pop_front();
             if may_acknowledge {
                 outcome = outcome.and_then(|()| truth.acknowledge(epoch, offset));
-                self.acknowledged += 1;
+                count("acknowledgements");
             }
         }
         self.must(node, partition, outcome);
@@ -395,6 +423,9 @@ impl World {
     pub fn produce(&mut self, partition: usize) {
         let after = 5 + self.random.below(if self.is_calm { 60 } else { 30 }) as i64;
         self.push(after, Event::Produce { partition });
+        if self.is_draining {
+            return;
+        }
         let first = self.random.below(self.nodes.len());
         let count = self.nodes.len();
         let leads = |node: &usize| {
@@ -417,7 +448,7 @@ impl World {
         if !leader.is_under_min_isr(&terms) {
             for _ in 0..records {
                 self.next_value += 1;
-                replica.append(epoch, self.next_value, true);
+                replica.write(epoch, self.next_value);
             }
             replica.in_flight.push_back(replica.end());
         }
@@ -514,7 +545,8 @@ impl World {
             topics: vec![TopicData { topic_id, partitions, ..TopicData::default() }],
             ..AlterPartitionRequest::default()
         };
-        self.question(node, number, ControllerOperation::AlterPartition(request));
+        let late_ms = self.pursue_joining_replica(node);
+        self.question_after(late_ms, node, number, ControllerOperation::AlterPartition(request));
         self.push(ISR_TIMEOUT_MS, Event::Propose { node, life, number });
     }
 

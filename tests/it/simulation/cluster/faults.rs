@@ -15,25 +15,15 @@ use klamm_protocol::messages::create_topics_request::{
 use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
+use klamm_test_support::faulty_disk::Survival;
+use klamm_test_support::simulation::{count, count_if};
 
 use super::flaw::Flaw;
 use super::node::{Life, Node};
 use super::queue::Event;
-use super::tier::Tiering;
+use super::scenario::Fault;
 use super::world::{PARTITIONS, TOPIC, World};
 use crate::simulation::quorum::log::Snapshot;
-
-/// Faults by their numbers in [`World::fault`], for runs that have only some of them.
-pub const KILL: usize = 0;
-pub const STOP: usize = 7;
-pub const PAUSE: usize = 9;
-pub const CUT_NETWORK: usize = 11;
-pub const MEND_NETWORK: usize = 14;
-pub const FAIL_DISK: usize = 17;
-pub const SLOW: usize = 20;
-pub const MOVE: usize = 21;
-const ELECT: usize = 23;
-pub const CUT_POWER_AMONG_PAUSED: usize = 26;
 
 /// How many replicas a partition has.
 const FACTOR: usize = 3;
@@ -43,7 +33,7 @@ pub fn elect_fenced(question: &ControllerOperation, decided: &mut Decided) {
     let ControllerOperation::RegisterBroker(request) = question else { return };
     let Some(topic) = decided.builder.image().topic(TOPIC).cloned() else { return };
     for (index, partition) in &topic.partitions {
-        if partition.leader != -1 || partition.last_known_elr != [request.broker_id] {
+        if partition.leader != -1 || partition.last_known_elr.first() != Some(&request.broker_id) {
             continue;
         }
         let record = PartitionChangeRecord {
@@ -66,46 +56,56 @@ impl World {
         if self.is_calm {
             return;
         }
-        self.faults += 1;
-        if self.is_pursued && self.random.one_in(4) {
+        if self.scenario.is_pursued && self.random.one_in(4) {
             return self.begin_swaps();
         }
         let node = self.random.below(self.nodes.len());
         self.without_power = self.without_power.filter(|node| !self.is_known(*node));
-        match self.draw_fault() {
-            0..=2 => self.kill(node),
-            3..=5 | 24 if self.without_power.is_none() => self.cut_power(node, false),
-            6 | 25 if self.without_power.is_none() => self.cut_power(node, true),
-            7 | 8 => self.request_stop(node),
-            9 | 10 => {
+        let fault = self.scenario.faults[self.random.below(self.scenario.faults.len())];
+        if fault.is_mild() || self.without_power.is_none() {
+            self.inject(fault, node);
+        }
+    }
+
+    fn inject(&mut self, fault: Fault, node: usize) {
+        match fault {
+            Fault::Kill => self.kill(node),
+            Fault::Stop => self.request_stop(node),
+            Fault::Pause => {
                 let pause = 1 + self.random.below(2_500) as i64;
                 self.nodes[node].paused_until = self.now + pause;
                 self.note(|| format!("node {} is paused for {pause} ms", node + 1));
             }
-            11..=13 => self.cut_network(),
-            14..=16 => {
+            Fault::CutPower => self.cut_power(node, false),
+            Fault::CutPowerAmongPaused => self.cut_power_among_paused(node),
+            Fault::Wipe => self.cut_power(node, true),
+            Fault::CutNetwork => self.cut_network(),
+            Fault::MendNetwork => {
+                count_if("mended networks", self.cut.iter().any(|links| *links != 0));
                 self.cut.fill(0);
                 self.note(|| "the network is whole".to_owned());
             }
-            17 => {
+            Fault::FailDisk => {
                 let calls = self.random.below(6) as u32;
                 self.nodes[node].directory.borrow_mut().fails_in = Some(calls);
             }
-            18 => self.snapshot(node),
-            19 => self.nodes[node].skew_ms += self.random.below(2_500) as i64,
-            20 => self.nodes[node].slowness = 1 + self.random.below(3) as i64,
-            21 | 22 => self.move_replicas(),
-            CUT_POWER_AMONG_PAUSED => self.cut_power_among_paused(node),
-            _ => self.elect_preferred(),
-        }
-    }
-
-    fn draw_fault(&mut self) -> usize {
-        match (self.kinds, self.without_power) {
-            ([], None) => self.random.below(26),
-            ([], Some(_)) => 18 + self.random.below(8),
-            (_, Some(_)) => ELECT,
-            (kinds, None) => kinds[self.random.below(kinds.len())],
+            Fault::Snapshot => self.snapshot(node),
+            Fault::SkewClock => {
+                count_if("clock jumps", self.nodes[node].is_up());
+                self.nodes[node].skew_ms += self.random.below(2_500) as i64;
+            }
+            Fault::Slow => self.nodes[node].slowness = 1 + self.random.below(3) as i64,
+            Fault::Move => self.move_replicas(),
+            Fault::ElectPreferred => self.elect_preferred("preferred elections"),
+            Fault::DeleteTopic => self.delete_topic(),
+            Fault::CutAnyPower => self.lose_power(node),
+            Fault::CutSitePower => self.cut_site_power(),
+            Fault::ReplaceDisk => self.replace_disk(node),
+            Fault::Mute => self.nodes[node].is_mute = true,
+            Fault::InterruptElection => self.interrupt_election(),
+            Fault::ElectUncleanly => {
+                self.elect_uncleanly("requested unclean elections", (node % PARTITIONS) as i32)
+            }
         }
     }
 
@@ -137,8 +137,9 @@ impl World {
     }
 
     /// The process ends; the page cache has all it wrote.
-    fn kill(&mut self, node: usize) {
+    pub fn kill(&mut self, node: usize) {
         if self.nodes[node].is_up() {
+            count("kills");
             self.note(|| format!("node {} is killed", node + 1));
             self.nodes[node].clean_mark = None;
             self.end(node, usize::MAX, false);
@@ -147,6 +148,7 @@ impl World {
 
     /// The metadata log of a node failed, and with it the node.
     pub fn fail(&mut self, node: usize) {
+        count("disk failures");
         self.note(|| format!("the disk of node {} fails", node + 1));
         self.nodes[node].clean_mark = None;
         self.end(node, usize::MAX, false);
@@ -158,8 +160,26 @@ impl World {
             return;
         }
         self.without_power = Some(node);
-        self.note(|| format!("node {} loses its power, its disk: {is_wiped}", node + 1));
+        self.lose_power(node);
+        if self.scenario.is_pursued {
+            self.push(20, Event::Pursue { node });
+        }
+        if is_wiped {
+            self.note(|| format!("node {} is wiped", node + 1));
+            count_if("wiped replicas", self.nodes[node].replicas.iter().flatten().any(|it| it.end() > 0));
+            // Its id is still there, as where only the directories were lost.
+            self.nodes[node].replicas.fill_with(|| None);
+        }
+    }
+
+    pub fn lose_power(&mut self, node: usize) {
+        self.note(|| format!("node {} loses its power", node + 1));
+        if !self.nodes[node].is_up() {
+            // A killed process has left its writes in the page cache.
+            return self.stop_replicas(node, self.nodes[node].clean_mark.is_none());
+        }
         let is_starting = matches!(self.nodes[node].life, Life::Registering);
+        count_if("failed starts", is_starting);
         let state = &mut self.nodes[node];
         state.clean_mark = None;
         if is_starting && self.flaw == Some(Flaw::MarksFailedStarts) {
@@ -167,18 +187,11 @@ impl World {
         }
         let kept = self.random.below(4);
         self.end(node, kept, true);
-        if self.is_pursued {
-            self.push(20, Event::Pursue { node });
-        }
-        if is_wiped {
-            // Its id is still there, as where only the directories were lost.
-            self.nodes[node].replicas.fill_with(|| None);
-        }
     }
 
     /// Where machines are pursued, some lose their power while they begin.
     pub fn fail_start_soon(&mut self, node: usize) {
-        if self.is_pursued && !self.is_calm && self.random.one_in(3) {
+        if self.scenario.is_pursued && !self.is_calm && self.random.one_in(3) {
             let life = self.nodes[node].life_number;
             let after = 1 + self.random.below(60) as i64;
             self.push(after, Event::FailStart { node, life });
@@ -192,6 +205,21 @@ impl World {
         if is_starting && !self.is_calm && self.without_power.is_none() {
             self.cut_power(node, false);
         }
+    }
+
+    /// A replica may lose power while its leader asks to add it to the ISR. Returns how long that request is delayed.
+    pub fn pursue_joining_replica(&mut self, leader: usize) -> i64 {
+        let state = &self.nodes[leader];
+        let (index, proposal) = &state.proposed[0];
+        let isr = &state.applied.partition(TOPIC, *index as i32).unwrap().isr;
+        let Some(&(id, _)) = proposal.isr.iter().find(|(id, _)| !isr.contains(id)) else { return 0 };
+        let node = id as usize - 1;
+        let is_target = self.scenario.is_pursued && node != leader && self.nodes[node].is_up();
+        if !is_target || !self.fails("power failures of a joining replica", 3) {
+            return 0;
+        }
+        self.lose_power(node);
+        self.random.below(1_500) as i64
     }
 
     /// A machine that lost its power is back: before it has all again, who leads is killed.
@@ -211,6 +239,7 @@ impl World {
             .collect();
         if !leaders.is_empty() && self.random.one_in(2) {
             let leader = leaders.swap_remove(self.random.below(leaders.len()));
+            count_if("leaders killed in pursuit", self.nodes[leader as usize - 1].is_up());
             self.kill(leader as usize - 1);
         } else {
             let after = 1 + self.random.below(300) as i64;
@@ -221,27 +250,12 @@ impl World {
     /// A process is gone, and another one begins before long. `kept` entries of the metadata log that were not synced
     /// are left.
     fn end(&mut self, node: usize, kept: usize, is_torn: bool) {
-        let flaw = self.flaw;
         self.nodes[node].quorum = None;
         self.nodes[node].term = None;
         self.nodes[node].ended_life = self.nodes[node].life_number;
         let directory = std::rc::Rc::clone(&self.nodes[node].directory);
         directory.borrow_mut().crash(kept.min(usize::MAX >> 8));
-        for partition in 0..PARTITIONS {
-            let Some(replica) = &mut self.nodes[node].replicas[partition] else { continue };
-            let flushed = replica.flushed;
-            let all = replica.records.len();
-            let keep = match self.random.below(4) {
-                _ if !is_torn => all,
-                0 => 0,
-                1 => all,
-                _ => flushed + self.random.below(all - flushed + 1),
-            };
-            let is_clean = !is_torn && self.nodes[node].clean_mark.is_some();
-            if let Some(replica) = &mut self.nodes[node].replicas[partition] {
-                replica.stop(keep, is_clean, flaw);
-            }
-        }
+        self.stop_replicas(node, is_torn);
         // Some are back before the others have noticed.
         let longest = if self.is_calm || self.random.one_in(3) { 20 } else { 3_000 };
         let after = 1 + self.random.below(longest) as i64;
@@ -249,6 +263,35 @@ impl World {
         if !self.random.one_in(4) {
             let after = 1 + self.random.below(60) as i64;
             self.push(after, Event::Lost { node });
+        }
+    }
+
+    fn stop_replicas(&mut self, node: usize, is_torn: bool) {
+        let is_clean = !is_torn && self.nodes[node].clean_mark.is_some();
+        for partition in 0..PARTITIONS {
+            let Some(replica) = &mut self.nodes[node].replicas[partition] else { continue };
+            let flushed = replica.flushed;
+            let all = replica.records.len();
+            let keep = match self.random.below(4) {
+                _ if !is_torn || self.scenario.is_durable || replica.files.is_some() => all,
+                0 => 0,
+                1 => all,
+                _ => flushed + self.random.below(all - flushed + 1),
+            };
+            let survival = match self.random.below(10) {
+                _ if !is_torn => Survival::Everything,
+                0 => Survival::Nothing,
+                1 => Survival::Names,
+                2 => Survival::Contents,
+                3 => Survival::Torn(self.random.next()),
+                _ => Survival::Seeded(self.random.next()),
+            };
+            replica.stop(keep, is_clean, self.flaw);
+            let outcome = replica.recover_files(survival);
+            let left = replica.records.len();
+            count_if("losses of unsynced records", left < all);
+            self.note(|| format!("node {} keeps {left} of {all} records of {TOPIC}-{partition}", node + 1));
+            self.must(node, partition, outcome);
         }
     }
 
@@ -262,6 +305,7 @@ impl World {
 
     /// It may go: its logs are synced, and it says so. It stays eligible, and comes back with everything.
     pub fn stop_cleanly(&mut self, node: usize) {
+        count("clean stops");
         self.note(|| format!("node {} stops", node + 1));
         let life = self.nodes[node].life_number;
         self.act(node, klamm_controller::quorum::Quorum::resign);
@@ -294,7 +338,7 @@ impl World {
             })
         };
         let term = self.in_office().and_then(|active| self.nodes[active].term.as_ref());
-        if self.elects_uncleanly() {
+        if self.scenario.elects_uncleanly {
             return true;
         }
         self.min_isr > 1
@@ -305,7 +349,7 @@ impl World {
     }
 
     /// Whether the controller knows of the last life that ended with its power.
-    fn is_known(&self, node: usize) -> bool {
+    pub fn is_known(&self, node: usize) -> bool {
         let registered = self.agreed.newest().broker(node as i32 + 1).map(|broker| broker.epoch);
         self.nodes[node].broker_epoch().is_some_and(|epoch| registered == Some(epoch))
     }
@@ -326,14 +370,20 @@ impl World {
             digest,
         };
         directory.trim(id, snapshot);
+        count("snapshots");
     }
 
-    /// Somebody asks the active controller for something, from beside it.
-    fn administrate(&mut self, question: &ControllerOperation) {
-        if let Some(node) = self.in_office() {
-            self.decide(node, question, None);
-            self.settle(node);
-        }
+    /// Sends an administrator's request to the active controller. It counts as `effect` only if it changes the topic.
+    pub fn administrate(&mut self, effect: &'static str, question: &ControllerOperation) {
+        let Some(node) = self.in_office() else { return };
+        let topic =
+            |world: &Self| world.nodes[node].term.as_ref().map(|term| term.image().topic(TOPIC).cloned());
+        let before = topic(self);
+        self.decide(node, question, None);
+        // The controller's disk may have failed.
+        let after = topic(self);
+        count_if(effect, after.is_some() && after != before);
+        self.settle(node);
     }
 
     fn some_replicas(&mut self, image: &Image) -> Option<Vec<i32>> {
@@ -358,12 +408,18 @@ impl World {
                 return;
             };
             self.create_topic(replicas);
-        } else if !self.is_calm && self.random.one_in(if self.tiering == Tiering::Off { 200 } else { 80 }) {
-            let request =
-                DeleteTopicsRequest { topic_names: vec![TOPIC.into()], ..DeleteTopicsRequest::default() };
-            self.note(|| "the topic is deleted".to_owned());
-            self.administrate(&ControllerOperation::DeleteTopics(request));
+        } else if self.is_calm {
+            self.help_partitions();
+        } else if self.random.one_in(if self.scenario.is_tiered { 80 } else { 200 }) {
+            self.delete_topic();
         }
+    }
+
+    fn delete_topic(&mut self) {
+        let request =
+            DeleteTopicsRequest { topic_names: vec![TOPIC.into()], ..DeleteTopicsRequest::default() };
+        self.note(|| "the topic is deleted".to_owned());
+        self.administrate("deleted topics", &ControllerOperation::DeleteTopics(request));
     }
 
     fn create_topic(&mut self, replicas: Vec<Vec<i32>>) {
@@ -379,8 +435,8 @@ impl World {
         };
         let configs = [
             ("min.insync.replicas", self.min_isr.to_string()),
-            ("remote.storage.enable", (self.tiering != Tiering::Off).to_string()),
-            ("unclean.leader.election.enable", self.elects_uncleanly().to_string()),
+            ("remote.storage.enable", self.scenario.is_tiered.to_string()),
+            ("unclean.leader.election.enable", self.scenario.elects_uncleanly.to_string()),
         ];
         let topic = CreatableTopic {
             name: TOPIC.into(),
@@ -391,10 +447,11 @@ impl World {
             ..CreatableTopic::default()
         };
         let request = CreateTopicsRequest { topics: vec![topic], ..CreateTopicsRequest::default() };
-        self.administrate(&ControllerOperation::CreateTopics(request));
+        self.administrate("created topics", &ControllerOperation::CreateTopics(request));
     }
 
-    fn reassign(&mut self, partition_index: i32, replicas: Option<Vec<i32>>) {
+    pub fn reassign(&mut self, partition_index: i32, replicas: Option<Vec<i32>>) {
+        let effect = if replicas.is_some() { "moves" } else { "cancelled moves" };
         let partition =
             ReassignablePartition { partition_index, replicas, ..ReassignablePartition::default() };
         let topic = ReassignableTopic {
@@ -407,16 +464,19 @@ impl World {
             topics: vec![topic],
             ..AlterPartitionReassignmentsRequest::default()
         };
-        self.administrate(&ControllerOperation::Reassign(request));
+        self.administrate(effect, &ControllerOperation::Reassign(request));
     }
 
     fn move_replicas(&mut self) {
         let index = self.random.below(PARTITIONS) as i32;
         let image = self.agreed.newest();
-        let replicas = if self.random.one_in(4) { None } else { self.some_replicas(&image) };
-        if replicas.is_some() || self.random.one_in(2) {
-            self.note(|| format!("{TOPIC}-{index} moves to {replicas:?}"));
-            self.reassign(index, replicas);
+        let Some(replicas) = self.some_replicas(&image) else { return };
+        self.note(|| format!("{TOPIC}-{index} moves to {replicas:?}"));
+        self.reassign(index, Some(replicas));
+        if self.random.one_in(3) {
+            // Most moves are complete long before the next fault.
+            let after = 1 + self.random.below(150) as i64;
+            self.push(after, Event::CancelMove { index });
         }
     }
 
@@ -455,16 +515,16 @@ impl World {
         replicas.insert(0, next);
         if found.isr.contains(&next) && found.adding_replicas.is_empty() {
             self.reassign(partition as i32, Some(replicas));
-            self.elect_preferred();
+            self.elect_preferred("swaps of leaders");
         }
         let after = 15 + self.random.below(60) as i64;
         self.push(after, Event::Swap { partition, between, left: left - 1 });
     }
 
-    fn elect_preferred(&mut self) {
+    fn elect_preferred(&mut self, effect: &'static str) {
         // `None` is every partition. The default is an empty list.
         let request = ElectLeadersRequest { election_type: 0, topic_partitions: None, ..Default::default() };
-        self.administrate(&ControllerOperation::ElectLeaders(request));
+        self.administrate(effect, &ControllerOperation::ElectLeaders(request));
     }
 
     /// Everything works again.

@@ -41,6 +41,14 @@ pub enum Flaw {
     NeverResigns,
     /// A response is given before the quorum has agreed on it.
     AnswersBeforeAgreed,
+    /// Recovery takes a hole in a compacted replica for a gap that the cleaner has left.
+    KeepsHoles,
+    /// Without a safe replica, the last leader is elected, however little it has.
+    ElectsLastLeader,
+    /// A longer log wins against one with a later epoch.
+    ElectsLongestLog,
+    /// A follower saves what it truncates only if that is below its own high watermark.
+    SavesByHighWatermark,
     /// The tier's manifest is replaced whatever its writer knew of it.
     ReplacesUnconditionally,
     /// The keys of a segment's objects have only its offset.

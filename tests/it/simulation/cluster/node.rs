@@ -7,14 +7,17 @@ use std::sync::{Arc, mpsc};
 
 use klamm_controller::Term;
 use klamm_controller::quorum::Quorum;
-use klamm_metadata::Image;
+use klamm_metadata::{Image, KLAMM_FEATURE};
 use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature, Listener};
 use klamm_replication::{BrokerStatus, IsrProposal};
 use klamm_types::{Offset, Uuid};
 
+use super::elections::Reports;
 use super::replica::Replica;
 use super::tier::Call;
 use crate::simulation::quorum::log::{Directory, MemoryLog};
+
+const LEVEL_WITHOUT_LOG_ENDS: i16 = 3;
 
 /// Who asked the active controller, and is answered once it is agreed on.
 #[derive(Debug)]
@@ -49,8 +52,6 @@ pub struct Node {
     pub life_number: u32,
     /// The same for its part in the quorum, which may begin anew in a process that goes on.
     pub quorum_life: u32,
-    /// The event with which it was registered last after it had ended uncleanly.
-    pub unclean_start: Option<u64>,
     /// The last life that has ended: no ISR that it asked for is taken afterwards.
     pub ended_life: u32,
     pub paused_until: i64,
@@ -63,6 +64,8 @@ pub struct Node {
     pub agreed: usize,
     pub image: Arc<Image>,
     pub term: Option<Term<Waiter>>,
+    /// What it has been told in this term.
+    pub reports: Reports,
 
     pub life: Life,
     pub incarnation: Uuid,
@@ -73,6 +76,9 @@ pub struct Node {
     /// Its replicas are open.
     pub is_open: bool,
     pub wants_stop: bool,
+    /// It fails to report its log ends.
+    pub is_mute: bool,
+    pub is_earlier_release: bool,
     /// Its last request for an ISR, while it waits for the response.
     pub isr_number: u64,
     /// Partitions, by bit, that have something to propose.
@@ -93,7 +99,6 @@ impl Node {
             quorum: None,
             life_number: 0,
             quorum_life: 0,
-            unclean_start: None,
             ended_life: 0,
             paused_until: 0,
             skew_ms: 0,
@@ -103,6 +108,7 @@ impl Node {
             agreed: 0,
             image: Arc::default(),
             term: None,
+            reports: Reports::new(),
             life: Life::Registering,
             incarnation: Uuid::ZERO,
             previous_epoch: -1,
@@ -111,6 +117,8 @@ impl Node {
             is_applying: false,
             is_open: false,
             wants_stop: false,
+            is_mute: false,
+            is_earlier_release: false,
             isr_number: 0,
             proposing: 0,
             proposed: Vec::new(),
@@ -134,7 +142,11 @@ impl Node {
         let feature = |(name, min, max): (&str, i16, i16)| Feature {
             name: name.into(),
             min_supported_version: min,
-            max_supported_version: max,
+            max_supported_version: if self.is_earlier_release && name == KLAMM_FEATURE.0 {
+                LEVEL_WITHOUT_LOG_ENDS
+            } else {
+                max
+            },
             ..Feature::default()
         };
         let promises = klamm_metadata::Promises::default();

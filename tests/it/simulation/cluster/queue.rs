@@ -55,6 +55,8 @@ pub enum Event {
     Pursue { node: usize },
     /// Two replicas that do not hear each other take turns in leading a partition, so many times more.
     Swap { partition: usize, between: (i32, i32), left: u32 },
+    /// An administrator cancels a move, unless it is complete.
+    CancelMove { index: i32 },
     /// Logs are flushed and checkpoints written.
     Flush { node: usize, life: u32 },
     /// The tier's task goes on after a pause.

@@ -3,12 +3,16 @@
 
 use std::collections::VecDeque;
 
-use klamm_metadata::{LeaderRecoveryState, PartitionRegistration};
+use klamm_metadata::{ElectionHistory, LeaderRecoveryState, PartitionRegistration};
+use klamm_protocol::log_ends::LogEnd;
 use klamm_replication::divergence::{Relation, Resume, relation, resume, truncation_point};
 use klamm_replication::{BrokerStatus, CommittedIsr, IsrParams, Leader, LogOffsets, ReplicaFetch};
 use klamm_storage::{EpochEnd, LeaderEpochs};
+use klamm_test_support::faulty_disk::Survival;
+use klamm_test_support::simulation::count_if;
 use klamm_types::{LeaderEpoch, Offset};
 
+use super::files::Files;
 use super::flaw::Flaw;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -68,6 +72,11 @@ pub struct Replica {
     pub topic: usize,
     /// From offset 0 on. Those before `local_start` are not on its disk, and serve only the checks.
     pub records: Vec<Record>,
+    /// If it has files, they decide on its end, its epochs, and what it sends and recovers.
+    pub files: Option<Box<Files>>,
+    /// The last leader epoch in which it has led, or its log was a prefix of the leader's.
+    pub agreed_epoch: i32,
+    missed_elections: ElectionHistory,
     pub start: i64,
     pub local_start: i64,
     pub is_tiered: bool,
@@ -98,10 +107,13 @@ pub fn chain(before: u64, epoch: i32, value: u64) -> u64 {
 }
 
 impl Replica {
-    pub fn new(topic: usize, is_tiered: bool) -> Self {
+    pub fn new(topic: usize, is_tiered: bool, files: Option<Box<Files>>) -> Self {
         Self {
             topic,
             records: Vec::new(),
+            files,
+            agreed_epoch: 0,
+            missed_elections: ElectionHistory::default(),
             start: 0,
             local_start: 0,
             is_tiered,
@@ -145,7 +157,27 @@ impl Replica {
         self.epochs.end_of(epoch, Offset(self.end()))
     }
 
-    pub fn append(&mut self, epoch: i32, value: u64, is_whole: bool) {
+    pub fn log_end(&self) -> LogEnd {
+        let epoch = self.epochs.epoch_of(Offset(self.end() - 1));
+        LogEnd { epoch: epoch.map_or(-1, |epoch| epoch.0), offset: self.end(), is_whole: true }
+    }
+
+    /// Appends a producer's record.
+    pub fn write(&mut self, epoch: i32, value: u64) {
+        self.append(epoch, value, true);
+        if let Some(files) = &mut self.files {
+            files.write(self.records.last().unwrap());
+        }
+    }
+
+    fn raise_high_watermark(&mut self, offset: i64) {
+        self.high_watermark = offset;
+        if let Some(files) = &mut self.files {
+            files.log.advance_high_watermark(Offset(offset));
+        }
+    }
+
+    fn append(&mut self, epoch: i32, value: u64, is_whole: bool) {
         self.assign(epoch, self.end());
         let before = self.records.last().map_or(0, |record| record.chain);
         self.records.push(Record { epoch, is_whole, value, chain: chain(before, epoch, value) });
@@ -154,6 +186,9 @@ impl Replica {
     /// Cuts the log; `Err` where that takes away what the replica knows to be committed.
     fn truncate(&mut self, end: i64) -> Result<(), String> {
         let before = self.high_watermark;
+        if let Some(files) = &mut self.files {
+            files.truncate(end, &self.records, self.missed_elections);
+        }
         self.cut(end as usize);
         if end < before {
             return Err(format!("cuts its log at {end}, below its high watermark {before}"));
@@ -214,6 +249,7 @@ impl Replica {
             return Ok(false);
         }
         self.leader_epoch = partition.leader_epoch;
+        self.missed_elections = partition.elections_missed_by(node);
         self.in_flight.clear();
         self.has_requested = false;
         self.turn += 1;
@@ -242,9 +278,13 @@ impl Replica {
         if flaw != Some(Flaw::NotesNoEpochStart) {
             self.assign(partition.leader_epoch, start);
         }
+        if let Some(files) = &mut self.files {
+            files.log.assign_epoch_start(LeaderEpoch(partition.leader_epoch), Offset(start));
+        }
+        self.agreed_epoch = partition.leader_epoch;
         let leader = Leader::new(partition.leader, partition, Offset(start), now_ms);
         if leader.is_alone() {
-            self.high_watermark = start;
+            self.raise_high_watermark(start);
         }
         self.role = Role::Leader(Box::new(leader));
     }
@@ -311,21 +351,22 @@ impl Replica {
                 Some(Flaw::CommitsBelowMinIsr) => IsrParams { min_isr: 1, ..*terms },
                 _ => *terms,
             };
-            self.high_watermark = match flaw {
+            let high_watermark = match flaw {
                 Some(Flaw::ShrinksAlone) => {
                     counting_the_proposal(leader, statuses).high_watermark(&offsets, &terms, statuses).0
                 }
                 _ => leader.high_watermark(&offsets, &terms, statuses).0,
             };
+            self.raise_high_watermark(high_watermark);
         }
         before
     }
 
-    /// Takes a response; `from` are the leader's records, as they lie there now. What was not whole is among them.
+    /// Takes a response; its records are those that `leader` has now.
     pub fn take(
         &mut self,
         body: Body,
-        sent: &[Record],
+        leader: &Self,
         damaged: Option<usize>,
         flaw: Option<Flaw>,
     ) -> Result<(), String> {
@@ -350,19 +391,44 @@ impl Replica {
                 if from != self.end() {
                     return Ok(());
                 }
-                let range = (from as usize).min(sent.len())..(end as usize).min(sent.len());
-                for (at, record) in sent[range].iter().enumerate() {
-                    let is_whole = record.is_whole && damaged != Some(at);
-                    let is_good = is_whole && record.epoch <= epoch;
-                    if !is_good && flaw != Some(Flaw::StoresWhatComes) {
-                        break;
-                    }
-                    self.append(record.epoch, if is_whole { record.value } else { u64::MAX }, is_whole);
+                self.agreed_epoch = epoch;
+                if let (Some(files), Some(leaders)) = (&mut self.files, &leader.files) {
+                    files.fetch(leaders, end - from, epoch);
+                    let fetched = from as usize..files.log.log_end_offset().0 as usize;
+                    self.records.extend(leader.records.get(fetched).unwrap_or_default());
+                    self.epochs = files.log.leader_epochs().clone();
+                } else {
+                    let range = from.min(leader.end()) as usize..end.min(leader.end()) as usize;
+                    self.append_fetched(&leader.records[range], damaged, flaw);
                 }
-                self.high_watermark = self.high_watermark.max(high_watermark.min(self.end()));
+                self.raise_high_watermark(self.high_watermark.max(high_watermark.min(self.end())));
                 self.advance_start(log_start);
             }
         }
+        Ok(())
+    }
+
+    fn append_fetched(&mut self, sent: &[Record], damaged: Option<usize>, flaw: Option<Flaw>) {
+        for (at, record) in sent.iter().enumerate() {
+            let is_whole = record.is_whole && damaged != Some(at);
+            count_if("corrupt fetches", !is_whole);
+            let is_good = is_whole && record.epoch <= self.leader_epoch;
+            if !is_good && flaw != Some(Flaw::StoresWhatComes) {
+                break;
+            }
+            self.append(record.epoch, if is_whole { record.value } else { u64::MAX }, is_whole);
+        }
+    }
+
+    /// After [`Self::stop`], continues with what recovery makes of its files.
+    pub fn recover_files(&mut self, survival: Survival) -> Result<(), String> {
+        let Some(files) = self.files.take() else { return Ok(()) };
+        let mut files = files.reopen(survival);
+        self.records = files.recovered_records(std::mem::take(&mut self.records))?;
+        self.epochs = files.log.leader_epochs().clone();
+        self.high_watermark = files.log.high_watermark().0;
+        self.flushed = files.log.flushed_offset().0 as usize;
+        self.files = Some(Box::new(files));
         Ok(())
     }
 
@@ -372,6 +438,9 @@ impl Replica {
         if is_clean {
             self.flushed = self.records.len();
             self.checkpoint = self.high_watermark;
+            if let Some(files) = &mut self.files {
+                files.log.flush().unwrap();
+            }
         }
         self.cut(keep);
         self.high_watermark = self.checkpoint.max(self.local_start);

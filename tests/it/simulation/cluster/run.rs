@@ -1,11 +1,11 @@
 //! One event after the other.
 
 use klamm_controller::ControllerOperation;
+use klamm_test_support::simulation::count;
 
 use super::queue::Event;
-use super::replica::Role;
-use super::tier::Tiering;
-use super::world::{TOPIC, World};
+use super::replica::{Replica, Role};
+use super::world::{PARTITIONS, TOPIC, World};
 
 /// Within so many events after all faults everything must be well.
 const RECOVERY_STEPS: u64 = 60_000;
@@ -13,21 +13,58 @@ const RECOVERY_STEPS: u64 = 60_000;
 const TIERED_RECOVERY_STEPS: u64 = 200_000;
 
 impl World {
-    /// Lets `steps` events happen, and then waits until all is well.
-    pub fn run_and_recover(&mut self, steps: u64) {
-        while self.steps < steps && !self.is_excused {
+    /// Lets the scenario's events happen, and then waits until all is well.
+    pub fn run_and_recover(&mut self) {
+        while self.steps < self.scenario.steps {
             self.step();
         }
         self.calm_down();
-        let allowed = if self.tiering == Tiering::Off { RECOVERY_STEPS } else { TIERED_RECOVERY_STEPS };
+        let allowed = if self.scenario.is_tiered { TIERED_RECOVERY_STEPS } else { RECOVERY_STEPS };
         let last = self.steps + allowed;
-        while !(self.is_excused
-            || self.steps.is_multiple_of(64) && self.is_healthy() && self.is_tier_healthy())
-        {
+        while !(self.is_draining && self.are_ends_equal()) {
             if self.steps > last {
                 self.broken(&format!("the replicas do not come together: {}", self.summary()));
             }
-            self.step();
+            for _ in 0..64 {
+                self.step();
+            }
+            self.is_draining = self.are_all_back() && self.is_healthy() && self.is_tier_healthy();
+        }
+        for partition in 0..PARTITIONS {
+            self.compare_replicas(partition);
+        }
+    }
+
+    /// The replicas of a healthy partition, with their nodes.
+    fn replicas_of(&self, partition: usize) -> Vec<(usize, &Replica)> {
+        let image = self.agreed.newest();
+        let nodes =
+            image.partition(TOPIC, partition as i32).unwrap().replicas.iter().map(|id| *id as usize - 1);
+        nodes.map(|node| (node, self.nodes[node].replicas[partition].as_ref().unwrap())).collect()
+    }
+
+    fn are_ends_equal(&self) -> bool {
+        (0..PARTITIONS).all(|partition| {
+            let replicas = self.replicas_of(partition);
+            let end = replicas[0].1.end();
+            replicas.iter().all(|(_, replica)| replica.end() == end && replica.high_watermark == end)
+        })
+    }
+
+    fn compare_replicas(&self, partition: usize) {
+        let replicas = self.replicas_of(partition);
+        let truth = &self.truths.last().unwrap().1[partition];
+        let expected = if self.tracks_commits() { &truth.committed } else { &replicas[0].1.records };
+        for (node, replica) in replicas {
+            if replica.records != *expected {
+                self.broken(&format!(
+                    "node {} of partition {partition} ends with other records than were committed",
+                    node + 1
+                ));
+            }
+            if let Some(files) = &replica.files {
+                self.must(node, partition, files.compare(expected, &truth.lost));
+            }
         }
     }
 
@@ -42,19 +79,13 @@ impl World {
             let truth =
                 self.truths.iter().find(|(id, _)| *id == topic.id).map(|(_, all)| &all[*index as usize]);
             let committed = truth.map_or(0, |truth| truth.committed.len());
-            // All that could lead stopped uncleanly, one after the other, or the last of them to lead is no replica any
-            // more: somebody has to choose.
-            let candidates = [&partition.isr, &partition.eligible_leader_replicas, &partition.last_known_elr];
-            if partition.leader == -1
-                && !candidates.iter().any(|ids| ids.iter().any(|id| partition.replicas.contains(id)))
-            {
-                return true;
-            }
             is_whole
                 && partition.replicas.iter().all(|id| {
                     let replica = self.nodes[*id as usize - 1].replicas[*index as usize].as_ref();
                     replica.is_some_and(|it| {
-                        it.records.len() >= committed && it.high_watermark as usize + 40 >= committed
+                        self.truths[it.topic].0 == topic.id
+                            && it.records.len() >= committed
+                            && it.high_watermark as usize + 40 >= committed
                     })
                 })
         })
@@ -63,7 +94,7 @@ impl World {
     fn summary(&self) -> String {
         let image = self.agreed.newest();
         let partitions = image.topic(TOPIC).map(|topic| topic.partitions.clone());
-        let replica = |replica: &Option<super::replica::Replica>| {
+        let replica = |replica: &Option<Replica>| {
             replica.as_ref().map(|it| {
                 let role = match &it.role {
                     Role::None => "none".to_owned(),
@@ -103,6 +134,7 @@ impl World {
             return;
         }
         if self.nodes[node].paused_until > self.now {
+            count("events delayed by a pause");
             // What arrives meanwhile waits in its buffers.
             let until = self.nodes[node].paused_until;
             if let Event::Tick { .. } = event {
@@ -130,7 +162,8 @@ impl World {
                 self.on_request(from, from_life, to, call, *request);
             }
             Event::Respond { to, call, response, .. } => self.on_response(to, call, *response),
-            Event::ControllerOperation { from, from_life, to, number, question } => {
+            Event::ControllerOperation { from, from_life, to, number, mut question } => {
+                self.note_report(to, &mut question);
                 self.consider(from, from_life, to, number, &question);
             }
             Event::Reply { to, number, reply, .. } => self.replied(to, number, *reply),
@@ -170,6 +203,7 @@ impl World {
             Event::TierCall { node, work, answer, .. } => self.run_call(node, work, answer),
             Event::Request { work, caller } => self.apply_request(work, caller),
             Event::TierAnswer { node, answer, value, .. } => self.answer_call(node, answer, value),
+            Event::CancelMove { index } => self.reassign(index, None),
             Event::Admin => self.admin(),
             Event::Fault => self.fault(),
         }
@@ -190,13 +224,6 @@ impl World {
         }
         let who = Some((from, from_life, number));
         if self.nodes[to].term.is_some() {
-            if !matches!(question, ControllerOperation::Heartbeat(_) | ControllerOperation::RegisterBroker(_))
-            {
-                self.note(|| {
-                    let what = format!("{question:?}");
-                    format!("{} asks {}: {}", from + 1, to + 1, what.get(..300).unwrap_or(&what))
-                });
-            }
             self.decide(to, question, who);
             self.settle(to);
         } else if !self.is_lost(to, from) {
@@ -211,6 +238,10 @@ impl World {
         self.push(after, Event::Flush { node, life });
         let draw = self.random.next();
         for (at, replica) in self.nodes[node].replicas.iter_mut().flatten().enumerate() {
+            if let Some(files) = &mut replica.files {
+                files.maintain(&mut self.random);
+                continue;
+            }
             if draw & (1 << at) != 0 {
                 replica.flushed = replica.records.len();
             }
@@ -255,6 +286,7 @@ impl Event {
             | Self::Lost { .. }
             | Self::Produce { .. }
             | Self::Request { .. }
+            | Self::CancelMove { .. }
             | Self::Admin
             | Self::Fault => Location::World,
         }

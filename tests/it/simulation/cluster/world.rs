@@ -1,30 +1,30 @@
 //! A cluster in one process: nodes of a quorum that are brokers as well, one clock, one network, their disks. A seed is
 //! a run. What the nodes decide is decided by klamm's own state machines; here is what carries it from one to the other.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use klamm_config::BrokerConfig;
+use klamm_config::{BrokerConfig, Layers};
 use klamm_controller::quorum::{
     CallFailure, Endpoint, LogFailure, Output, Quorum, QuorumLog, QuorumOptions, QuorumSettings, ReplicaKey,
     Response, RoleName, SnapshotId, Voter, VoterSet,
 };
 use klamm_controller::{ControllerOperation, Reply, Term, TermContext};
 use klamm_record::{BatchBuilder, Compression};
+use klamm_test_support::simulation::{count, count_if, trace};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::agreed::Agreed;
+use super::elections::Basis;
 use super::flaw::Flaw;
 use super::node::{Life, Node, Waiter};
 use super::queue::{Event, Queue};
-use super::tier::{Bucket, Tiering};
+use super::scenario::Scenario;
+use super::tier::{self, Bucket};
 use super::truth::Truth;
 use crate::simulation::quorum::log::{Directory, MemoryLog, Snapshot};
 use crate::support::random::Random;
-
-/// How many steps are shown of a run that broke something, where `KLAMM_TRACE` says nothing else.
-const TRACE_LEN: u64 = 60;
 
 pub const PARTITIONS: usize = 2;
 pub const TOPIC: &str = "t";
@@ -36,11 +36,20 @@ const FETCH_TIMEOUT_MS: i64 = 800;
 /// the fetches that were on their way included.
 pub const LEADS_ON_MS_MAX: i64 = 4_000;
 
+static CONFIG: LazyLock<Arc<BrokerConfig>> = LazyLock::new(|| {
+    let (mut config, _) = BrokerConfig::load(Layers { node: Some(100), ..Layers::default() }).unwrap();
+    config.cluster.session_timeout_ms = SESSION_MS;
+    config.cluster.rebalance_interval_ms = 4_000;
+    config.cluster.unclean_election_interval_ms = 4_000;
+    config.tier.url = Some(tier::URL.to_owned());
+    Arc::new(config)
+});
+
 pub struct World {
     pub nodes: Vec<Node>,
     pub flaw: Option<Flaw>,
     pub configured: VoterSet,
-    pub config: Arc<BrokerConfig>,
+    pub scenario: Scenario,
     pub random: Random,
     pub now: i64,
     pub queue: Queue,
@@ -50,32 +59,23 @@ pub struct World {
     pub next_number: u64,
     pub leaders: BTreeMap<LeaderEpoch, (usize, i64)>,
     pub agreed: Agreed,
+    /// By the epoch and the base offset of each batch that is not agreed on yet.
+    pub bases: BTreeMap<(LeaderEpoch, Offset), Basis>,
+    /// The mark that each process found when it started, by its incarnation.
+    pub clean_marks: BTreeMap<Uuid, Option<i64>>,
     /// Who lost its power last, until the controller knows.
     pub without_power: Option<usize>,
     /// What is true of each topic that ever had the name, by number.
     pub truths: Vec<(Uuid, Vec<Truth>)>,
     pub min_isr: usize,
     pub next_value: u64,
-    pub acknowledged: u64,
     pub is_calm: bool,
-    /// More has failed than is promised to be survived: the run ends here.
-    pub is_excused: bool,
-    /// Who has lost something is hit again: see `faults`.
-    pub is_pursued: bool,
-    /// What alone goes wrong, by the numbers in `faults`; everything where there is none.
-    pub kinds: &'static [usize],
-    pub tiering: Tiering,
+    /// The producers wait, so that the replicas can be compared.
+    pub is_draining: bool,
     pub bucket: Bucket,
-    /// How often a replica has started again after the tier, and how often one has deleted local segments.
-    pub restarts: u64,
-    pub local_deletions: u64,
     /// Messages of the quorum are encoded and decoded on their way.
     pub is_encoded: bool,
     pub steps: u64,
-    pub faults: u64,
-    trace: VecDeque<(i64, String)>,
-    is_traced: bool,
-    trace_len: usize,
 }
 
 fn key(node: usize, directory_id: Uuid) -> ReplicaKey {
@@ -91,7 +91,8 @@ fn voter(node: usize, directory_id: Uuid) -> Voter {
 }
 
 impl World {
-    pub fn new(seed: u64, config: &Arc<BrokerConfig>, flaw: Option<Flaw>, is_traced: bool) -> Self {
+    pub fn new(seed: u64, scenario: Scenario) -> Self {
+        let flaw = scenario.flaw;
         let mut random = Random::from_seed(seed);
         let count = 3 + random.below(3);
         let voters = match random.below(10) {
@@ -124,8 +125,8 @@ impl World {
             nodes,
             flaw,
             configured,
-            config: Arc::clone(config),
-            min_isr: 1 + random.below(2),
+            scenario,
+            min_isr: if scenario.is_durable { 2 } else { 1 + random.below(2) },
             random,
             now: 0,
             queue: Queue::default(),
@@ -133,25 +134,18 @@ impl World {
             next_number: 0,
             leaders: BTreeMap::new(),
             agreed: Agreed::default(),
+            bases: BTreeMap::new(),
+            clean_marks: BTreeMap::new(),
             without_power: None,
             truths: Vec::new(),
             next_value: 0,
-            acknowledged: 0,
             is_calm: false,
-            is_excused: false,
-            is_pursued: false,
-            kinds: &[],
-            tiering: Tiering::Off,
+            is_draining: false,
             bucket: Bucket::default(),
-            restarts: 0,
-            local_deletions: 0,
             is_encoded: seed.is_multiple_of(16),
             steps: 0,
-            faults: 0,
-            trace: VecDeque::new(),
-            is_traced,
-            trace_len: super::number("KLAMM_TRACE", TRACE_LEN) as usize,
         };
+        world.nodes[0].is_earlier_release = scenario.has_earlier_release;
         for node in 0..world.nodes.len() {
             world.start(node);
         }
@@ -167,20 +161,12 @@ impl World {
         self.queue.push(self.now + after, event);
     }
 
-    pub fn note(&mut self, text: impl FnOnce() -> String) {
-        if self.is_traced {
-            if self.trace.len() == self.trace_len {
-                self.trace.pop_front();
-            }
-            self.trace.push_back((self.now, text()));
-        }
+    pub fn note(&self, text: impl FnOnce() -> String) {
+        trace(|| format!("{:>8} {}", self.now, text()));
     }
 
     pub fn broken(&self, what: &str) -> ! {
-        for (at, text) in &self.trace {
-            eprintln!("{at:>8} {text}");
-        }
-        panic!("KLAMM_SEED={}: at {} ms, event {}: {what}", self.random.seed, self.now, self.steps);
+        panic!("at {} ms, event {}: {what}", self.now, self.steps);
     }
 
     pub fn number(&mut self) -> u64 {
@@ -207,10 +193,12 @@ impl World {
         state.applied = Arc::clone(&state.image);
         state.life = Life::Registering;
         state.incarnation = incarnation;
+        self.clean_marks.insert(incarnation, state.clean_mark);
         state.previous_epoch = state.clean_mark.unwrap_or(-1);
         state.is_applying = false;
         state.is_open = false;
         state.wants_stop = false;
+        state.is_mute = false;
         state.proposing = 0;
         state.isr_number = 0;
         state.proposed.clear();
@@ -274,16 +262,28 @@ impl World {
             1..12 => 1 + self.random.below(40) as i64,
             _ => 1 + self.random.below(4) as i64,
         };
+        count_if("slow messages", slowness > 1);
         base * slowness
     }
 
     pub fn is_lost(&mut self, from: usize, to: usize) -> bool {
-        self.cut[from] & (1 << to) != 0 || (!self.is_calm && from != to && self.random.below(128) == 0)
+        if self.cut[from] & (1 << to) != 0 {
+            count("messages on a cut link");
+            return true;
+        }
+        from != to && self.fails("lost messages", 128)
+    }
+
+    /// True once in `of` times while there are faults.
+    pub fn fails(&mut self, kind: &'static str, of: usize) -> bool {
+        let fails = !self.is_calm && self.random.one_in(of);
+        count_if(kind, fails);
+        fails
     }
 
     /// Something that is late, or comes twice.
     pub fn comes_twice(&mut self) -> bool {
-        !self.is_calm && self.random.below(64) == 0
+        self.fails("repeated messages", 64)
     }
 
     /// Draws the conclusions of what has happened to a node, as `controller/member` does.
@@ -430,6 +430,7 @@ impl World {
             return;
         }
         let epoch = quorum.epoch();
+        state.reports.clear();
         state.term = Some(Term::begin(epoch, Arc::clone(&state.image), SESSION_MS, elapsed_ms));
         let is_new = state.image.features().is_empty() || state.image.in_transaction();
         self.note(|| format!("node {} is the active controller of epoch {}", node + 1, epoch.0));
@@ -454,8 +455,8 @@ impl World {
         let state = &mut self.nodes[node];
         let (Some(term), Some(quorum)) = (&mut state.term, &mut state.quorum) else { return };
         let around = TermContext {
-            config: &self.config,
-            static_config: &self.config,
+            config: &CONFIG,
+            static_config: &CONFIG,
             node_id: node as i32 + 1,
             cluster_id: CLUSTER_ID,
             elapsed_ms,
@@ -481,6 +482,11 @@ impl World {
                 batch.append(elapsed_ms, None, Some(&value), []);
             }
             let bytes = batch.build().unwrap();
+            // The batch may survive an append that fails.
+            let is_requested =
+                matches!(question, ControllerOperation::ElectLeaders(it) if it.election_type == 1);
+            let basis = Basis { records: decided.records, reports: state.reports.clone(), is_requested };
+            self.bases.insert((epoch, quorum.log().end_offset()), basis);
             match quorum.append(elapsed_ms, epoch, &bytes) {
                 Ok(Some(_)) => {}
                 Ok(None) => return,
@@ -510,6 +516,10 @@ impl World {
 
     /// A broker asks the node that it takes for the active controller.
     pub fn question(&mut self, from: usize, number: u64, question: ControllerOperation) {
+        self.question_after(0, from, number, question);
+    }
+
+    pub fn question_after(&mut self, late_ms: i64, from: usize, number: u64, question: ControllerOperation) {
         let Some(quorum) = &self.nodes[from].quorum else { return };
         let Some(leader) = quorum.leadership().leader_id else { return };
         let to = leader as usize - 1;
@@ -517,7 +527,7 @@ impl World {
         if from != to && self.is_lost(from, to) {
             return;
         }
-        let delay = if from == to { 1 } else { self.delay(from, to) };
+        let delay = late_ms + if from == to { 1 } else { self.delay(from, to) };
         if from != to && self.comes_twice() {
             let again = delay + 20 * self.delay(from, to);
             let question = Box::new(question.clone());

@@ -12,6 +12,7 @@ use klamm_protocol::messages::offset_commit_request::{
 };
 use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use klamm_protocol::{ErrorCode, Str};
+use klamm_test_support::simulation::count;
 
 use super::{HEARTBEAT_MS, Member, Partition, Phase, REBALANCE_MS, SESSION_MS, World};
 
@@ -120,11 +121,11 @@ impl World {
         let response = self.members.get(&number).and_then(|member| member.mailbox.back().cloned());
         let Some(Response::OffsetCommit(response)) = response else { panic!("a commit is answered at once") };
         if response.topics[0].partitions[0].error_code == 0 {
-            assert_eq!(before, Some((generation, true)), "seed {}: an old commit was taken", self.seed);
+            assert_eq!(before, Some((generation, true)), "an old commit was taken");
             self.committed.insert((group_id, topic, partition), offset);
-            self.tally.taken += 1;
+            count("accepted commits");
         } else if stale {
-            self.tally.stale_rejected += 1;
+            count("rejected commits");
         }
     }
 
@@ -154,11 +155,10 @@ impl World {
                     ErrorCode::None => {
                         member.phase = Phase::In;
                         let (generation, owned) = assigned(&synced.assignment);
-                        let seed = self.seed;
                         assert_eq!(
                             generation.unwrap_or(member.generation),
                             member.generation,
-                            "seed {seed}: an assignment of another generation"
+                            "an assignment of another generation"
                         );
                         member.owned = owned;
                         self.note(number);
@@ -190,8 +190,7 @@ impl World {
             let before = self.given.insert(key, who.clone());
             assert!(
                 before.is_none() || before.as_ref() == Some(&who),
-                "seed {}: {topic_partition:?} was given to {before:?} and to {who} in generation {}",
-                self.seed,
+                "{topic_partition:?} was given to {before:?} and to {who} in generation {}",
                 member.generation
             );
         }
@@ -202,14 +201,14 @@ impl World {
         match code {
             // Another process has its instance: it ends.
             ErrorCode::FencedInstanceId => {
-                self.tally.fenced += 1;
+                count("fenced instances");
                 self.members.remove(&number);
                 return;
             }
             // Of members that were loaded from the log only the protocol that they had agreed on is known: one that
             // does not speak it cannot join before they have joined again. Clients give up.
             ErrorCode::InconsistentGroupProtocol => {
-                self.tally.inconsistent += 1;
+                count("inconsistent protocols");
                 self.members.remove(&number);
                 return;
             }
@@ -217,7 +216,7 @@ impl World {
             ErrorCode::RebalanceInProgress
             | ErrorCode::IllegalGeneration
             | ErrorCode::CoordinatorNotAvailable => {}
-            code => panic!("seed {}: {code}", self.seed),
+            code => panic!("{code}"),
         }
         if matches!(member.phase, Phase::In | Phase::Joining(_) | Phase::Syncing(_)) {
             member.phase = Phase::Out;
@@ -237,7 +236,7 @@ impl World {
             code => return self.start_again(number, code),
         }
         let chosen = joined.protocol_name.as_deref().unwrap_or_default();
-        assert!(member.protocols.contains(&chosen), "seed {}: {chosen} is not spoken by all", self.seed);
+        assert!(member.protocols.contains(&chosen), "{chosen} is not spoken by all");
         member.id = joined.member_id.clone();
         member.generation = joined.generation_id;
         member.seen = None;

@@ -5,9 +5,9 @@ use klamm_coordinator::{ClassicState, Effects, Request, Response};
 use klamm_protocol::messages::heartbeat_request::HeartbeatRequest;
 use klamm_protocol::messages::join_group_request::JoinGroupRequestProtocol;
 use klamm_protocol::{ErrorCode, Str};
+use klamm_test_support::simulation::assert_detected;
 
 use super::{Client, ClientRequest, GROUPS, Shard, Token, World, run};
-use crate::simulation::planted_bugs::assert_detected;
 
 /// How many seeds a mistake may take to be found.
 const SEEDS_TO_FIND: u64 = 100;
@@ -146,6 +146,6 @@ fn mistakes_of_a_coordinator_are_found() {
         (Mistake::ReplaysOutOfOrder, "differs after a reload"),
     ];
     for (mistake, invariant) in mistakes {
-        assert_detected(mistake, invariant, SEEDS_TO_FIND, |seed| run(seed, Some(mistake)));
+        assert_detected(mistake, &[invariant], SEEDS_TO_FIND, |seed| run(seed, Some(mistake)));
     }
 }

@@ -3,7 +3,6 @@
 //!
 //! What holds whatever the order: in a generation a partition is given to one member; no commit of an old generation
 //! is taken; once all is quiet everyone agrees, and nothing is without an owner; what is loaded is what was known.
-//! `KLAMM_SIMULATION_SEEDS=100000` runs as many seeds, from `KLAMM_SEED` on.
 
 mod members;
 mod mistakes;
@@ -27,6 +26,7 @@ use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_record::Compression;
+use klamm_test_support::simulation::{Simulation, count, count_if};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 use mistakes::Mistake;
 
@@ -71,7 +71,6 @@ enum Phase {
 }
 
 struct World {
-    seed: u64,
     mistake: Option<Mistake>,
     random: Random,
     shard: Shard,
@@ -91,26 +90,11 @@ struct World {
     given: HashMap<(Str, i32, Partition), String>,
     /// The offsets whose commits were taken.
     committed: HashMap<(Str, Str, i32), i64>,
-    tally: Tally,
-}
-
-/// What a run has seen, so that one which sees nothing is noticed.
-#[derive(Debug, Default, Clone, Copy)]
-struct Tally {
-    generations: usize,
-    taken: u64,
-    stale_rejected: u64,
-    loaded: u64,
-    fenced: u64,
-    inconsistent: u64,
-    /// Groups that a change of a topic made rebalance while nothing else happened.
-    rebalanced: u64,
 }
 
 impl World {
     fn new(seed: u64, mistake: Option<Mistake>) -> Self {
         let mut world = Self {
-            seed,
             mistake,
             random: Random::from_seed(seed),
             shard: Shard::new(),
@@ -127,7 +111,6 @@ impl World {
             pending: HashMap::new(),
             given: HashMap::new(),
             committed: HashMap::new(),
-            tally: Tally::default(),
         };
         for topic in TOPICS {
             world.create_topic(topic);
@@ -231,8 +214,10 @@ impl World {
     /// A member vanishes; one with an instance id comes back as a new process that knows its instance.
     fn crash(&mut self, number: u64) {
         let Some(member) = self.members.remove(&number) else { return };
+        count("crashes");
         if member.instance.is_some() && self.pick(2) == 0 {
             self.next_member += 1;
+            count("returns of an instance");
             let again = Member {
                 id: Str::empty(),
                 generation: -1,
@@ -249,6 +234,7 @@ impl World {
 
     fn leave(&mut self, number: u64) {
         let Some(member) = self.members.remove(&number) else { return };
+        count("leaves");
         let identity = MemberIdentity {
             member_id: member.id,
             group_instance_id: member.instance,
@@ -275,7 +261,7 @@ impl World {
         let loaded = self.loaded();
         self.compare(&loaded);
         self.shard = loaded;
-        self.tally.loaded += 1;
+        count("reloads");
         let effects = self.call(Shard::loaded);
         self.see_to(effects);
     }
@@ -301,19 +287,9 @@ impl World {
     fn compare(&self, loaded: &Shard) {
         for (key, offset) in &self.committed {
             let found = loaded.committed(&key.0, &key.1, key.2).map(|committed| committed.offset);
-            assert_eq!(
-                found,
-                Some(*offset),
-                "seed {}: the committed offset of {key:?} is not in the log",
-                self.seed
-            );
+            assert_eq!(found, Some(*offset), "the committed offset of {key:?} is not in the log");
             let known = self.shard.committed(&key.0, &key.1, key.2).map(|committed| committed.offset);
-            assert_eq!(
-                known,
-                Some(*offset),
-                "seed {}: the committed offset of {key:?} is not in memory",
-                self.seed
-            );
+            assert_eq!(known, Some(*offset), "the committed offset of {key:?} is not in memory");
         }
         for group_id in GROUPS {
             let (Some(Group::Classic(known)), found) = (self.shard.group(group_id), loaded.group(group_id))
@@ -321,15 +297,10 @@ impl World {
                 continue;
             };
             let Some(Group::Classic(found)) = found else {
-                panic!("seed {}: {group_id} is not in the log", self.seed);
+                panic!("{group_id} is not in the log");
             };
             if known.state == ClassicState::Stable {
-                assert_eq!(
-                    rest_of(known),
-                    rest_of(found),
-                    "seed {}: {group_id} differs after a reload",
-                    self.seed
-                );
+                assert_eq!(rest_of(known), rest_of(found), "{group_id} differs after a reload");
             }
         }
     }
@@ -364,15 +335,17 @@ impl World {
         let topic_id = topic.id;
         let partitions = topic.partitions.len() as i32;
         self.change_metadata(vec![partition_record(topic_id, partitions)]);
+        count("added partitions");
     }
 
     fn delete_topic(&mut self, name: &str) {
         let Some(topic) = self.image.topic(name) else { return };
         let topic_id = topic.id;
         self.change_metadata(vec![RemoveTopicRecord { topic_id, ..RemoveTopicRecord::default() }.into()]);
+        count("deleted topics");
         for (group, topic, partition) in self.committed.keys().filter(|(_, topic, _)| *topic == *name) {
             let left = self.shard.committed(group, topic, *partition);
-            assert_eq!(left, None, "seed {}: {group} keeps an offset of {topic}", self.seed);
+            assert_eq!(left, None, "{group} keeps an offset of {topic}");
         }
         self.committed.retain(|(_, topic, _), _| *topic != *name);
         // Made again, its partitions are others.
@@ -477,24 +450,18 @@ impl World {
         for (group_id, before) in GROUPS.iter().zip(before) {
             let Some((generation, Some(reads))) = before else { continue };
             let after = self.classic(group_id).map_or(-1, |group| group.generation);
-            let seed = self.seed;
-            assert_eq!(
-                after > generation,
-                reads,
-                "seed {seed}: {group_id} must rebalance exactly if it reads {topic}"
-            );
-            self.tally.rebalanced += u64::from(reads);
+            assert_eq!(after > generation, reads, "{group_id} must rebalance exactly if it reads {topic}");
+            count_if("rebalances for a changed topic", reads);
         }
         self.check_rest();
     }
 
     fn check_rest(&mut self) {
-        let seed = self.seed;
         for group_id in GROUPS {
             let living: Vec<&Member> =
                 self.members.values().filter(|member| member.group == *group_id).collect();
             let Some(group) = self.classic(group_id) else {
-                assert!(living.is_empty(), "seed {seed}: {group_id} is gone");
+                assert!(living.is_empty(), "{group_id} is gone");
                 continue;
             };
             let ids: BTreeSet<&Str> = living.iter().map(|member| &member.id).collect();
@@ -502,30 +469,27 @@ impl World {
             assert_eq!(
                 group.state,
                 expected,
-                "seed {seed}: {group_id} does not become stable with {} members",
+                "{group_id} does not become stable with {} members",
                 living.len()
             );
             assert_eq!(
                 group.members.keys().collect::<BTreeSet<_>>(),
                 ids,
-                "seed {seed}: the members of {group_id} are not the live ones"
+                "the members of {group_id} are not the live ones"
             );
             let mut owned = BTreeSet::new();
             let mut requested = BTreeSet::new();
             let mut instances = BTreeSet::new();
             for member in &living {
                 let is_alone = member.instance.as_ref().is_none_or(|id| instances.insert(id));
-                assert!(is_alone, "seed {seed}: two members of {group_id} are {:?}", member.instance);
+                assert!(is_alone, "two members of {group_id} are {:?}", member.instance);
                 assert_eq!(
                     (member.phase, member.generation),
                     (Phase::In, group.generation),
-                    "seed {seed}: a member is not in the current generation"
+                    "a member is not in the current generation"
                 );
                 for topic_partition in &member.owned {
-                    assert!(
-                        owned.insert(topic_partition.clone()),
-                        "seed {seed}: {topic_partition:?} has two owners"
-                    );
+                    assert!(owned.insert(topic_partition.clone()), "{topic_partition:?} has two owners");
                 }
                 for topic in &member.topics {
                     requested.extend((0..self.partitions_of(topic)).map(|at| (Str::from(*topic), at)));
@@ -536,13 +500,10 @@ impl World {
             // what changed while it was away it takes for what it assigned, as Kafka's clients do.
             let leader = living.iter().find(|member| Some(&member.id) == group.leader.as_ref());
             if leader.is_none_or(|leader| leader.seen.is_some() && !leader.has_inherited) {
-                assert_eq!(owned, requested, "seed {seed}: {group_id}: every partition has an owner");
+                assert_eq!(owned, requested, "{group_id}: every partition has an owner");
             }
         }
-        assert!(
-            self.pending.values().all(|number| !self.members.contains_key(number)),
-            "seed {seed}: nobody waits"
-        );
+        assert!(self.pending.values().all(|number| !self.members.contains_key(number)), "nobody waits");
         self.compare(&self.loaded());
     }
 }
@@ -568,7 +529,7 @@ fn rest_of(group: &ClassicGroup) -> Rest {
     (group.generation, group.protocol_name.clone(), group.leader.clone(), members)
 }
 
-fn run(seed: u64, mistake: Option<Mistake>) -> Tally {
+fn run(seed: u64, mistake: Option<Mistake>) {
     let mut world = World::new(seed, mistake);
     // Most groups are small; some are very large.
     let (events, members_max) = match seed % 500 {
@@ -592,32 +553,18 @@ fn run(seed: u64, mistake: Option<Mistake>) -> Tally {
     world.check_rest();
     world.change_at_rest();
     let generations: BTreeSet<(&Str, i32)> = world.given.keys().map(|(group, at, _)| (group, *at)).collect();
-    Tally { generations: generations.len(), ..world.tally }
-}
-
-fn number(name: &str, otherwise: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(otherwise)
+    for _ in generations {
+        count("generations");
+    }
 }
 
 #[test]
 fn rebalances_under_bounces_give_each_partition_one_owner_and_converge() {
-    let first = number("KLAMM_SEED", 0);
-    let mut all = Tally::default();
-    let seeds = number("KLAMM_SIMULATION_SEEDS", 40);
-    for seed in first..first + seeds {
-        let seen = run(seed, None);
-        all.generations += seen.generations;
-        all.taken += seen.taken;
-        all.stale_rejected += seen.stale_rejected;
-        all.loaded += seen.loaded;
-        all.fenced += seen.fenced;
-        all.inconsistent += seen.inconsistent;
-        all.rebalanced += seen.rebalanced;
-    }
-    println!("{seeds} seeds: {all:?}");
-    let each = [all.generations as u64, all.taken, all.stale_rejected, all.loaded];
-    assert!(each.iter().all(|count| *count >= seeds), "too little happened: {all:?}");
-    assert!(all.fenced > 0 && all.rebalanced > 0 || seeds < 20, "too little happened: {all:?}");
+    Simulation::with_seeds(40, 1_000)
+        .requiring(&["crashes", "returns of an instance", "leaves", "added partitions", "deleted topics"])
+        .requiring(&["fenced instances", "inconsistent protocols", "rebalances for a changed topic"])
+        .requiring_often(&["generations", "accepted commits", "rejected commits", "reloads"])
+        .run(|seed| run(seed, None));
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! The quorum in a simulated world. `KLAMM_SEEDS=100000 cargo test --release --test it simulation::quorum::` is the long run;
-//! `KLAMM_SEED=n` repeats one seed, with its last steps where it breaks something.
+//! The quorum in a simulated world.
 
 mod beside_kafka;
 pub mod log;
@@ -13,62 +12,55 @@ use klamm_controller::quorum::{
     BeginEpoch, EndEpoch, Endpoint, EpochEnd, Membership, Output, Quorum, QuorumOptions, QuorumSettings,
     ReplicaKey, Request, Response, Vote, Voter, VoterSet,
 };
+use klamm_test_support::simulation::{Simulation, assert_detected, steps};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 use log::{Directory, Flaw, MemoryLog};
 use world::{Weather, World};
 
-use crate::support::random::{Random, sampled};
-
-/// How many seeds a test runs where nothing else is said.
-const SEEDS: u64 = 60;
+use crate::support::random::Random;
 
 /// How many events a seed has where nothing else is said.
 const STEPS: u64 = 2_000;
 
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
+const FAULTS: [&str; 9] = [
+    "crashes",
+    "crashes after a vote",
+    "events missed in a pause",
+    "messages on a cut link",
+    "lost messages",
+    "repeated messages",
+    "disk failures",
+    "snapshots",
+    "clock jumps",
+];
 
-fn runs(weather: Weather) {
-    let steps = number("KLAMM_STEPS", STEPS);
-    if let Ok(seed) = std::env::var("KLAMM_SEED") {
-        one(seed.parse().unwrap(), weather, steps, true);
-        return;
-    }
-    let mut events = 0;
-    let mut agreed = 0;
-    for seed in 0..number("KLAMM_SEEDS", SEEDS) {
-        let world = one(seed, weather, steps, false);
-        events += world.steps;
-        agreed += world.agreed();
-    }
-    assert!(agreed > 0, "a simulation in which nothing is agreed on shows nothing");
-    eprintln!("{weather:?}: {events} events, {agreed} batches agreed on");
-}
-
-fn one(seed: u64, weather: Weather, steps: u64, traced: bool) -> World {
-    let mut shape = Random::from_seed(seed ^ 0x5eed);
-    let voters = 1 + shape.below(5);
-    let observers = shape.below(4);
-    let mut world = World::new(seed, voters, observers, weather, traced, None);
-    world.run(steps);
-    world.must_recover();
-    world
+fn runs(weather: Weather, required: &[&'static str]) {
+    Simulation::with_seeds(20, 1_000).requiring(required).requiring_often(&["agreed batches"]).run(|seed| {
+        let mut shape = Random::from_seed(seed ^ 0x5eed);
+        let voters = 1 + shape.below(5);
+        let observers = shape.below(4);
+        let mut world = World::new(seed, voters, observers, weather, None);
+        world.run(steps(STEPS));
+        world.must_recover();
+    });
 }
 
 #[test]
 fn a_quorum_in_fair_weather_agrees() {
-    runs(Weather { loss: 0, faults: 1, changes: false });
+    runs(Weather { loss: 0, faults: 1, changes: false }, &[]);
 }
 
 #[test]
 fn a_quorum_survives_crashes_network_partitions_and_failing_disks() {
-    runs(Weather { loss: 20, faults: 20, changes: false });
+    runs(Weather { loss: 20, faults: 20, changes: false }, &FAULTS);
 }
 
 #[test]
 fn kip_853_a_quorum_survives_wiped_voters_and_changes_of_its_voters() {
-    runs(Weather { loss: 20, faults: 30, changes: true });
+    runs(
+        Weather { loss: 20, faults: 30, changes: true },
+        &[&FAULTS[..], &["wiped disks", "changes of voters"]].concat(),
+    );
 }
 
 #[test]
@@ -80,8 +72,8 @@ fn planted_bugs_violate_their_invariants() {
     ];
     for (flaw, invariant) in bugs {
         let weather = Weather { loss: 20, faults: 40, changes: flaw == Flaw::WipedVoterVotes };
-        let run = |seed| World::new(seed, 3, 1, weather, false, Some(flaw)).run(4_000);
-        crate::simulation::planted_bugs::assert_detected(flaw, invariant, 400, run);
+        let run = |seed| World::new(seed, 3, 1, weather, Some(flaw)).run(4_000);
+        assert_detected(flaw, &[invariant], 400, run);
     }
 }
 
@@ -89,21 +81,20 @@ fn planted_bugs_violate_their_invariants() {
 /// believing what no majority knows.
 #[test]
 fn kafka_15489_a_leader_that_is_cut_off_from_the_majority_resigns() {
-    for seed in 0..sampled(2, 20) {
+    Simulation::with_seeds(1, 20).run(|seed| {
         let mut world = calm_quorum(seed, 3, 0);
         let leaders = world.leaders();
-        assert_eq!(leaders.len(), 1, "seed {seed}");
+        assert_eq!(leaders.len(), 1);
         world.isolate(leaders[0]);
         world.run_for(8_000);
         let others = world.leaders();
-        assert_eq!(others.len(), 1, "seed {seed}: one leads, and it is not the one that is alone");
-        assert_ne!(others, leaders, "seed {seed}");
-    }
+        assert_eq!(others.len(), 1, "one leads, and it is not the one that is alone");
+        assert_ne!(others, leaders);
+    });
 }
 
 fn calm_quorum(seed: u64, voters: usize, observers: usize) -> World {
-    let mut world =
-        World::new(seed, voters, observers, Weather { loss: 0, faults: 1, changes: false }, false, None);
+    let mut world = World::new(seed, voters, observers, Weather { loss: 0, faults: 1, changes: false }, None);
     world.calm_down();
     world.run_for(20_000);
     world
@@ -111,59 +102,59 @@ fn calm_quorum(seed: u64, voters: usize, observers: usize) -> World {
 
 #[test]
 fn a_new_cluster_of_one_controller_has_a_leader() {
-    for seed in 0..sampled(2, 20) {
-        assert_eq!(calm_quorum(seed, 1, 2).leaders(), [0], "seed {seed}");
-    }
+    Simulation::with_seeds(1, 20).run(|seed| {
+        assert_eq!(calm_quorum(seed, 1, 2).leaders(), [0]);
+    });
 }
 
 #[test]
 fn kip_853_a_voter_that_lost_its_directory_becomes_a_voter_again() {
-    for seed in 0..sampled(2, 20) {
+    Simulation::with_seeds(1, 20).run(|seed| {
         let mut world = calm_quorum(seed, 3, 0);
         let wiped = (world.leaders()[0] + 1) % 3;
-        assert!(world.votes(wiped, 3), "seed {seed}");
+        assert!(world.votes(wiped, 3));
         world.wipe(wiped);
-        assert!(!world.votes(wiped, 3), "seed {seed}");
+        assert!(!world.votes(wiped, 3));
         world.run_for(60_000);
-        assert!(world.votes(wiped, 3), "seed {seed}: it has no vote");
-    }
+        assert!(world.votes(wiped, 3), "it has no vote");
+    });
 }
 
 #[test]
 fn a_controller_is_added_and_the_active_one_removed_under_load() {
-    for seed in 0..sampled(2, 20) {
+    Simulation::with_seeds(1, 20).run(|seed| {
         let mut world = calm_quorum(seed, 3, 1);
         world.change_voters(3);
         world.run_for(10_000);
-        assert!(world.votes(3, 4), "seed {seed}: the new one has no vote");
+        assert!(world.votes(3, 4), "the new one has no vote");
         let removed = world.leaders()[0];
         let agreed = world.agreed();
         world.change_voters(removed);
         world.run_for(10_000);
-        assert!((0..4).all(|node| world.votes(node, 3) != (node == removed)), "seed {seed}");
-        assert!(!world.leaders().contains(&removed), "seed {seed}: it leads on");
-        assert!(world.agreed() > agreed + 100, "seed {seed}: the others do not go on");
-    }
+        assert!((0..4).all(|node| world.votes(node, 3) != (node == removed)));
+        assert!(!world.leaders().contains(&removed), "it leads on");
+        assert!(world.agreed() > agreed + 100, "the others do not go on");
+    });
 }
 
 #[test]
 fn kip_1186_a_controller_joins_the_voters_where_it_is_configured_to() {
-    for seed in 0..sampled(2, 20) {
+    Simulation::with_seeds(1, 20).run(|seed| {
         let mut world = calm_quorum(seed, 1, 2);
-        assert!(world.votes(0, 1), "seed {seed}: nobody joins who was not told to");
+        assert!(world.votes(0, 1), "nobody joins who was not told to");
         world.let_join();
         world.run_for(20_000);
-        assert!((0..3).all(|node| world.votes(node, 3)), "seed {seed}");
+        assert!((0..3).all(|node| world.votes(node, 3)));
         world.wipe(1);
         world.run_for(60_000);
-        assert!(world.votes(1, 3), "seed {seed}: it has no vote");
-    }
+        assert!(world.votes(1, 3), "it has no vote");
+    });
 }
 
 /// While all is well nobody who is no voter brings the quorum into another epoch.
 #[test]
 fn an_unknown_node_that_claims_to_be_leader_or_candidate_is_ignored() {
-    for seed in 0..5 {
+    Simulation::with_seeds(1, 20).run(|seed| {
         let mut world = calm_quorum(seed, 3, 0);
         let leaders = world.leaders();
         let epochs = world.epochs();
@@ -193,8 +184,8 @@ fn an_unknown_node_that_claims_to_be_leader_or_candidate_is_ignored() {
             }
         }
         world.run_for(5_000);
-        assert_eq!((world.leaders(), world.epochs()), (leaders, epochs), "seed {seed}");
-    }
+        assert_eq!((world.leaders(), world.epochs()), (leaders, epochs));
+    });
 }
 
 /// One node that two others ask for its vote in the same epoch; it crashes in between.

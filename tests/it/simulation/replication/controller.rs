@@ -6,6 +6,7 @@ use std::rc::Rc;
 use klamm_metadata::PartitionRegistration;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{BrokerStatus, CommittedIsr, IsrProposal};
+use klamm_test_support::simulation::count;
 use klamm_types::LeaderEpoch;
 
 /// The metadata at one moment.
@@ -87,6 +88,7 @@ impl Controller {
     pub fn prefer(&mut self, id: i32) {
         let partition = &mut self.now.partition;
         if partition.isr.contains(&id) && partition.leader != id && self.now.brokers[&id].is_active {
+            count("preferred elections");
             partition.leader = id;
             partition.leader_epoch += 1;
             partition.partition_epoch += 1;

@@ -1,16 +1,13 @@
 //! One partition on three to five brokers in a simulated world: messages late, lost and twice, metadata that arrives
-//! late, brokers that stop, crash and forget what was not synced. `KLAMM_SEEDS=100000 cargo test --release --test it
-//! replication::` is the long run; `KLAMM_SEED=n` repeats one seed, with its last steps where it breaks something.
+//! late, brokers that stop, crash and forget what was not synced.
 
 mod broker;
 mod controller;
 mod pair;
 mod world;
 
+use klamm_test_support::simulation::{Simulation, assert_detected, steps};
 use world::{Flaw, World};
-
-/// How many seeds a test runs where nothing else is said.
-const SEEDS: u64 = 60;
 
 /// How many events a seed has where nothing else is said.
 const STEPS: u64 = 2_000;
@@ -18,25 +15,24 @@ const STEPS: u64 = 2_000;
 /// How many seeds a mistake that is put back may take to be found.
 const SEEDS_TO_FIND: u64 = 10_000;
 
-fn number(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
+const FAULTS: [&str; 9] = [
+    "restarts of a joining replica",
+    "clean stops",
+    "crashes that lose records",
+    "wiped logs",
+    "fenced live brokers",
+    "preferred elections",
+    "lost messages",
+    "repeated messages",
+    "corrupt fetches",
+];
 
 #[test]
 fn kip_101_acknowledged_records_survive_every_change_of_leaders() {
-    let steps = number("KLAMM_STEPS", STEPS);
-    if let Ok(seed) = std::env::var("KLAMM_SEED") {
-        World::new(seed.parse().unwrap(), None, true).run_and_recover(steps);
-        return;
-    }
-    let mut acknowledged = 0;
-    for seed in 0..number("KLAMM_SEEDS", SEEDS) {
-        let mut world = World::new(seed, None, false);
-        world.run_and_recover(steps);
-        acknowledged += world.acknowledged();
-    }
-    assert!(acknowledged > 0, "a simulation in which nothing is acknowledged shows nothing");
-    eprintln!("{acknowledged} records acknowledged");
+    Simulation::with_seeds(60, 5_000)
+        .requiring(&FAULTS)
+        .requiring_often(&["acknowledgements"])
+        .run(|seed| World::new(seed, None).run_and_recover(steps(STEPS)));
 }
 
 macro_rules! found {
@@ -44,8 +40,8 @@ macro_rules! found {
         $(#[test]
         $(#[$attribute])*
         fn $name() {
-            let run = |seed| World::new(seed, Some($flaw), false).run_and_recover(STEPS);
-            crate::simulation::planted_bugs::assert_detected($flaw, $invariant, SEEDS_TO_FIND, run);
+            let run = |seed| World::new(seed, Some($flaw)).run_and_recover(STEPS);
+            assert_detected($flaw, &[$invariant], SEEDS_TO_FIND, run);
         })*
     };
 }

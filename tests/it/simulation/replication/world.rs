@@ -1,13 +1,13 @@
 //! The world around the brokers: what is on its way, what the controller decided, what clients were told; and what
 //! must hold after every event.
 
-use std::collections::VecDeque;
 use std::rc::Rc;
 
 use klamm_protocol::ErrorCode;
 use klamm_replication::{
     AlterPartitionOutcome, BrokerStatus, CommittedIsr, IsrParams, IsrProposal, ReplicaFetch,
 };
+use klamm_test_support::simulation::{count, count_if, trace};
 use klamm_types::Offset;
 
 use super::broker::{Body, Broker, LAG_MAX_MS, Record, Role};
@@ -50,16 +50,13 @@ pub struct World {
     next_fetch: u64,
     /// What somebody knows to be committed, by offset.
     committed: Vec<u64>,
-    acknowledged: u64,
     /// Followers whose fetch has been counted, and who may come in.
     to_judge: Vec<(i32, ReplicaFetch)>,
     is_calm: bool,
-    trace: VecDeque<String>,
-    is_traced: bool,
 }
 
 impl World {
-    pub fn new(seed: u64, flaw: Option<Flaw>, is_traced: bool) -> Self {
+    pub fn new(seed: u64, flaw: Option<Flaw>) -> Self {
         let mut random = Random::from_seed(seed);
         let brokers = 3 + random.below(3) as i32;
         let min_isr = 1 + random.below(2);
@@ -77,20 +74,13 @@ impl World {
             next_value: 0,
             next_fetch: 0,
             committed: Vec::new(),
-            acknowledged: 0,
             to_judge: Vec::new(),
             is_calm: false,
-            trace: VecDeque::new(),
-            is_traced,
         };
         for id in 1..=brokers {
             world.follow(id, 0);
         }
         world
-    }
-
-    pub fn acknowledged(&self) -> u64 {
-        self.acknowledged
     }
 
     pub fn run_and_recover(&mut self, steps: u64) {
@@ -100,20 +90,8 @@ impl World {
         self.recover();
     }
 
-    fn note(&mut self, line: impl FnOnce() -> String) {
-        if self.is_traced {
-            self.trace.push_back(line());
-            if self.trace.len() > super::number("KLAMM_TRACE", 80) as usize {
-                self.trace.pop_front();
-            }
-        }
-    }
-
     fn broken(&self, why: &str) -> ! {
-        for line in &self.trace {
-            eprintln!("{line}");
-        }
-        panic!("KLAMM_SEED={}: {why}", self.random.seed);
+        panic!("at {} ms: {why}", self.now_ms);
     }
 
     fn must(&self, outcome: Result<(), String>) {
@@ -153,12 +131,18 @@ impl World {
                 broker.flushed = broker.log.len();
             }
             90..=91 => self.fence_or_not(),
-            92..=93 => self.stop(),
-            94..=95 => self.start(),
+            92..=93 => {
+                let id = self.any();
+                self.stop(id);
+            }
+            94..=95 => {
+                let id = self.any();
+                self.start(id);
+            }
             96 => {
                 let id = self.any();
                 self.controller.prefer(id);
-                self.note(|| format!("{id} is preferred"));
+                trace(|| format!("{id} is preferred"));
             }
             97 => self.read(),
             _ => self.propose(),
@@ -181,7 +165,7 @@ impl World {
         let now_ms = self.now_ms;
         let flaw = self.flaw;
         let partition = view.partition.clone();
-        self.note(|| {
+        trace(|| {
             format!(
                 "{id} learns: leader {} of epoch {}, isr {:?}",
                 partition.leader, partition.leader_epoch, partition.isr
@@ -206,11 +190,24 @@ impl World {
             // It has been succeeded already: what was committed since is not its business.
             return;
         }
+        self.check_complete(id);
+    }
+
+    /// A broker that is down may have lost records, and leaves the ISR when it registers again.
+    fn check_isr(&self) {
+        for id in &self.controller.partition().isr {
+            if self.brokers[*id as usize - 1].is_up {
+                self.check_complete(*id);
+            }
+        }
+    }
+
+    fn check_complete(&self, id: i32) {
         let broker = &self.brokers[id as usize - 1];
         for (offset, value) in self.committed.iter().enumerate() {
             if broker.log.get(offset).map(|record| record.value) != Some(*value) {
                 let found = broker.log.get(offset);
-                self.broken(&format!("leader {id} has {found:?} at {offset}, where {value} was committed"));
+                self.broken(&format!("{id} has {found:?} at {offset}, where {value} was committed"));
             }
         }
     }
@@ -230,10 +227,7 @@ impl World {
         let high_watermark = broker.high_watermark;
         let all = broker.pending.len();
         broker.pending.retain(|(offset, _)| *offset >= high_watermark);
-        if may_acknowledge {
-            let responded = (all - broker.pending.len()) as u64;
-            self.acknowledged += responded;
-        }
+        count_if("acknowledgements", may_acknowledge && broker.pending.len() < all);
     }
 
     /// What a replica holds below its high watermark, from `before` on, is what all hold there.
@@ -271,7 +265,7 @@ impl World {
         let epoch = leader.epoch().0;
         broker.pending.push((broker.end(), value));
         broker.append(Record { epoch, value, is_whole: true });
-        self.note(|| format!("{id} appends {value} in epoch {epoch}"));
+        trace(|| format!("{id} appends {value} in epoch {epoch}"));
         self.advance(id);
     }
 
@@ -317,15 +311,17 @@ impl World {
         let message = match self.random.below(20) {
             // What is asked of the controller is not asked twice at a time: see `propose`.
             0 if !self.is_calm && !matches!(self.messages[at], Message::Alter { .. }) => {
+                count("repeated messages");
                 self.messages[at].clone()
             }
             1 if !self.is_calm => {
+                count("lost messages");
                 self.messages.remove(at);
                 return;
             }
             _ => self.messages.remove(at),
         };
-        self.note(|| format!("arrives: {message:?}"));
+        trace(|| format!("arrives: {message:?}"));
         match message {
             Message::Fetch { to, fetch, number, leader_epoch, last_epoch } => {
                 self.serve(to, &fetch, number, (leader_epoch, last_epoch));
@@ -333,6 +329,7 @@ impl World {
             Message::RequestOutcome { from, to, number, body } => self.take(from, to, number, body),
             Message::Alter { from, epoch, proposal } => {
                 let response = self.controller.alter(from, &proposal);
+                self.check_isr();
                 let partition_epoch = proposal.partition_epoch;
                 self.messages.push(Message::Altered { to: from, epoch, partition_epoch, response });
             }
@@ -388,6 +385,7 @@ impl World {
             return;
         }
         broker.fetching = None;
+        count_if("corrupt fetches", records.iter().any(|record| !record.is_whole));
         let before = broker.high_watermark;
         let outcome = broker.take(body, &records, flaw);
         self.must(outcome);
@@ -446,7 +444,23 @@ impl World {
         let epoch = broker.epoch;
         let Role::Leader(leader) = &broker.role else { return };
         let Some(proposal) = leader.proposal(&status_of) else { return };
+        let joining = proposal.isr.iter().map(|(id, _)| *id).find(|id| !leader.isr().contains(id));
         self.messages.push(Message::Alter { from: id, epoch, proposal });
+        if let Some(joining) = joining
+            && self.random.one_in(4)
+        {
+            self.bounce(joining);
+        }
+    }
+
+    /// A broker restarts before the requests of its last life have arrived.
+    fn bounce(&mut self, id: i32) {
+        self.stop(id);
+        if !self.at(id).is_up {
+            count("restarts of a joining replica");
+            self.start(id);
+            self.controller.unfence(id);
+        }
     }
 
     fn fence_or_not(&mut self) {
@@ -455,15 +469,15 @@ impl World {
         let is_active = self.controller.is_active(id);
         if is_up && !is_active {
             self.controller.unfence(id);
-            self.note(|| format!("{id} is unfenced"));
+            trace(|| format!("{id} is unfenced"));
         } else if is_active && (!is_up || (!self.is_calm && self.random.one_in(6) && self.may_go(id, true))) {
             self.controller.fence(id);
-            self.note(|| format!("{id} is fenced"));
+            count_if("fenced live brokers", is_up);
+            trace(|| format!("{id} is fenced"));
         }
     }
 
-    fn stop(&mut self) {
-        let id = self.any();
+    fn stop(&mut self, id: i32) {
         if self.is_calm || !self.at(id).is_up {
             return;
         }
@@ -481,7 +495,10 @@ impl World {
             1 => len,
             _ => flushed + self.random.below(len - flushed + 1),
         };
-        self.note(|| format!("{id} stops (clean: {is_clean}), keeps {keep} of {len}"));
+        count_if("clean stops", is_clean);
+        count_if("crashes that lose records", (flushed..len).contains(&keep));
+        count_if("wiped logs", keep < flushed);
+        trace(|| format!("{id} stops (clean: {is_clean}), keeps {keep} of {len}"));
         let broker = self.at(id);
         broker.stop(keep);
         broker.was_clean = is_clean;
@@ -498,14 +515,13 @@ impl World {
         !is_holder || (keeps_all && is_last) || others.any(|it| self.brokers[*it as usize - 1].is_up)
     }
 
-    fn start(&mut self) {
-        let id = self.any();
+    fn start(&mut self, id: i32) {
         if self.at(id).is_up {
             return;
         }
         let was_clean = self.at(id).was_clean;
         let epoch = self.controller.register(id, was_clean);
-        self.note(|| format!("{id} starts with epoch {epoch}"));
+        trace(|| format!("{id} starts with epoch {epoch}"));
         let last = self.controller.views.len() - 1;
         let broker = self.at(id);
         broker.epoch = epoch;
@@ -529,8 +545,8 @@ impl World {
             if is_done {
                 return;
             }
-            if self.brokers.iter().any(|it| !it.is_up) {
-                self.start();
+            if let Some(down) = self.brokers.iter().find(|it| !it.is_up) {
+                self.start(down.id);
             }
         }
         let states: Vec<_> = self.brokers.iter().map(|it| (it.id, it.end(), it.high_watermark)).collect();

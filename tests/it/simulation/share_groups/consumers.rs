@@ -3,6 +3,7 @@
 use klamm_coordinator::share::AcknowledgeType;
 use klamm_coordinator::{Request, Response};
 use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
+use klamm_test_support::simulation::count;
 
 use super::world::{GROUP, PARTITIONS, TOPIC, World};
 
@@ -36,7 +37,7 @@ impl World {
     /// Its process ends, or its machine falls silent.
     pub fn kill_consumer(&mut self, consumer: usize) {
         self.consumers[consumer].is_dead = true;
-        if !self.fails(2) {
+        if !self.fails("sessions left open", 2) {
             self.end_sessions(consumer);
         }
     }
@@ -44,7 +45,7 @@ impl World {
     pub fn replace_consumer(&mut self) {
         let consumer = self.random.below(self.consumers.len());
         if !self.consumers[consumer].is_dead {
-            self.count("deaths", true);
+            count("deaths");
             self.kill_consumer(consumer);
             self.start_consumer();
         }
@@ -112,7 +113,7 @@ impl World {
         if offsets.is_empty() {
             return;
         }
-        let longest_ms = if self.fails(5) { 200 } else { 30 };
+        let longest_ms = if self.fails("slow consumers", 5) { 200 } else { 30 };
         self.within(longest_ms, move |world| {
             let usual = world.verdict();
             let verdict = |offset| match offset % POISON {
@@ -124,7 +125,11 @@ impl World {
             let kept = message.iter().filter(|it| it.1 == AcknowledgeType::Renew).map(|it| it.0).collect();
             world.process(consumer, epoch, kept);
             // Some clients take their acknowledgements to the next leader.
-            let to = if world.fails(3) { world.successor_of(epoch) } else { epoch };
+            let to = if world.fails("acknowledgements to the newest leader", 3) {
+                world.successor_of(epoch)
+            } else {
+                epoch
+            };
             world.send_for(consumer, move |world| world.acknowledge(to, consumer, &message));
         });
     }

@@ -12,6 +12,7 @@ use klamm_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
 use klamm_record::{Batch, Compression};
+use klamm_test_support::simulation::count_if;
 use klamm_types::{Offset, Uuid};
 
 use super::flaw::Flaw;
@@ -82,7 +83,7 @@ impl World {
         }
         log.held.push(Box::new(event));
         if log.held.len() == 1 {
-            let longest_ms = if self.fails(10) { 70 } else { 5 };
+            let longest_ms = if self.fails("slow commits", 10) { 70 } else { 5 };
             self.within(longest_ms, move |world| {
                 let log = &mut world.coordinators.logs[which];
                 log.committed = log.batches.len();
@@ -110,7 +111,7 @@ impl World {
         *states = state::Shard::default();
         let start = log.start;
         state::replay(states, &log.elect(&mut self.random), start).unwrap();
-        self.count("pruned logs loaded", start > Offset::ZERO);
+        count_if("pruned logs loaded", start > Offset::ZERO);
         self.step_states(|shard, around| (None, shard.loaded(around)));
     }
 
@@ -142,7 +143,7 @@ impl World {
         request: state::Request,
         hear: impl FnOnce(&mut Self, state::Response) + 'static,
     ) {
-        if self.fails(6) {
+        if self.fails("repeated state requests", 6) {
             let copy = request.clone();
             self.within(600, |world| drop(world.decide_state(copy)));
         }
@@ -169,7 +170,7 @@ impl World {
             _ => {}
         }
         let response = self.step_states(|shard, around| shard.handle(around, request));
-        self.count("overtaken writes", response == Err(StateError::StaleWrite));
+        count_if("overtaken writes", response == Err(StateError::StaleWrite));
         response
     }
 

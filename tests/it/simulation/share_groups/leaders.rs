@@ -8,6 +8,7 @@ use klamm_coordinator::share::{
     AcknowledgeType, Acknowledgement, AcquireRequest, Progress, ShareContext, SharePartition,
 };
 use klamm_protocol::ErrorCode;
+use klamm_test_support::simulation::{self, count, count_if};
 
 use super::consumers::name_of;
 use super::flaw::Flaw;
@@ -44,6 +45,7 @@ impl World {
         self.leaders.push(Leader { partition, is_alive: true, behind_ms, ..Leader::default() });
         let deposed = std::mem::replace(&mut self.partitions[partition].leader, epoch);
         if deposed != epoch && self.leaders[deposed].partition == partition {
+            count("deposed leaders");
             let lingers_ms = if self.random.one_in(2) { 250 } else { 1 };
             self.within(lingers_ms, move |world| world.end_leader(deposed));
         }
@@ -94,7 +96,7 @@ impl World {
         let Some(has_expired) = self.step(epoch, |share, terms, _| share.expire_locks(terms)) else {
             return self.persist(epoch, Operation::Read, Progress::default());
         };
-        self.count("expired locks", has_expired);
+        count_if("expired locks", has_expired);
         self.write_dead_letters(epoch);
         if let Some(progress) = self.leaders[epoch].share.as_mut().and_then(SharePartition::begin_write) {
             self.persist(epoch, Operation::Write, progress);
@@ -127,7 +129,7 @@ impl World {
             Ok(_) => receipts.into_iter().for_each(|confirm| confirm(self)),
             Err(ErrorCode::CoordinatorNotAvailable) => {}
             Err(ErrorCode::FencedLeaderEpoch) => {
-                self.count("fenced leaders", true);
+                count("fenced leaders");
                 self.end_leader(epoch);
             }
             Err(_) => (leader.share, leader.locks, leader.receipts) = Default::default(),
@@ -136,7 +138,7 @@ impl World {
     }
 
     fn resume(&mut self, epoch: usize, State { sequence, mut progress, .. }: State) {
-        self.count("leaders that found a delay mark", progress.delay.is_some());
+        count_if("leaders that found a delay mark", progress.delay.is_some());
         if self.has(Flaw::ForgetsCounts) {
             progress.batches.iter_mut().for_each(|batch| batch.delivery_count = 0);
         }
@@ -160,11 +162,11 @@ impl World {
             return;
         }
         self.within(30, move |world| {
-            let is_written = !world.fails(5);
+            let is_written = !world.fails("failed dead letters", 5);
             let limit = world.delivery.delivery_count_limit;
             for offset in letters.iter().flat_map(|letters| letters.offsets.clone()).filter(|_| is_written) {
                 world.fate(epoch, offset).dead_letter(offset, epoch as i32, limit);
-                world.count("dead letters", true);
+                count("dead letters");
             }
             if is_written || world.has(Flaw::ArchivesWithoutLetter) {
                 world.step(epoch, |share, _, _| {
@@ -193,7 +195,7 @@ impl World {
         let expected =
             AcquireRequest { member: &name_of(consumer).into(), records_max, batch_size: 4, is_strict };
         let room = 1 + self.random.below(8);
-        let is_readable = !self.fails(20);
+        let is_readable = !self.fails("failing reads", 20);
         let reads = if is_readable { usize::MAX } else { self.random.below(6) };
         let (was_written, acquisition, sent) = self.step(epoch, |share, terms, reading| {
             let mut reading = Reading { room, reads, ..reading };
@@ -231,8 +233,8 @@ impl World {
         let holder = (consumer, self.lock_end_ms());
         self.leaders[epoch].locks.handed_out(offset, count, holder, self.now.timer_ms);
         self.fate(epoch, offset).handed_out(offset, count, (epoch as i32, is_deposed), limit);
-        self.count("delayed records", time.is_some());
-        self.count("last deliveries", count == limit);
+        count_if("delayed records", time.is_some());
+        count_if("last deliveries", count == limit);
     }
 
     /// A ShareAcknowledge has arrived.
@@ -271,10 +273,11 @@ impl World {
             }
             let confirm = move |world: &mut Self| {
                 world.fate(epoch, offset).confirmed(offset, verdict, count, epoch as i32);
-                world.count(
-                    if verdict == AcknowledgeType::Renew { "renewals" } else { "confirmed acknowledgements" },
-                    true,
-                );
+                simulation::count(if verdict == AcknowledgeType::Renew {
+                    "renewals"
+                } else {
+                    "confirmed acknowledgements"
+                });
             };
             if is_written || self.has(Flaw::ConfirmsBeforeWriting) {
                 confirm(self);

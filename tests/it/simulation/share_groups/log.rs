@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use klamm_coordinator::share::{Acquired, DelayedRecord, LogBatch, ShareLog};
+use klamm_test_support::simulation::{count, count_if};
 
 use crate::support::random::Random;
 
@@ -45,10 +46,12 @@ impl Log {
         let recent = self.batches.values().rev().nth(1 + random.below(12));
         let Some(&LogBatch { first, last, .. }) = recent else { return };
         if random.one_in(3) {
+            count_if("trimmed logs", first.midpoint(last) > self.start);
             self.start = self.start.max(first.midpoint(last));
             self.records = self.records.split_off(&self.start);
         } else {
             self.batches.remove(&last);
+            count("compacted batches");
             self.records.retain(|offset, _| !(first..=last).contains(offset));
         }
     }

@@ -2,9 +2,6 @@
 //! consumers, through late, lost and repeated messages, deaths, elections, deposed leaders that go on, retention,
 //! compaction and a reset of its offsets; a seed is a run.
 //!
-//! `KLAMM_SIMULATION_SEEDS=100000 cargo test --release --test it simulation::share_groups::kip_932` is the long run;
-//! `KLAMM_SEED=n` repeats one seed.
-//!
 //! What decides is klamm's: both coordinators with their records, and the share partitions. What carries it is the
 //! simulator's. `judge` has the promises.
 
@@ -17,14 +14,29 @@ mod log;
 mod world;
 
 use flaw::Flaw;
-use world::{Tally, World};
+use klamm_test_support::simulation::{Simulation, assert_detected};
+use world::World;
 
-use crate::simulation::planted_bugs::{assert_detected, outcome};
-
-/// How many seeds run where nothing else is said.
-const SEEDS: u64 = 60;
 /// How many seeds a planted mistake may take to be found.
 const SEEDS_TO_FIND: u64 = 2_000;
+
+const FAULTS: [&str; 15] = [
+    "deposed leaders",
+    "failovers of the share coordinator",
+    "failovers of the group coordinator",
+    "delays turned off",
+    "trimmed logs",
+    "compacted batches",
+    "lost messages",
+    "late messages",
+    "sessions left open",
+    "slow consumers",
+    "acknowledgements to the newest leader",
+    "failed dead letters",
+    "failing reads",
+    "slow commits",
+    "repeated state requests",
+];
 
 /// What a run is worth little without.
 const EXPECTED: [&str; 12] = [
@@ -44,23 +56,15 @@ const EXPECTED: [&str; 12] = [
 
 #[test]
 fn kip_932_every_record_ends_acknowledged_or_archived_and_none_comes_early_twice_or_after_its_end() {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let count = number("KLAMM_SIMULATION_SEEDS").or(number("KLAMM_SEEDS")).unwrap_or(SEEDS);
-    let seeds = number("KLAMM_SEED").map_or(0..count, |seed| seed..seed + 1);
-    let mut all = Tally::new();
-    for seed in seeds.clone() {
-        let tally = outcome(|| World::new(seed, None).run());
-        for (what, count) in tally.unwrap_or_else(|broken| panic!("KLAMM_SEED={seed}: {broken}")) {
-            *all.entry(what).or_default() += count;
-        }
-    }
-    eprintln!("seeds {seeds:?}: {all:?}");
-    assert!(seeds.end - seeds.start < SEEDS || all.into_keys().eq(EXPECTED), "too little happened");
+    Simulation::with_seeds(30, 1_000)
+        .requiring(&FAULTS)
+        .requiring(&EXPECTED)
+        .run(|seed| World::new(seed, None).run());
 }
 
 macro_rules! found {
     ($($name:ident: $flaw:ident, $invariant:literal;)*) => {
-        $(#[test] fn $name() { assert_detected(Flaw::$flaw, $invariant, SEEDS_TO_FIND, |seed| World::new(seed, Some(Flaw::$flaw)).run()); })*
+        $(#[test] fn $name() { assert_detected(Flaw::$flaw, &[$invariant], SEEDS_TO_FIND, |seed| World::new(seed, Some(Flaw::$flaw)).run()); })*
     };
 }
 

@@ -7,6 +7,7 @@ use klamm_config::{BrokerConfig, DeliverySettings, GroupSettings, Layers};
 use klamm_coordinator::Now;
 use klamm_coordinator::share::{Progress, ShareKey};
 use klamm_metadata::Image;
+use klamm_test_support::simulation::{count, count_if};
 use klamm_types::Uuid;
 
 use super::consumers::Consumer;
@@ -41,8 +42,6 @@ pub static SETTINGS: LazyLock<GroupSettings> = LazyLock::new(|| {
     BrokerConfig::load(Layers { flags, ..Layers::default() }).unwrap().0.groups
 });
 
-/// How often what has happened.
-pub type Tally = BTreeMap<&'static str, u64>;
 pub type Event = Box<dyn FnOnce(&mut World)>;
 
 /// A partition of the topic.
@@ -76,7 +75,6 @@ pub struct World {
     pub consumers: Vec<Consumer>,
     /// Nothing goes wrong, and nothing is produced.
     pub is_calm: bool,
-    tally: Tally,
 }
 
 pub fn key_of(partition: usize) -> ShareKey {
@@ -108,19 +106,12 @@ impl World {
             leaders: Vec::new(),
             consumers: Vec::new(),
             is_calm: false,
-            tally: Tally::new(),
             random,
         }
     }
 
     pub fn has(&self, flaw: Flaw) -> bool {
         self.flaw == Some(flaw)
-    }
-
-    pub fn count(&mut self, what: &'static str, times: impl Into<u64>) {
-        if let times @ 1.. = times.into() {
-            *self.tally.entry(what).or_default() += times;
-        }
     }
 
     /// A number that nothing has had yet.
@@ -130,8 +121,10 @@ impl World {
     }
 
     /// True once in `of` times while there is trouble.
-    pub fn fails(&mut self, of: usize) -> bool {
-        !self.is_calm && self.random.one_in(of)
+    pub fn fails(&mut self, kind: &'static str, of: usize) -> bool {
+        let fails = !self.is_calm && self.random.one_in(of);
+        count_if(kind, fails);
+        fails
     }
 
     pub fn after(&mut self, ms: i64, event: impl FnOnce(&mut Self) + 'static) {
@@ -146,14 +139,14 @@ impl World {
 
     /// A message: it arrives soon, or when nobody waits for it any more, or never.
     pub fn send(&mut self, arrive: impl FnOnce(&mut Self) + 'static) {
-        if !self.fails(50) {
-            let longest_ms = if self.fails(30) { 400 } else { 4 };
+        if !self.fails("lost messages", 50) {
+            let longest_ms = if self.fails("late messages", 30) { 400 } else { 4 };
             self.within(longest_ms, arrive);
         }
     }
 
     /// Runs to the end; a promise that is broken on the way is a panic.
-    pub fn run(mut self) -> Tally {
+    pub fn run(mut self) {
         self.elect_group_coordinator();
         self.elect_share_coordinator();
         (0..PARTITIONS).for_each(|partition| self.elect_leader(partition));
@@ -164,7 +157,6 @@ impl World {
             let trouble_ms = if self.random.one_in(2) { TROUBLE_MS / 3 } else { 0 };
             self.work(trouble_ms);
         }
-        self.tally
     }
 
     /// Consumers come, work through trouble and calm until all is finished, and go.
@@ -204,7 +196,7 @@ impl World {
 
     /// An administrator sets the offsets back, as soon as the group is empty.
     fn reset(&mut self) {
-        self.count("resets", true);
+        count("resets");
         let offsets =
             [0, 1].map(|index| (self.partitions[index].log.end - self.random.below(60) as i64).max(0));
         self.alter_offsets(offsets);
@@ -242,10 +234,19 @@ impl World {
         let partition = self.random.below(PARTITIONS);
         match self.random.below(10) {
             0..3 => self.elect_leader(partition),
-            3..5 => self.elect_share_coordinator(),
-            5 => self.elect_group_coordinator(),
+            3..5 => {
+                self.elect_share_coordinator();
+                count("failovers of the share coordinator");
+            }
+            5 => {
+                self.elect_group_coordinator();
+                count("failovers of the group coordinator");
+            }
             6 => self.replace_consumer(),
-            7 if self.random.one_in(30) => self.delays = false,
+            7 if self.random.one_in(30) => {
+                count_if("delays turned off", self.delays);
+                self.delays = false;
+            }
             8.. if self.shrinks_logs => self.partitions[partition].log.shrink(&mut self.random),
             _ => {}
         }

@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use klamm_protocol::ErrorCode;
+use klamm_test_support::simulation::count;
 use klamm_types::Offset;
 
 use super::flaw::Flaw;
@@ -227,11 +228,11 @@ impl World {
         };
         let patience = if may_be_late { 150 } else { 2_500 };
         self.push(patience, Event::Impatient { process: number, attempt });
-        if !self.is_calm && may_be_late && self.random.one_in(25) {
+        if may_be_late && self.fails("repeated requests", 25) {
             let after = self.random.below(3_000) as i64;
             self.push(after, Event::Request(call.clone()));
         }
-        if self.is_calm || !self.random.one_in(30) {
+        if !self.fails("lost requests", 30) {
             let after = self.delay();
             self.push(after, Event::Request(call));
         }
@@ -281,10 +282,10 @@ impl World {
                     let program = process.program;
                     let position = process.position;
                     self.acknowledged[program] = self.acknowledged[program].max(position);
-                    self.tally.committed += 1;
+                    count("commits");
                     self.note_end(number, End::Committed);
                 } else {
-                    self.tally.aborted += 1;
+                    count("aborts");
                     self.note_end(number, End::Aborted);
                 }
                 let process = &mut self.processes[number];
@@ -335,7 +336,7 @@ impl World {
             (Request::Write { .. } | Request::Commit(_), _) => {
                 process.phase = Phase::Aborting;
                 process.plan = VecDeque::from([Request::End(false)]);
-                self.tally.abandoned += 1;
+                count("abandoned transactions");
                 self.proceed(number);
             }
             (_, code) => {
@@ -344,7 +345,7 @@ impl World {
                 if has_taken && !self.has_time_limits {
                     self.broken(&format!("{request:?} of the only producer is refused: {code:?}"));
                 }
-                self.tally.fenced += 1;
+                count("fenced producers");
                 self.kill(number);
             }
         }

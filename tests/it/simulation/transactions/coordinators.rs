@@ -159,7 +159,7 @@ impl World {
 
     fn settle(&mut self, coordinator: usize, effects: Effects) {
         let partition = state_partition(coordinator);
-        if !effects.records.is_empty() && !self.is_calm && self.random.one_in(100) {
+        if !effects.records.is_empty() && self.fails("failed appends", 100) {
             // Too few replicas: what the shard knows is ahead of its log.
             return self.take_office(partition);
         }

@@ -4,6 +4,7 @@
 //! it belongs in, and no other. So nothing committed is lost, nothing aborted is read, nothing is there twice, and no
 //! transaction is there in part. What the processes have seen meanwhile is judged by `history`.
 
+use klamm_test_support::simulation::count;
 use klamm_types::Offset;
 
 use super::client::{Phase, belongs};
@@ -66,8 +67,8 @@ impl World {
         }
         for interleaving in interleavings(&history) {
             match interleaving {
-                Interleaving::IntSendSkip(..) => self.tally.send_skips += 1,
-                Interleaving::WriteCycle(_) => self.tally.write_cycles += 1,
+                Interleaving::IntSendSkip(..) => count("send skips"),
+                Interleaving::WriteCycle(_) => count("write cycles"),
             }
         }
     }

@@ -11,6 +11,7 @@ use klamm_protocol::messages::offset_commit_request::{
 use klamm_protocol::messages::offset_fetch_request::{OffsetFetchRequestGroup, OffsetFetchRequestTopics};
 use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_storage::{AppendError, AppendOrigin, VerificationGuard, VerificationRequest};
+use klamm_test_support::simulation::count_if;
 use klamm_types::{ProducerEpoch, ProducerId, Uuid};
 
 use super::client::{Call, Reply, Request};
@@ -58,7 +59,7 @@ impl World {
     /// Offsets have no sequence: of the first protocol a late commit cannot be told from the next one.
     fn delay_of_verification(&mut self, call: &Call) -> i64 {
         let may_be_late = call.bumps_epochs || matches!(call.request, Request::Write { .. });
-        if may_be_late && !self.is_calm && self.random.one_in(20) {
+        if may_be_late && self.fails("late verifications", 20) {
             return self.random.below(2_000) as i64;
         }
         self.delay()
@@ -233,7 +234,7 @@ impl World {
         let is_repeat = known.is_some_and(|known| {
             known.epoch == marker.producer_epoch && known.transaction_first_offset.is_none()
         });
-        self.tally.repeated_markers += u64::from(is_repeat);
+        count_if("repeated markers", is_repeat);
         if self.flaw == Some(Flaw::RejectsRepeats) && is_repeat && marker.transaction_version == 2 {
             return self.report(from, marker, name, MarkerResult::Obsolete, 1);
         }

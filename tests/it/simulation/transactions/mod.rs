@@ -2,9 +2,6 @@
 //! programs that copy in transactions, through late, lost and repeated messages, crashes, processes that take themselves
 //! for the only one, failed appends and elections; a seed is a run.
 //!
-//! `KLAMM_SIMULATION_SEEDS=100000 cargo test --release --test it simulation::transactions::jepsen_` is the long run, on all
-//! cores; `KLAMM_SEED=n` repeats one seed.
-//!
 //! What decides is klamm's: both coordinators, and the log with what it knows of producers. What carries it is the
 //! simulator's.
 
@@ -16,66 +13,40 @@ mod leaders;
 mod partition;
 mod world;
 
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
-
 use flaw::Flaw;
+use klamm_test_support::simulation::{Simulation, assert_detected, steps};
+use world::World;
 pub use world::image;
-use world::{Tally, World};
 
-use crate::simulation::planted_bugs::assert_detected;
-
-/// How many seeds run where nothing else is said, and how much happens in each before it comes to rest.
-const SEEDS: u64 = 60;
+/// How much happens in a seed before it comes to rest.
 const EVENTS: u64 = 3_000;
 /// How many seeds a mistake that is put back may take to be found.
 const SEEDS_TO_FIND: u64 = 5_000;
 
-fn run(seed: u64, flaw: Option<Flaw>) -> Tally {
-    let mut world = World::new(seed, flaw);
-    world.run(EVENTS);
-    world.tally
-}
-
-fn number(name: &str) -> Option<u64> {
-    std::env::var(name).ok().and_then(|text| text.parse().ok())
-}
+const FAULTS: [&str; 9] = [
+    "elections that lose records",
+    "kills",
+    "second instances",
+    "lost messages",
+    "lost requests",
+    "repeated requests",
+    "late verifications",
+    "failed appends",
+    "repeated markers",
+];
 
 #[test]
 fn jepsen_torn_transactions_and_lost_or_double_copies_are_not_there() {
-    if let Some(seed) = number("KLAMM_SEED") {
-        eprintln!("{:?}", run(seed, None));
-        return;
-    }
-    let seeds = number("KLAMM_SIMULATION_SEEDS").unwrap_or(SEEDS);
-    let next = AtomicU64::new(0);
-    let all = Mutex::new(Tally::default());
-    std::thread::scope(|scope| {
-        for _ in 0..std::thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds {
-                        return;
-                    }
-                    let seen = run(seed, None);
-                    let mut all = all.lock().unwrap();
-                    all.add(&seen);
-                }
-            });
-        }
-    });
-    let all = all.into_inner().unwrap();
-    eprintln!("{seeds} seeds: {all:?}");
-    let each = [all.committed, all.aborted, all.elections];
-    assert!(each.iter().all(|count| *count >= seeds), "too little happened: {all:?}");
-    let some = [all.fenced, all.abandoned, all.repeated_markers, all.send_skips, all.write_cycles];
-    assert!(seeds < 50 || some.iter().all(|count| *count > 0), "{all:?}");
+    Simulation::with_seeds(30, 1_000)
+        .requiring(&FAULTS)
+        .requiring(&["fenced producers", "abandoned transactions", "send skips", "write cycles"])
+        .requiring_often(&["commits", "aborts", "elections"])
+        .run(|seed| World::new(seed, None).run(steps(EVENTS)));
 }
 
 macro_rules! found {
     ($($name:ident: $flaw:expr, $invariant:literal;)*) => {
-        $(#[test] fn $name() { assert_detected($flaw, $invariant, SEEDS_TO_FIND, |seed| run(seed, Some($flaw))); })*
+        $(#[test] fn $name() { assert_detected($flaw, &[$invariant], SEEDS_TO_FIND, |seed| World::new(seed, Some($flaw)).run(EVENTS)); })*
     };
 }
 

@@ -15,6 +15,7 @@ use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_storage::VerificationGuard;
 use klamm_test_support::faulty_disk::FaultyDisk;
+use klamm_test_support::simulation::{count, count_if};
 use klamm_types::{LeaderEpoch, Offset, ProducerId, Uuid};
 
 use super::client::{Call, Process, Reply};
@@ -78,35 +79,7 @@ pub enum Then {
     MarkerResponse { marker: Marker, partition: PartitionName, to: (usize, u64) },
 }
 
-/// What has happened, so that a run which shows nothing is noticed.
-#[derive(Default, Debug, Clone, Copy)]
-pub struct Tally {
-    pub committed: u64,
-    pub aborted: u64,
-    pub abandoned: u64,
-    pub fenced: u64,
-    pub elections: u64,
-    pub repeated_markers: u64,
-    /// Where transactions have written across each other, which they may.
-    pub send_skips: u64,
-    pub write_cycles: u64,
-}
-
-impl Tally {
-    pub fn add(&mut self, other: &Self) {
-        self.committed += other.committed;
-        self.aborted += other.aborted;
-        self.abandoned += other.abandoned;
-        self.fenced += other.fenced;
-        self.elections += other.elections;
-        self.repeated_markers += other.repeated_markers;
-        self.send_skips += other.send_skips;
-        self.write_cycles += other.write_cycles;
-    }
-}
-
 pub struct World {
-    pub seed: u64,
     pub random: Random,
     pub flaw: Option<Flaw>,
     pub now: i64,
@@ -136,7 +109,6 @@ pub struct World {
     /// Nothing goes wrong any more, and nobody begins anything.
     pub is_calm: bool,
     pub calm_since: i64,
-    pub tally: Tally,
 }
 
 impl World {
@@ -153,7 +125,6 @@ impl World {
             (0..*count).map(move |index| Partition::new(disk, topic, index))
         });
         let mut world = Self {
-            seed,
             flaw,
             now: 1_000,
             queue: BTreeMap::new(),
@@ -175,7 +146,6 @@ impl World {
             next_copy: 0,
             is_calm: false,
             calm_since: 0,
-            tally: Tally::default(),
             random,
         };
         (0..PROGRAMS).for_each(|program| world.start(program));
@@ -185,10 +155,7 @@ impl World {
     }
 
     pub fn broken(&self, what: &str) -> ! {
-        panic!(
-            "seed {}: {what}; transaction.version={}, {:?}",
-            self.seed, self.transaction_version, self.tally
-        );
+        panic!("{what}; transaction.version={}", self.transaction_version);
     }
 
     pub fn now(&self) -> Now {
@@ -208,7 +175,14 @@ impl World {
 
     /// Whether a message is lost.
     pub fn loses(&mut self) -> bool {
-        !self.is_calm && self.random.one_in(40)
+        self.fails("lost messages", 40)
+    }
+
+    /// True once in `of` times while there are faults.
+    pub fn fails(&mut self, kind: &'static str, of: usize) -> bool {
+        let fails = !self.is_calm && self.random.one_in(of);
+        count_if(kind, fails);
+        fails
     }
 
     pub fn respond(&mut self, call: &Call, reply: Reply) {
@@ -270,12 +244,14 @@ impl World {
                 let process = self.random.below(self.processes.len());
                 if self.processes[process].phase != super::client::Phase::Dead {
                     self.kill(process);
+                    count("kills");
                 }
             }
             // The old one goes on, and does not know of it.
             _ => {
                 let program = self.random.below(PROGRAMS);
                 self.start(program);
+                count("second instances");
             }
         }
         let after = 50 + self.random.below(600) as i64;
@@ -310,12 +286,13 @@ impl World {
     }
 
     fn elect(&mut self, partition: usize) {
-        self.tally.elections += 1;
+        count("elections");
         let log = &self.partitions[partition].log;
         let committed = log.high_watermark();
         let end = log.log_end_offset();
         let lost = self.random.below((end - committed) as usize + 1) as i64;
         let waiting = self.partitions[partition].elect(Offset(end.0 - lost), self.now);
+        count_if("elections that lose records", self.partitions[partition].log.log_end_offset() < end);
         for (_, then) in waiting {
             self.abandon(then);
         }

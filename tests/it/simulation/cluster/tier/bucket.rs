@@ -207,8 +207,8 @@ impl World {
 
     fn check_committed(&self, partition: usize, records: &[Record]) {
         let committed = &self.truths.last().unwrap().1[partition].committed;
-        if let Some(last) = records.last().filter(|_| !self.elects_uncleanly())
-            && committed.get(records.len() - 1) != Some(&last.chain)
+        if let Some(last) = records.last().filter(|_| self.tracks_commits())
+            && committed.get(records.len() - 1) != Some(last)
         {
             self.broken(&format!("the tier of partition {partition} has records that were not committed"));
         }

@@ -9,6 +9,7 @@ use std::ops::Range;
 
 use klamm_bucket::{Mismatch, ReplicaLog};
 use klamm_storage::StorageError;
+use klamm_test_support::simulation::count;
 use klamm_types::{LeaderEpoch, Offset};
 
 pub use self::bucket::{Bucket, URL};
@@ -19,15 +20,6 @@ use self::task::Task;
 use super::queue::Event;
 use super::replica::{Record, Replica, Role};
 use super::world::{TOPIC, World};
-
-/// Whether the topic is tiered.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Tiering {
-    Off,
-    On,
-    /// Committed records may then be lost, but none that the tier has had.
-    WithUncleanElections,
-}
 
 /// Each node rolls at other offsets.
 fn segment_records(node: usize) -> i64 {
@@ -55,12 +47,8 @@ impl ReplicaLog for Replica {
 }
 
 impl World {
-    pub fn elects_uncleanly(&self) -> bool {
-        self.tiering == Tiering::WithUncleanElections
-    }
-
     pub fn start_tier_task(&mut self, node: usize) {
-        if self.tiering == Tiering::Off {
+        if !self.scenario.is_tiered {
             return;
         }
         let (link, calls) = Link::new();
@@ -102,17 +90,18 @@ impl World {
             self.bucket.away_until = self.now + self.random.below(1_500) as i64;
         }
         let delay = self.store_delay();
-        let applied_after = match self.random.below(32) {
+        let (kind, applied_after) = match self.random.below(32) {
             _ if self.is_calm => {
                 return self.push(delay, Event::Request { work, caller: Some((node, life, answer)) });
             }
-            _ if self.now < self.bucket.away_until => None,
-            0 => None,
-            1 => Some(delay - 1),
-            2 => Some(delay + self.random.below(300) as i64),
-            3 => Some(delay + self.random.below(3_000) as i64),
+            _ if self.now < self.bucket.away_until => ("requests to an absent store", None),
+            0 => ("lost requests to the store", None),
+            1 => ("lost responses of the store", Some(delay - 1)),
+            2 => ("late requests to the store", Some(delay + self.random.below(300) as i64)),
+            3 => ("late requests to the store", Some(delay + self.random.below(3_000) as i64)),
             _ => return self.push(delay, Event::Request { work, caller: Some((node, life, answer)) }),
         };
+        count(kind);
         if let Some(after) = applied_after {
             self.push(after, Event::Request { work, caller: None });
         }
@@ -159,7 +148,7 @@ impl World {
         let replica = self.nodes[node].replicas[partition].as_mut().unwrap();
         if !matches!(replica.role, Role::Leader(_)) {
             replica.restart_after(records, remote.start, epochs);
-            self.restarts += 1;
+            count("restarts after the tier");
             self.check_replica(node, partition);
         }
     }
@@ -181,7 +170,7 @@ impl World {
             ));
         }
         self.nodes[node].replicas[partition].as_mut().unwrap().local_start = start;
-        self.local_deletions += 1;
+        count("local deletions");
     }
 
     /// A former leader or a follower may disagree with the tier. The current leader does only after a fault that no node has here:
@@ -198,7 +187,9 @@ impl World {
     /// The tier has caught up, every replica agrees with it and has deleted what it has, and the bucket has nothing else.
     pub fn is_tier_healthy(&self) -> bool {
         let image = self.agreed.newest();
-        let Some(topic) = image.topic(TOPIC).filter(|_| self.tiering != Tiering::Off) else { return true };
+        let Some(topic) = image.topic(TOPIC).filter(|_| self.scenario.is_tiered) else {
+            return true;
+        };
         let is_kept_up = |partition: usize, id: &i32| {
             let node = *id as usize - 1;
             let Some(replica) = &self.nodes[node].replicas[partition] else { return false };

@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use klamm_controller::quorum::{RoleName, Voter};
+use klamm_test_support::simulation::count;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::super::log::Directory;
@@ -84,6 +85,7 @@ impl World {
                         what = Some(format!("a hole before {} of node {}", entry.base, node + 1));
                     }
                     agreed.ends.push(entry.next);
+                    count("agreed batches");
                     agreed.digests.push(digest(before, entry.epoch, entry.crc));
                 }
                 Err(_) => what = Some(format!("no batch ends at {}, but on node {}", entry.next, node + 1)),

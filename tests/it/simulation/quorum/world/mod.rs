@@ -5,7 +5,7 @@ mod checks;
 
 use std::cell::RefCell;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::rc::Rc;
 
 use klamm_controller::quorum::{
@@ -14,13 +14,11 @@ use klamm_controller::quorum::{
 };
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchBuilder, Compression};
+use klamm_test_support::simulation::{count, count_if, trace};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 use super::log::{Directory, Flaw, MemoryLog, Snapshot};
 use crate::support::random::Random;
-
-/// How many steps are shown of a run that broke something.
-const TRACE_LEN: usize = 60;
 
 /// How hard a run is.
 #[derive(Clone, Copy, Debug)]
@@ -117,8 +115,6 @@ pub struct World {
     leaders: BTreeMap<LeaderEpoch, i32>,
     agreed: Agreed,
     appended: u64,
-    trace: VecDeque<(i64, String)>,
-    traced: bool,
     calm: bool,
     /// Messages are encoded and decoded on their way.
     encoded: bool,
@@ -126,7 +122,7 @@ pub struct World {
     joins: bool,
     /// When a voter was last added or removed, whoever asked for it.
     changed_at: i64,
-    pub steps: u64,
+    steps: u64,
 }
 
 fn key(node: usize, directory_id: Uuid) -> ReplicaKey {
@@ -144,14 +140,7 @@ fn voter(node: usize, directory_id: Uuid) -> Voter {
 impl World {
     /// `voters` nodes that vote and `observers` that do not. A new cluster of klamm: nobody has a vote before all have
     /// met; or one that `kafka-storage format --initial-controllers` has made.
-    pub fn new(
-        seed: u64,
-        voters: usize,
-        observers: usize,
-        weather: Weather,
-        traced: bool,
-        flaw: Option<Flaw>,
-    ) -> Self {
+    pub fn new(seed: u64, voters: usize, observers: usize, weather: Weather, flaw: Option<Flaw>) -> Self {
         let mut random = Random::from_seed(seed);
         let formatted = random.one_in(2);
         let mut draw_id = || Uuid::from_random_bytes(std::array::from_fn(|_| random.next() as u8));
@@ -192,8 +181,6 @@ impl World {
             leaders: BTreeMap::new(),
             agreed: Agreed::default(),
             appended: 0,
-            trace: VecDeque::new(),
-            traced,
             calm: false,
             encoded: seed.is_multiple_of(8),
             changed_at: i64::MIN / 2,
@@ -213,19 +200,11 @@ impl World {
         self.queue.push(Reverse(Queued { at: self.now + after, order: self.order, event }));
     }
 
-    fn note(&mut self, text: impl FnOnce() -> String) {
-        if self.traced {
-            if self.trace.len() == TRACE_LEN {
-                self.trace.pop_front();
-            }
-            self.trace.push_back((self.now, text()));
-        }
+    fn note(&self, text: impl FnOnce() -> String) {
+        trace(|| format!("{:>8} {}", self.now, text()));
     }
 
     fn broken(&self, what: &str) -> ! {
-        for (at, text) in &self.trace {
-            eprintln!("{at:>8} {text}");
-        }
         for (node, state) in self.nodes.iter().enumerate() {
             let directory = state.directory.borrow();
             eprintln!(
@@ -247,7 +226,7 @@ impl World {
                     .collect::<Vec<_>>()
             );
         }
-        panic!("KLAMM_SEED={}: at {} ms, step {}: {what}", self.random.seed, self.now, self.steps);
+        panic!("at {} ms, step {}: {what}", self.now, self.steps);
     }
 
     fn start(&mut self, node: usize) {
@@ -313,6 +292,7 @@ impl World {
             self.output(node, output);
         }
         if has_voted && !self.calm && self.weather.faults > 1 && self.random.one_in(8) {
+            count("crashes after a vote");
             self.check(node);
             self.crash(node);
             return;
@@ -336,7 +316,13 @@ impl World {
     }
 
     fn is_lost(&mut self, from: usize, to: usize) -> bool {
-        self.cut.contains(&(from, to)) || (!self.calm && self.random.below(1_000) < self.weather.loss)
+        if self.cut.contains(&(from, to)) {
+            count("messages on a cut link");
+            return true;
+        }
+        let is_lost = !self.calm && self.random.below(1_000) < self.weather.loss;
+        count_if("lost messages", is_lost);
+        is_lost
     }
 
     fn output(&mut self, node: usize, output: Output) {
@@ -360,6 +346,7 @@ impl World {
                         request,
                     };
                     if !self.calm && self.random.one_in(50) {
+                        count("repeated messages");
                         let again = delay + self.delay();
                         self.push(again, event.clone());
                     }
@@ -368,6 +355,7 @@ impl World {
             }
             Output::Respond { token, response } => {
                 if matches!(response, Response::VoterChange { error: ErrorCode::None, .. }) {
+                    count("changes of voters");
                     self.changed_at = self.now;
                 }
                 let Some((to, incarnation, call)) = self.tokens.remove(&token) else { return };
@@ -435,6 +423,7 @@ impl World {
             return;
         }
         if self.nodes[node].paused_until > self.now && !self.calm {
+            count("events missed in a pause");
             // What arrives meanwhile waits in its buffers: it is a tick when the node goes on.
             let after = self.nodes[node].paused_until - self.now;
             self.nodes[node].next_tick = self.now + after;
@@ -445,7 +434,10 @@ impl World {
         match act(quorum, now) {
             Ok(()) => self.settle(node),
             Err(failure) if failure.0.contains("agreed on") => self.broken(&failure.0),
-            Err(_) => self.crash(node),
+            Err(_) => {
+                count("disk failures");
+                self.crash(node);
+            }
         }
     }
 
@@ -472,8 +464,12 @@ impl World {
 
     fn fault(&mut self) {
         let node = self.random.below(self.nodes.len());
+        let is_up = self.nodes[node].quorum.is_some();
         match self.random.below(11) {
-            0 | 1 => self.crash(node),
+            0 | 1 => {
+                count_if("crashes", is_up);
+                self.crash(node);
+            }
             2 => self.nodes[node].paused_until = self.now + self.random.below(5_000) as i64,
             3 => {
                 let side: BTreeSet<usize> = (0..self.nodes.len()).filter(|_| self.random.one_in(2)).collect();
@@ -494,7 +490,10 @@ impl World {
                 self.nodes[node].directory.borrow_mut().fails_in = Some(calls);
             }
             7 => self.snapshot(node),
-            8 => self.nodes[node].skew_ms += self.random.below(3_000) as i64,
+            8 => {
+                count_if("clock jumps", is_up);
+                self.nodes[node].skew_ms += self.random.below(3_000) as i64;
+            }
             9 if self.weather.changes => self.wipe(node),
             10 if self.weather.changes => self.change_voters(node),
             _ => {}
@@ -525,6 +524,7 @@ impl World {
             digest: self.agreed.digests[at],
         };
         directory.trim(id, snapshot);
+        count("snapshots");
     }
 
     /// The directory is lost; the node comes back with an empty one. Never more than a minority is without its log.
@@ -552,6 +552,7 @@ impl World {
             state.directory_id = id;
         }
         *state.directory.borrow_mut() = Directory { may_vote: is_flawed, flaw, ..Directory::default() };
+        count("wiped disks");
         self.note(|| format!("node {} is wiped", node + 1));
     }
 
