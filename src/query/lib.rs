@@ -17,8 +17,8 @@ pub mod times;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 pub use diagnosis::{Diagnosis, Explanation};
 use fast_path::{FastPath, Members};
@@ -35,6 +35,7 @@ pub use lines::LineFormat;
 pub use mistakes::is_empty_pattern;
 pub use print::{Printed, tsv_cell};
 pub use results::Input;
+use syntax::Term;
 use times::TimeContext;
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
@@ -192,6 +193,8 @@ pub struct Query {
     lines: Option<LineFormat>,
     keeps_bytes: bool,
     has_ordered_text: Arc<AtomicBool>,
+    /// Compiled when [`Self::find`] first meets an error.
+    first_stage: Arc<OnceLock<Option<Self>>>,
 }
 
 impl PartialEq for Query {
@@ -216,17 +219,21 @@ fn variables(topic: &str, partition: i32, record: &RecordRef<'_>) -> [Val; 6] {
 
 impl Query {
     pub fn compile(text: &str) -> Result<Self, String> {
+        Self::compile_part(text, |whole| whole)
+    }
+
+    fn compile_part(text: &str, part: fn(Term<'_>) -> Term<'_>) -> Result<Self, String> {
         if text.len() <= SHORT_QUERY_BYTES {
-            return Self::compile_here(text);
+            return Self::compile_here(text, part);
         }
         if is_deeper(text.as_bytes(), DEPTH_MAX) {
             return Err(format!("the query is nested more than {DEPTH_MAX} levels deep"));
         }
-        on_large_stack(|| Self::compile_here(text)).map_err(|error| error.to_string())?
+        on_large_stack(|| Self::compile_here(text, part)).map_err(|error| error.to_string())?
     }
 
-    fn compile_here(text: &str) -> Result<Self, String> {
-        let mut term = load::parse(text, |parser| parser.term());
+    fn compile_here(text: &str, part: fn(Term<'_>) -> Term<'_>) -> Result<Self, String> {
+        let mut term = load::parse(text, |parser| parser.term()).map(part);
         term.iter_mut().try_for_each(mistakes::check)?;
         let tests_assignment = term.as_ref().is_some_and(mistakes::tests_assignment);
         let has_empty_search = term.as_mut().is_some_and(mistakes::has_empty_search);
@@ -272,6 +279,7 @@ impl Query {
             lines: None,
             keeps_bytes: false,
             has_ordered_text: Arc::default(),
+            first_stage: Arc::default(),
         })
     }
 
@@ -398,13 +406,24 @@ impl Query {
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
-    /// If the query raises an error instead, the inner result has its message.
+    /// If the query raises an error instead, the inner result has its message, unless its field is missing or null.
     pub fn find(
         &self,
         value: Option<&[u8]>,
         context: impl Into<TimeContext>,
     ) -> Result<Result<Option<Vec<u8>>, String>, QueryError> {
-        value.map_or(Ok(Ok(None)), |value| self.on_json(value, context.into(), |json| self.find_in(json)))
+        let Some(value) = value else { return Ok(Ok(None)) };
+        self.on_json(value, context.into(), |json| match self.find_in(json) {
+            Ok(Err(_)) if self.begins_with_null(json) => Ok(Ok(None)),
+            found => found,
+        })
+    }
+
+    /// Whether the first stage of the query's pipeline finds nothing. Most functions fail on that.
+    #[cold]
+    fn begins_with_null(&self, json: &[u8]) -> bool {
+        let stage = self.first_stage.get_or_init(|| Self::compile_part(&self.text, syntax::first_stage).ok());
+        stage.as_ref().is_some_and(|stage| stage.find_in(json) == Ok(Ok(None)))
     }
 
     fn find_in(&self, json: &[u8]) -> Result<Result<Option<Vec<u8>>, String>, QueryError> {
@@ -632,6 +651,8 @@ mod tests {
         assert_eq!(find(".a").unwrap().as_deref(), Some(&b"x"[..]));
         assert_eq!(find(".b.c").unwrap().as_deref(), Some(&b"[1,2]"[..]));
         assert_eq!(find(".d"), Ok(None));
+        assert_eq!(find("first(.b.d | ascii_downcase) | tojson"), Ok(None));
+        assert!(find(".b | ascii_downcase").is_err());
         assert!(find(".a.d").unwrap_err().contains("cannot index"));
     }
 

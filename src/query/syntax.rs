@@ -54,6 +54,17 @@ fn only_passes_input_on(term: &Term<'_>) -> bool {
     }
 }
 
+/// The term whose result a pipeline works on: `.user` in `.user | ascii_downcase`.
+pub(crate) fn first_stage(mut term: Term<'_>) -> Term<'_> {
+    loop {
+        term = match term {
+            Term::BinOp(left, BinaryOp::Pipe(None), _) => *left,
+            Term::Call("first", mut arguments) if arguments.len() == 1 => arguments.remove(0),
+            stage => return stage,
+        };
+    }
+}
+
 /// The value of a string without interpolations.
 pub(crate) fn constant_string(term: &Term<'_>) -> Option<String> {
     let Term::Str(None, parts) = term else { return None };

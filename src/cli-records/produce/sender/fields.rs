@@ -197,7 +197,7 @@ impl Fields {
         match (rejection, no_time, no_key) {
             (None, None, None) => lines.fitting += 1,
             (Some(why), ..) if has_default => {
-                lines.add_rejected_times(1, &why, describe_default_time(record))
+                lines.add_rejected_times(1, &why, describe_default_time(record));
             }
             (Some(why), ..) => lines.add_rejected_times(1, &why, lines.time.describe()),
             _ if !self.has_format && is_blank(record) => {}

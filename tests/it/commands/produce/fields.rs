@@ -57,8 +57,7 @@ fn a_field_without_its_dot_gets_a_hint() {
     assert!(message.contains("begins with a dot: .user"), "{message}");
 }
 
-const FAILING: [&str; 2] =
-    ["--key-field=.u | values | ascii_downcase", "--timestamp-field=.t | values | fromdate"];
+const FAILING: [&str; 2] = ["--key-field=.u | ascii_downcase", "--timestamp-field=.t | fromdate"];
 
 #[test]
 fn a_failed_expression_is_an_error_with_its_reason_and_tips_are_given_once() {
