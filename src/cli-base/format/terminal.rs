@@ -33,9 +33,14 @@ pub fn escape_from(buffer: &mut Vec<u8>, start: usize, escape: fn(&[u8]) -> Cow<
     }
 }
 
-/// Whether more than a quarter of the bytes are not text. Colored lines, and those in Latin-1, have fewer.
+/// Whether more than a quarter of the bytes are not text. Colored lines have fewer.
 pub fn is_binary(bytes: &[u8]) -> bool {
     let is_foreign = |byte: &u8| byte.is_ascii_control() && !b"\t\n\r\x1b".contains(byte);
+    // Words without control characters are text in some encoding, also after the zeros that a crash leaves in a log file.
+    let text = &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..];
+    if text.contains(&b' ') && !text.iter().any(is_foreign) {
+        return false;
+    }
     let invalid: usize = bytes.utf8_chunks().map(|chunk| chunk.invalid().len()).sum();
     invalid + bytes.iter().copied().filter(is_foreign).count() > bytes.len() / 4
 }
@@ -71,6 +76,12 @@ fn write_hex(bytes: &[u8], out: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn words_in_another_encoding_or_after_zeros_are_not_binary() {
+        assert!(!is_binary(b"db \xce\xf8\xe8\xe1\xea\xe0") && !is_binary(b"\0\0\0\0 a line"));
+        assert!(is_binary(b"\0\0\0\0") && is_binary(b"\xff\xff") && is_binary(b"\x01 \xff\x02"));
+    }
 
     #[test]
     fn control_characters_and_stray_bytes_are_escaped_and_text_stays() {
