@@ -6,6 +6,7 @@ use klamm_cli_base::text_file::{ByteOrderMark, unmarked_utf16};
 
 /// The number of leading bytes that are examined.
 pub(super) const HEAD_BYTES: usize = 8 << 10;
+const TAR_MAGIC_AT: usize = 257;
 
 /// Rejects UTF-16 input, of which every line would be garbled. `head` is the start of the input.
 pub(super) fn reject_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
@@ -34,6 +35,11 @@ pub(super) fn not_lines(name: &str, head: &[u8], terminator: Option<&[u8]>) -> O
 
 /// A warning for input that is clearly not text.
 fn not_text(name: &str, head: &[u8]) -> Option<String> {
+    if head.contains(&0) && head.get(TAR_MAGIC_AT..).is_some_and(|rest| rest.starts_with(b"ustar")) {
+        return Some(format!(
+            "{name} is a tar archive, whose headers are being sent with its lines; use 'tar -xOf FILE | klamm produce …'"
+        ));
+    }
     let is_control = |byte: &&u8| byte.is_ascii_control() && !b"\t\n\r\x1b".contains(byte);
     let is_garbled =
         std::str::from_utf8(head).is_err() && head.iter().filter(is_control).count() > head.len() / 20;
@@ -58,6 +64,12 @@ fn returns_only(name: &str, head: &[u8]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_tar_archive_is_named_with_its_command() {
+        let head = [&[0; TAR_MAGIC_AT][..], b"ustar  "].concat();
+        assert!(not_lines("in", &head, None).unwrap().contains("tar -xOf"));
+    }
 
     #[test]
     fn lines_that_merely_begin_like_utf16_are_not_rejected() {
