@@ -59,7 +59,7 @@ impl FromStr for Partitions {
         match text.parse()? {
             TopicArgument { partitions, offset: None } => Ok(partitions),
             _ => {
-                Err("a list of partitions is expected; 'klamm consume' reads from such a position".to_owned())
+                Err("a list of partitions is expected; 'klamm consume' reads from such an offset".to_owned())
             }
         }
     }

@@ -66,7 +66,7 @@ pub(crate) fn position_in(arguments: &[String]) -> Option<&String> {
 }
 
 pub(crate) fn other_start(position: &str) -> anyhow::Error {
-    usage(format!("{position} is a position in one partition, so it takes no other topic or start"))
+    usage(format!("{position} is an offset in one partition, so it takes no other topic or start"))
 }
 
 fn invalid(argument: &str, error: &str) -> anyhow::Error {
@@ -76,7 +76,7 @@ fn invalid(argument: &str, error: &str) -> anyhow::Error {
     let hint = match name {
         name if is_like_a_pattern(name) => "",
         name if TopicName::new(name).is_ok() => return usage(format!("{argument}: {error}")),
-        name if split_position(name).is_some() => "; a position follows its topic, as in orders:0@3000",
+        name if split_position(name).is_some() => "; an offset follows its topic, as in orders:0@3000",
         name if name.contains(',') => "; separate topics with a space",
         _ if path.is_dir() || (is_segment && path.exists()) => {
             "; name a topic and '-d DIR', or read that path with 'klamm consume'"

@@ -66,7 +66,7 @@ fn flags_that_cannot_work_name_those_that_do() {
         ("consume t --grep 5 -B 1 --cursor c", "cannot be used with"),
         ("tail t -e --color alway", "invalid value"),
         ("erase t --grep 5 -v", "unexpected argument"),
-        ("tail t:0@1 t:0@2", "is a position in one partition"),
+        ("tail t:0@1 t:0@2", "is an offset in one partition"),
     ] {
         let error = target.run(&words(line)).failed(2);
         assert!(error.contains(message), "{line}: {error}");
