@@ -30,7 +30,7 @@ fn may_print_after(process: &Path, programs_left: usize) -> Option<bool> {
             continue;
         }
         has_reader = true;
-        if PRINT_AT_END.contains(&fs::read_to_string(reader.join("comm")).ok()?.trim_end()) {
+        if prints_at_end(&reader)? {
             continue;
         }
         if writes_to_terminal(&reader)? || may_print_after(&reader, programs_left.checked_sub(1)?)? {
@@ -38,6 +38,14 @@ fn may_print_after(process: &Path, programs_left: usize) -> Option<bool> {
         }
     }
     has_reader.then_some(false)
+}
+
+fn prints_at_end(process: &Path) -> Option<bool> {
+    Some(match fs::read_to_string(process.join("comm")).ok()?.trim_end() {
+        // `tail -n +2` prints at once.
+        "tail" => !fs::read(process.join("cmdline")).ok()?.contains(&b'+'),
+        name => PRINT_AT_END.contains(&name),
+    })
 }
 
 fn writes_to_terminal(process: &Path) -> Option<bool> {

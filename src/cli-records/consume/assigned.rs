@@ -101,11 +101,11 @@ fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow
         None if options.ends => Duration::MAX,
         None => CHECK_INTERVAL,
     };
-    let waiting_hint = reader.idle.is_none().then_some(follow::WAITING_HINT);
+    let hints_at_waiting = reader.idle.is_none();
     follow::print(
         reader,
         assignments,
-        follow::Options { discovery, window: Duration::ZERO, report_interval, waiting_hint },
+        follow::Options { discovery, window: Duration::ZERO, report_interval, hints_at_waiting },
     )
 }
 

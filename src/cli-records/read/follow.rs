@@ -25,7 +25,6 @@ use super::reader::{Next, Reader};
 use super::source::marks::CAUSES;
 use super::source::{Source, from_beginning};
 
-pub(crate) const WAITING_HINT: &str = "at the end; waiting (-e exits)";
 /// A follower that is never idle prints its first aligned rows after this long.
 const HOLD_MAX: Duration = Duration::from_secs(2);
 
@@ -35,14 +34,18 @@ pub(crate) struct Options {
     pub(crate) window: Duration,
     /// How often to check whether records were left out, and to save a cursor; zero is after every event.
     pub(crate) report_interval: Duration,
-    /// What a person is told at the first pause.
-    pub(crate) waiting_hint: Option<&'static str>,
+    /// Whether a person is told of the first pause.
+    pub(crate) hints_at_waiting: bool,
 }
 
 impl Options {
     /// For assignments that all have an end.
-    pub(crate) const TO_END: Self =
-        Self { discovery: None, window: Duration::ZERO, report_interval: Duration::MAX, waiting_hint: None };
+    pub(crate) const TO_END: Self = Self {
+        discovery: None,
+        window: Duration::ZERO,
+        report_interval: Duration::MAX,
+        hints_at_waiting: false,
+    };
 }
 
 struct Follower<'a, 'r> {
@@ -142,10 +145,12 @@ impl Follower<'_, '_> {
                 return Ok(next);
             }
             self.quiet_since = None;
-            self.reader.progress.finish();
+            let waiting_hint = self.reader.progress.note_pause();
             self.release()?;
             self.reader.sink.renderer.selection.conditions.report_mistakes(self.reader.output);
-            self.options.waiting_hint.into_iter().for_each(hint);
+            if self.options.hints_at_waiting {
+                hint(waiting_hint);
+            }
         } else if self.release_at.is_some_and(|at| at <= now) {
             self.release()?;
         }

@@ -13,7 +13,7 @@ use super::source::Span;
 
 /// Without records for this long, a follower has reached the end.
 const PAUSE: Duration = Duration::from_millis(500);
-/// The same while offsets are left. They may be slow to arrive, or never do, as behind an open transaction.
+/// While offsets are left, it pauses after this time. They may be slow to arrive, or never do, as behind an open transaction.
 const PAUSE_WHILE_BEHIND: Duration = Duration::from_secs(3);
 const TEMPLATE: &str = "reading {wide_bar} {percent:>3}% {msg:>11} {elapsed:>3}";
 
@@ -117,10 +117,15 @@ impl ReadProgress {
         }
         match event {
             ConsumerEvent::Data(fetched) => {
+                let follows = self.follows;
                 self.bytes += fetched.batches.len() as u64;
                 self.update(&(Arc::clone(&fetched.topic), fetched.partition), |partition| {
                     partition.end.get_or_insert(fetched.last_stable);
                     partition.position = fetched.next_position().0;
+                    // The rest may wait behind an open transaction.
+                    if follows && partition.position == fetched.last_stable {
+                        partition.end = partition.end.min(Some(fetched.last_stable));
+                    }
                 });
             }
             ConsumerEvent::PositionReset { partition, to, .. } => {
@@ -135,9 +140,18 @@ impl ReadProgress {
         }
     }
 
-    /// How long a follower must be without records to have reached the end.
+    /// How long a follower must be without records before [`Self::note_pause`].
     pub(crate) fn pause(&self) -> Duration {
         if self.bar.is_some() { PAUSE_WHILE_BEHIND } else { PAUSE }
+    }
+
+    /// Erases the bar, which returns with the next records if offsets are left. Returns a hint at what the follower waits for.
+    pub(crate) fn note_pause(&mut self) -> &'static str {
+        if self.bar.take().is_some() {
+            return "not at the end yet; waiting for the next records";
+        }
+        self.finish();
+        "at the end; waiting (-e exits)"
     }
 
     /// Erases the bar. Further events are ignored.

@@ -181,7 +181,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 fn history(args: &Args, times: Times, offset: Option<&str>) -> anyhow::Result<History> {
     let start = match (offset, args.lines) {
         (Some(_), Some(Lines::After(_))) => {
-            return Err(usage("a position and '-n +N' both say where to start: omit one"));
+            return Err(usage("an offset and '-n +N' both say where to start: omit one"));
         }
         (Some(offset), _) => Start::Offset(
             offset
@@ -234,7 +234,7 @@ fn tail(
         discovery: Some(discovery),
         window: args.window,
         report_interval: Duration::ZERO,
-        waiting_hint: args.idle.is_none().then_some(follow::WAITING_HINT),
+        hints_at_waiting: args.idle.is_none(),
     };
     follow::print(reader, spans.iter().map(|span| span.assignment(span.latest, None)).collect(), options)
 }

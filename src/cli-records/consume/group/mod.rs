@@ -28,7 +28,6 @@ use positions::Positions;
 use super::{Args, CommitWhen};
 use crate::member::{GroupSession, membership_failure, next_event};
 use crate::member::{expiry, offsets, subscription};
-use crate::read::follow::WAITING_HINT;
 use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
 use crate::read::progress::ReadProgress;
@@ -263,9 +262,8 @@ impl Member<'_> {
                 () = clock.wait_until(until.unwrap_or(Duration::MAX)) => Next::Time,
                 () = clock.wait_until(pause_at), if may_wait_long && !*has_hinted => {
                     *has_hinted = true;
-                    progress.finish();
                     sink.renderer.selection.conditions.report_mistakes(output);
-                    hint(WAITING_HINT);
+                    hint(progress.note_pause());
                     Next::Time
                 }
             }
