@@ -41,6 +41,11 @@ pub fn restart_at(
     log.truncate_fully_and_start_at(start, now_ms)
 }
 
+/// Saves the records from `offset` on, before an unclean leader gives them up for the other ones in its tier.
+pub fn save_replaced(log: &Log, offset: Offset) -> Result<(), StorageError> {
+    save(log, offset.max(log.local_log_start_offset()), Loss::UncleanElection)
+}
+
 /// Earlier elections do not matter, because the log agreed with the leader that wrote this batch.
 fn elections_since_last_batch(log: &Log, elections: ElectionHistory) -> ElectionSafety {
     let epoch = log.leader_epochs().epoch_of(log.log_end_offset() + -1);

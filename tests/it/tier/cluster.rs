@@ -120,18 +120,26 @@ fn an_unclean_leader_waits_for_the_store_and_continues_after_the_tier() {
     ))
     .succeeded();
     user.produce("t", 0..10);
+    // Broker 5 alone gets a record, whose offset the tier will have with another.
+    nodes.stop(3).succeeded();
+    bucket.fail(|_| Some(Fault::Status(403, "AccessDenied")));
+    user.produce("t", 900..901);
     nodes.stop(4).succeeded();
+    bucket.recover();
+    nodes.start_one(3);
     user.produce("t", 10..200);
     user.await_all_remote();
     nodes.stop(3).succeeded();
     fs::remove_dir_all(nodes.dir(3)).unwrap();
     bucket.fail(|_| Some(Fault::Status(403, "AccessDenied")));
+    let logged = nodes.log(4).len();
     nodes.start_one(4);
-    eventually_blocking("it waits", || nodes.log(4).contains("tiering has stopped"));
+    eventually_blocking("it waits", || nodes.log(4)[logged..].contains("tiering has stopped"));
     assert_ne!(user.run("offsets get t --timeout 1s").code, Some(0));
     bucket.recover();
     user.produce("t", 200..210);
     assert_eq!(user.run("consume t -e").succeeded(), lines(0..210));
+    assert!(nodes.log(4).contains("offset 10 is removed from the log, and saved"), "{}", nodes.log(4));
 }
 
 #[test]

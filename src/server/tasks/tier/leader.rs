@@ -14,6 +14,7 @@ use klamm_log_reader::LogReader;
 use klamm_metadata::ConfigResource;
 use klamm_protocol::mirror::MirrorState;
 use klamm_replication::PartitionError;
+use klamm_replication::truncation::save_replaced;
 use klamm_storage::{Log, StableSegment, StorageError};
 use klamm_types::{FutureRecord, LeaderEpoch, Offset, duration_of_ms};
 use tracing::warn;
@@ -62,6 +63,10 @@ impl Round<'_> {
         let claim = self.claim(writer, progress)?;
         if is_replaced {
             warn!(partition = %self.key.partition, "the elected replica lacks records that are in the tier, and takes them over");
+            self.with_log(|log| match claim.manifest.first_difference(log)? {
+                Some(offset) => Ok(save_replaced(log, offset)?),
+                None => Ok(()),
+            })?;
             self.restart_at(&claim.manifest, Offset(claim.manifest.end_offset))?;
         }
         Ok(())
