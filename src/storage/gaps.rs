@@ -6,7 +6,7 @@
 //! | Where a segment has left its time index behind | Always |
 //! | Before the empty batch that recovery writes after a lost end | The log was not compacted that far |
 //! | Inside a segment | The log was never compacted |
-//! | Between segments | The log was never compacted, or not that far |
+//! | Between segments | The log was never compacted, or not that far, or a crash has left it above the gap checkpoint |
 //!
 //! The cleaner's checkpoint says how far a log was compacted, but a follower, a backup and a mirror also have the gaps
 //! of their source, and a copied partition directory has no checkpoint. So the batches count too: a gap in a segment,
@@ -21,7 +21,7 @@ use klamm_types::{Offset, TopicName};
 use crate::damage::DamageKind;
 use crate::disk::ReadFile;
 use crate::error::StorageError;
-use crate::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix};
+use crate::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, parse_gap_checkpoint};
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, ScanError, Scanner};
 use crate::source::{SegmentFile, SegmentSource, bases_in};
@@ -112,6 +112,7 @@ pub struct GapDetector<'a> {
     time_indexes: BTreeSet<Offset>,
     is_being_cleaned: bool,
     is_mirror: bool,
+    gap_checkpoint: Option<Offset>,
     /// The end of the last segment in which enough signs of compaction were found.
     compacted_until: Offset,
 }
@@ -129,6 +130,7 @@ impl<'a> GapDetector<'a> {
             time_indexes: bases_in(&names, Suffix::TimeIndex),
             is_being_cleaned: is_being_cleaned(&names),
             is_mirror: names.iter().any(|name| name == MIRROR_FILE),
+            gap_checkpoint: names.iter().filter_map(|name| parse_gap_checkpoint(name)).max(),
             compacted_until: Offset::ZERO,
         })
     }
@@ -137,6 +139,10 @@ impl<'a> GapDetector<'a> {
     pub fn judge(&mut self, gap: &Range<Offset>) -> Result<GapVerdict, StorageError> {
         // Retention has overtaken the reader.
         let Some(&segment) = self.logs.range(..=gap.start).next_back() else { return Ok(EXPLAINED) };
+        if self.is_above_gap_checkpoint(gap) {
+            let lost = GapVerdict::Lost { kind: DamageKind::Missing, segment, cause: GapCause::Unknown };
+            return Ok(self.lost_segment(segment, gap)?.unwrap_or(lost));
+        }
         let is_never_cleaned = self.state.policy == CleanupPolicy::Delete && !self.state.is_compacted();
         if self.is_being_cleaned && !(is_never_cleaned && self.state.directory == State::Clean) {
             return Ok(ALL_EXPLAINED);
@@ -169,6 +175,18 @@ impl<'a> GapDetector<'a> {
             self.state.is_compacted() && matches!(self.state.directory, State::Unclean | State::Running);
         let is_undecided = self.state.policy == CleanupPolicy::Unknown && signs > 0;
         Ok(lost(if may_be_outdated || is_undecided { DamageKind::Possible } else { DamageKind::Missing }))
+    }
+
+    /// Whether a replica's recovery would end the log at this gap. A running cleaner may raise the checkpoint at any time.
+    fn is_above_gap_checkpoint(&self, gap: &Range<Offset>) -> bool {
+        let Some(checkpoint) = self.gap_checkpoint else { return false };
+        if self.state.directory != State::Unclean || self.is_copy() {
+            return false;
+        }
+        let explained_to = checkpoint.max(self.state.cleaner_point.unwrap_or_default()).max(gap.start);
+        let Some(&base) = self.logs.range(explained_to.next()..).next() else { return false };
+        // A segment begins further on if its index could not store the distance.
+        base <= gap.end && base - gap.start <= i64::from(i32::MAX)
     }
 
     /// A segment in the gap whose time index shows that it had records.

@@ -265,7 +265,7 @@ impl Cleaning {
         match self.phase {
             Phase::BuildOffsetMap(_) | Phase::Copy(_) => {}
             Phase::Flush { upper, end } => {
-                self.phase = Phase::SyncDirectory(log.prepare_removals(upper, end)?)
+                self.phase = Phase::SyncDirectory(log.prepare_removals(upper, end)?);
             }
             Phase::SyncDirectory(dir_changes) => {
                 log.sync_dir_up_to(dir_changes)?;

@@ -79,8 +79,11 @@ async fn a_replica_fetches_again_what_a_power_failure_took_from_a_compacted_log(
     nodes.kill(2);
     let dir = nodes.dir(2);
     fs::write(&files(&dir.join("c-0"), ".log")[1], "").unwrap();
-    fs::write(dir.join("t-0/partition.metadata"), "").unwrap();
+    fs::write(&files(&dir.join("c-0"), ".timeindex")[1], "").unwrap();
     _ = fs::remove_file(dir.join(Checkpoint::RecoveryPoint.file_name()));
+    // A repair must not make the hole pass for a gap of compaction.
+    run(klamm().args(["verify", "--repair"]).arg(&dir)).failed(3);
+    fs::write(dir.join("t-0/partition.metadata"), "").unwrap();
     nodes.start_all();
     for topic in ["c", "t"] {
         nodes.all_in_sync(topic, 3).await;
