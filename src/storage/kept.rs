@@ -43,6 +43,32 @@ pub fn rename_to_kept(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf
     Ok(Some(kept))
 }
 
+/// Durably copies the `.kept` files of a partition's folder into the folder that replaces it on another disk.
+pub(crate) fn copy_all(from_disk: &dyn Disk, from: &Path, to_disk: &dyn Disk, to: &Path) -> io::Result<()> {
+    for name in names_in(from_disk, from)? {
+        let file = from_disk.open(&from.join(&name), Access::Read)?;
+        let target = to_disk.open(&to.join(&name), Access::Replace)?;
+        copy(&*file, 0..file.len()?, &*target, 0)?;
+        target.sync()?;
+        to_disk.sync_dir(to)?;
+    }
+    Ok(())
+}
+
+/// Like [`copy_all`] on one disk, where it needs no space.
+pub(crate) fn move_all(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    for name in names_in(disk, from)? {
+        disk.rename(&from.join(&name), &to.join(&name))?;
+        disk.sync_dir(to)?;
+    }
+    Ok(())
+}
+
+fn names_in(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
+    let files = disk.list(dir)?.into_iter().filter(|entry| !entry.is_dir);
+    Ok(files.map(|entry| entry.name).filter(|name| name.ends_with(KEPT_SUFFIX)).collect())
+}
+
 fn unused_name(disk: &dyn Disk, path: &Path) -> io::Result<PathBuf> {
     let mut kept = suffixed(path, KEPT_SUFFIX);
     let mut number = 1;

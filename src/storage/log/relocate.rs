@@ -14,6 +14,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 use super::lifecycle::{capped_dir_name, dir_name_for_stray};
 use super::{Log, MirrorCheckpoint, RemotePart};
 use crate::error::{AppendError, ReadError, StorageError};
+use crate::kept;
 
 /// Higher than every epoch in a log.
 const ANY_EPOCH: LeaderEpoch = LeaderEpoch(i32::MAX);
@@ -94,7 +95,7 @@ impl Log {
     }
 
     /// Copies the state that the batches do not carry: producers whose batches were deleted, epochs without records,
-    /// the log start offset, the high watermark and the cleaner point. A log is not cleaned while it moves.
+    /// the log start offset, the high watermark, the cleaner point and the `.kept` files. A log is not cleaned while it moves.
     pub fn adopt_state(&mut self, current: &Self) -> Result<(), StorageError> {
         assert!(
             self.log_end_offset == current.log_end_offset,
@@ -109,6 +110,8 @@ impl Log {
         self.has_unstored_epochs = true;
         self.has_unwritten_epoch = current.has_unwritten_epoch;
         self.follow_gap_checkpoint(current)?;
+        kept::copy_all(&*current.location.disk, current.dir(), &*self.location.disk, self.dir())
+            .map_err(StorageError::io("copy the .kept files of", current.dir()))?;
         self.assert_invariants();
         self.flush()
     }
@@ -135,14 +138,16 @@ impl Log {
         self.set_mirror_checkpoint(current.mirror_checkpoint())
     }
 
-    /// Takes the name of `current`, in the same log directory. That becomes a stray partition first, so that a crash in
+    /// Takes the name and the `.kept` files of `current`, in the same log directory. That becomes a stray partition first, so that a crash in
     /// between deletes neither.
     pub fn replace(&mut self, current: &mut Self, unique: Uuid) -> Result<(), StorageError> {
         current.rename_dir(&dir_name_for_stray(&current.partition, unique))?;
         current.generation.advance();
         self.options = current.options;
         self.checkpoints = Arc::clone(&current.checkpoints);
-        self.become_current().map(drop)
+        self.become_current()?;
+        kept::move_all(&*self.location.disk, current.dir(), self.dir())
+            .map_err(StorageError::io("move the .kept files of", current.dir()))
     }
 
     /// Durably renames the directory to the partition's name. After an error, it may have either name.

@@ -103,11 +103,14 @@ async fn a_partition_moves_while_it_is_written_and_keeps_all_that_is_known_of_it
     let request =
         DeleteRecordsRequest { topics: vec![topic], timeout_ms: 1_000, ..DeleteRecordsRequest::default() };
     assert_eq!(client.call_latest(&request).await.topics[0].partitions[0].low_watermark, 1_000);
+    let kept = "t-0/00000000000000000000.log.0.kept";
+    fs::write(here.join(kept), "saved").unwrap();
     assert_eq!(move_to(&mut client, "t", 0, &there).await, "NONE");
     let mut writer = broker.connect();
     tokio::join!(produce(&mut writer, 2_500..2_700), arrived(&mut client, &there));
 
     assert!(!here.join("t-0").exists() && there.join("t-0").exists());
+    assert_eq!(fs::read(there.join(kept)).unwrap(), b"saved");
     assert_eq!(directories(&here, "-delete").len(), 1, "the old folder goes after file.delete.delay.ms");
     assert_eq!(directories(&there, "-future").len(), 0);
     let repeated = client.produce("t", 0, idempotent((7, 0), 0, &[b"0"])).await;

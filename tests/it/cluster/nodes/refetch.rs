@@ -47,11 +47,14 @@ fn values_of_third(nodes: &Nodes) -> String {
 #[tokio::test]
 async fn it_joins_the_isr_without_deleted_or_aborted_records() {
     let mut nodes = with_a_stale_follower().await;
+    let kept = nodes.dir(2).join("t-0/00000000000000000000.log.0.kept");
+    std::fs::write(&kept, "saved").unwrap();
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
     assert!(nodes.log(2).contains("fetching the log again"), "{}", nodes.log(2));
     nodes.stop(2).succeeded();
     assert_eq!(values_of_third(&nodes), "first second");
+    assert!(kept.exists());
     run(klamm().arg("verify").arg(nodes.dir(2))).succeeded();
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
