@@ -12,12 +12,16 @@ use super::placement::is_online;
 pub(super) struct LogComparison {
     /// In the order of the assignment.
     pub(super) replicas: Vec<(i32, ReplicaLog)>,
+    last_known_elr: Vec<i32>,
 }
 
 impl LogComparison {
     pub(super) fn of(context: &Context<'_>, partition: Leaderless<'_>) -> Self {
         let replicas = partition.registration.replicas.iter();
-        Self { replicas: replicas.map(|&id| (id, replica_log(context, partition, id))).collect() }
+        Self {
+            replicas: replicas.map(|&id| (id, replica_log(context, partition, id))).collect(),
+            last_known_elr: partition.registration.last_known_elr.clone(),
+        }
     }
 
     pub(super) fn has(&self, state: ReplicaLog) -> bool {
@@ -54,9 +58,9 @@ impl LogComparison {
 
     fn best_end(&self) -> Option<LogEnd> {
         let mut best = self.online().map(|(_, end)| end).max()?;
-        // A log whose records were all deleted has no epoch. A shorter log would bring them back, and reuse offsets.
-        for (_, end) in self.online() {
-            if end.epoch < 0 && end.offset > best.offset {
+        // A log whose records were all deleted has no epoch. If it was in sync, a shorter log would bring them back.
+        for (id, end) in self.online() {
+            if end.epoch < 0 && end.offset > best.offset && self.last_known_elr.contains(&id) {
                 best = end;
             }
         }

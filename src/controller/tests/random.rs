@@ -41,6 +41,8 @@ fn run(seed: u64) {
     let mut random = Random(seed);
     let (level, tracks) = [(30, true), (30, false), (22, false), (11, false)][random.below(4)];
     let mut cluster = Cluster::at_level(level, tracks);
+    cluster.runs_klamm = random.below(2) == 0;
+    cluster.quorum.voters = vec![1];
     (1..=BROKERS).for_each(|broker| cluster.start(broker));
     let mut made = 0;
     let mut held = None;
@@ -92,6 +94,7 @@ fn step(
         12 if random.below(8) == 0 => forget_some(cluster, random, broker),
         13 => {
             cluster.beat(broker);
+            cluster.report(broker, unclean_recovery::end(0, random.below(3) as i64));
         }
         _ => *held = change_isr(cluster, random).or_else(|| held.take()),
     }

@@ -98,6 +98,7 @@ fn the_highest_epoch_leads_and_then_the_longest_log() {
         ([end(1, 9), end(1, 9), end(1, 9)], 3),
         ([end(1, 8), end(1, 9), damaged], 2),
         ([end(0, 5), end(-1, 9), end(-1, 9)], 3),
+        ([end(-1, 99), end(1, 9), end(1, 8)], 2),
         ([end(1, 5), end(1, 9), ReplicaLog::Failed], 2),
     ];
     for (logs, expected) in cases {
