@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use klamm_metadata::Image;
+use klamm_metadata::{Image, PartitionRegistration};
 use klamm_storage::log_files::UNFINISHED_REPAIR_FILE;
 use klamm_storage::{LogDirectories, PartitionDir};
 use klamm_types::TopicPartition;
@@ -47,11 +47,16 @@ impl LostReplicas {
     pub(super) fn check(mut self, image: &Image, node_id: i32) -> Result<(), Incomplete> {
         self.0.retain(|partition, _| {
             let registered = image.partition(partition.topic.as_str(), partition.partition);
-            registered.is_some_and(|it| it.replicas.len() > 1 && it.leader_candidates() == [node_id])
+            registered.is_some_and(|it| it.replicas.len() > 1 && is_only_candidate(it, node_id))
         });
         if self.is_empty() {
             return Ok(());
         }
         Err(Incomplete::LeaderLost { dirs: self.0.into_values().collect() })
     }
+}
+
+fn is_only_candidate(partition: &PartitionRegistration, node_id: i32) -> bool {
+    // The controller compares the logs if it has noted another replica that had all committed records.
+    partition.leader_candidates() == [node_id] && partition.last_known_elr.len() <= 1
 }
