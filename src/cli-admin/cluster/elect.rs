@@ -67,6 +67,15 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             output.info("nothing was changed; add --execute to apply it");
             return Ok(Exit::failed_if(!complete));
         }
+        if args.unclean {
+            // The election works without it.
+            let previews = cluster.describe_log_ends().await.unwrap_or_default();
+            for partition in &selected {
+                if let Some(preview) = previews.get(partition) {
+                    warn_of_unknown_log(partition, preview, output);
+                }
+            }
+        }
         let election = if args.unclean { Election::Unclean } else { Election::Preferred };
         let failed = report(args, cluster.elect_leaders(election, &selected).await?, output)?;
         Ok(Exit::failed_if(failed || !complete))
@@ -154,6 +163,18 @@ fn print_preview(partition: &TopicPartition, preview: &ElectionPreview, output: 
     }
     for (id, log) in &preview.replicas {
         output.info(format_args!("  broker {id} {log}"));
+    }
+    warn_of_unknown_log(partition, preview, output);
+}
+
+fn warn_of_unknown_log(partition: &TopicPartition, preview: &ElectionPreview, output: &mut Output) {
+    let Some(leader) = preview.leader else { return };
+    for (id, log) in &preview.replicas {
+        if matches!(log, ReplicaLog::Unanswered | ReplicaLog::Unsupported) {
+            return output.warn(format_args!(
+                "{partition}: broker {id} {log}, so broker {leader} is chosen without comparing the logs"
+            ));
+        }
     }
 }
 

@@ -276,7 +276,7 @@ fn remedy_for_leaderless(metadata: &ClusterMetadata) -> String {
         return START_REPLICAS.to_owned();
     }
     let first_step = if stopped.is_empty() {
-        "their brokers are running, so bring back the disks that the brokers' logs name as missing or failed"
+        "their brokers are running, so bring back any disk that their logs name as missing or failed"
             .to_owned()
     } else {
         format!("start the brokers of their replicas ({})", some_of(stopped))
@@ -284,7 +284,7 @@ fn remedy_for_leaderless(metadata: &ClusterMetadata) -> String {
     let command = suggest!("cluster elect-leaders")
         .with_arguments(electable.into_iter().take(NAMES_MAX))
         .with_flags(["--unclean"]);
-    format!("{first_step}; if that is impossible, {command} shows which replica could lead")
+    format!("{first_step}; otherwise, {command} shows which replica could lead")
 }
 
 fn start_it(id: i32) -> String {
