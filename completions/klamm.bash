@@ -3703,7 +3703,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --null --drain --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --linger --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --no-decompress --null --drain --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --linger --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

@@ -96,7 +96,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l flush -d 'Also s
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s k -l key -d 'The key for records that have none' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-field -d 'Take the key from this field of the JSON value. That is any jq expression, such as .user. A record without the field is an error, unless it has a key of its own or -k, --parse, --resume or --follow is given' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp -d 'The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, 09:30 (UTC) or -15m' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp-field -d 'Take the timestamp from this field. It is ISO 8601, the time of a common server\'s log, or a number since 1970, in UTC unless it or --time-zone names a zone. With --parse, --resume or --follow, a line without a usable time gets that of the line before, plus the wait for it. Otherwise it is an error, unless it has a timestamp of its own or --timestamp is given' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l timestamp-field -d 'Take the timestamp from this field. It is ISO 8601, the time of a common server\'s log, or a number since 1970, in UTC unless it or --time-zone names a zone. With --parse, --resume or --follow, a line without a usable time gets that of the line before, plus the wait for it, or else that of the first dated line. Otherwise it is an error, unless it has a timestamp of its own or --timestamp is given' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s H -l header -d 'Add a header to every record. Without \'=\' its value is null. May be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l file-header -d 'Add a header with the name of each line\'s file. With --resume and --follow, a rotated file has the name of its log' -r
@@ -133,7 +133,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l csv -d 'Send eac
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decimal-comma -d 'With --csv, read 2,5 as a number'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l no-quotes -d 'With --csv, read quotes as text. Many tab-separated files have no quoting'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l json-array -d 'Send each element of a JSON array'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decompress -d 'Decompress gzip and zstd input. Uncompressed input is read as it is'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l decompress -d 'Decompress gzip and zstd with any -D or -f. Lines, CSV and JSON need no flag for that. Uncompressed input is read as it is'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l no-decompress -d 'Split compressed input into lines as it is'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s Z -l null -d 'Treat an empty key or value as null. A record with a key and a null value is a tombstone'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l resume -d 'Send what the files have gained since the last run. Each line arrives once, also through rotation and kills. A FILE may be a pattern in quotes'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l follow -d 'Like --resume, and keep sending. New files that match a pattern are sent too'
@@ -190,7 +191,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -s v -l invert-matc
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l fixed-strings -d 'Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s r -l reverse -d 'Print the newest records first, and exit. Each partition is read backward, only as far as it is printed, and partitions are merged by timestamp'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l cut -d 'Cut each record to one line of the terminal'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l indent -d 'Indent JSON values, with one field on each line'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l indent -d 'Indent JSON values, with one field on each line. On a terminal, each header gets a line too'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l ansi -d 'Show a program\'s own colors on a terminal. All other control sequences in its lines stay escaped'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s e -l exit -d 'Stop at the current end of the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
@@ -210,7 +211,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l no-schemas -d 'P
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s u -l unbuffered -d 'Flush the output after each record'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l decode -d 'Print the records of internal topics as JSON. These are __consumer_offsets, __transaction_state, __share_group_state, __remote_log_metadata and, with -d, __cluster_metadata'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -s n -l lines -d 'Start with the last N selected records. +N starts at the Nth offset of each partition [default: 10, or all with --since, --reverse or a position]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -s n -l lines -d 'Start with the last N selected records. +N starts at the Nth offset of each partition [default: 10, or all with --since, --reverse or an offset]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
@@ -220,7 +221,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -l parse -d 'Read line
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s C -l context -d 'Also print N records around each match (-B, -A). They are from the same partition, and within the selected times and offsets. A terminal shows > before a match and -- between groups, and --json has the fields match and group_start' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s B -l before-context -d 'Also print the N records before each match in its partition' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s A -l after-context -d 'Also print the N records after each match in its partition' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l color -d 'When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals [default: auto, or always if WHEN is omitted]' -r -f -a "auto\t''
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l color -d 'When to use colors. auto respects NO_COLOR, and always also gives a pipe the format for terminals, without headers [default: auto, or always if WHEN is omitted]' -r -f -a "auto\t''
 always\t''
 never\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s c -l count -d 'Stop after N records' -r
@@ -246,7 +247,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -s v -l invert-match -
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l fixed-strings -d 'Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s r -l reverse -d 'Print the newest records first, and exit. Each partition is read backward, only as far as it is printed, and partitions are merged by timestamp'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l cut -d 'Cut each record to one line of the terminal'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l indent -d 'Indent JSON values, with one field on each line'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l indent -d 'Indent JSON values, with one field on each line. On a terminal, each header gets a line too'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l ansi -d 'Show a program\'s own colors on a terminal. All other control sequences in its lines stay escaped'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s e -l exit -d 'Stop at the current end of the topics'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
@@ -394,8 +395,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l json -d 'Pr
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l raw -d 'Do not escape control characters on a terminal; they are never escaped in pipes and files'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l summary -d 'Print a table of segments instead of their contents'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l batches -d 'Print a table of batches that fits 80 columns'
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l hex -d 'Print the bytes of one batch, with the name and value of each field, and mark its damage. --from or --position selects the batch [default: the first damaged one, or else the first]'
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l whole -d 'With --hex, print all of a damaged batch on a terminal too, and not only its header and the bytes around the damage'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l hex -d 'Print the bytes of one batch, with the name and value of each field, and mark its damage. -o, --since or --position selects the batch; with the first two, a terminal shows its header and that record [default: the first damaged one, or else the first]'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l whole -d 'With --hex, print all of the batch on a terminal too, and not only its header, the selected record and the damage'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l next-intact -d 'Print each damaged range of bytes with the next intact batch. \'klamm verify --repair\' would continue there'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
@@ -474,8 +475,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand backup" -s X -d 'Set a clien
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s f -l follow -d 'Keep copying until SIGTERM or SIGINT'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l prune -d 'Remove what was kept as a precaution. This ends the suspension of --keep after a jump of the clock. If all topics left the source at once, it removes its ACLs and quotas and, with --keep, the topics whose time has passed'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l cut -d 'Continue a partition whose source has lost copied records, as in an unclean election, or whose copy has lost records in a repair or has a defect. The records from there on move to a topic old.N.TOPIC'
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -l status -d 'Copy nothing, but show the runs of DIR, the age of the last complete one, gaps, defects and stopped partitions'
-complete -c klamm -n "__fish_klamm_using_subcommand backup" -l release -d 'Copy nothing, but let retention, compaction and the expiration of offsets apply to DIR when it is served'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l status -d 'Copy nothing, but show the runs of BACKUP, the age of the last complete one, gaps, defects and stopped partitions'
+complete -c klamm -n "__fish_klamm_using_subcommand backup" -l release -d 'Copy nothing, but let retention, compaction and the expiration of offsets apply to BACKUP when it is served'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l json -d 'Print the report as JSON; when following, one line for each round'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand audit" -l topic -d 'Show only counts for this topic or ^pattern; may be repeated' -r
@@ -1197,7 +1198,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l unclean -d 'Elect an out-of-sync replica if a partition has no leader; acknowledged records may be lost'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l execute -d 'Run the election; required only with --unclean, which may lose records'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l dry-run -d 'Only show what would be done, as without --execute'
-complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l json -d 'Print one JSON object per line for each partition whose leader changed: topic, partition, elected'
+complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -l json -d 'Print one JSON object per line for each partition whose leader changed: topic, partition, elected. A preview has elected=false, candidate and replicas'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from elect-leaders" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand cluster; and __fish_seen_subcommand_from unregister" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
