@@ -104,7 +104,7 @@ impl World {
             Fault::Mute => self.nodes[node].is_mute = true,
             Fault::InterruptElection => self.interrupt_election(),
             Fault::ElectUncleanly => {
-                self.elect_uncleanly("requested unclean elections", (node % PARTITIONS) as i32)
+                self.elect_uncleanly("requested unclean elections", (node % PARTITIONS) as i32);
             }
         }
     }
