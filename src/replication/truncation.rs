@@ -5,7 +5,7 @@
 
 use klamm_metadata::{ElectionHistory, ElectionSafety};
 use klamm_storage::{Log, StorageError, describe_offsets};
-use klamm_types::{LeaderEpoch, Offset};
+use klamm_types::Offset;
 use tracing::{error, warn};
 
 /// Truncates a log that diverges from the leader's at `offset`.
@@ -48,8 +48,7 @@ pub fn save_replaced(log: &Log, offset: Offset) -> Result<(), StorageError> {
 
 /// Earlier elections do not matter, because the log agreed with the leader that wrote this batch.
 fn elections_since_last_batch(log: &Log, elections: ElectionHistory) -> ElectionSafety {
-    let epoch = log.leader_epochs().epoch_of(log.log_end_offset() + -1);
-    elections.since(epoch.unwrap_or(LeaderEpoch::UNKNOWN))
+    elections.since(log.last_batch_epoch())
 }
 
 /// Why records are saved.

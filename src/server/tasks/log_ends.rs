@@ -66,12 +66,9 @@ fn replica_log(core: &Core, topic: &Topic, index: i32) -> ReplicaLog {
 }
 
 fn end_of(log: &Log) -> LogEnd {
-    let end = log.log_end_offset();
-    // The latest epoch may be one in which this replica led without writing.
-    let epoch = log.leader_epochs().epoch_of(end + -1);
     LogEnd {
-        epoch: epoch.map_or(-1, |epoch| epoch.0),
-        offset: end.0,
+        epoch: log.last_batch_epoch().0,
+        offset: log.log_end_offset().0,
         is_whole: log.last_lost_offset().is_none(),
     }
 }
