@@ -12,7 +12,7 @@ use klamm_protocol::log_ends::{LogEnd, ReplicaLog};
 use klamm_protocol::messages::report_log_ends_request::{ReportLogEndsRequest, ReportedPartition};
 use klamm_protocol::messages::report_log_ends_response::ReportLogEndsResponse;
 use klamm_types::{abbreviated_list, suggest};
-use tracing::warn;
+use tracing::{error, warn};
 
 use super::brokers::check_epoch;
 use super::decision::{Context, Decision, DecisionResponse};
@@ -96,7 +96,8 @@ pub(super) fn elect_due(context: &mut Context<'_>) -> Vec<MetadataRecord> {
         }
     }
     log_way_out(&blocked);
-    if context.apply(&records).is_err() {
+    if let Err(error) = context.apply(&records) {
+        error!("cannot elect leaders for the offline partitions: {error}");
         return Vec::new();
     }
     records
