@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use klamm_storage::Appended;
+use klamm_storage::{AppendError, Appended};
 use klamm_types::LeaderEpoch;
 
 use super::role::{Locked, PartitionState, Role};
@@ -48,15 +48,21 @@ impl Partition {
         {
             return Ok(accepted);
         }
-        let admission = self.admit(&locked, acks)?;
-        let appended = writer.append(&mut locked.log, batch, admission.leader_epoch, now_ms)?;
+        let outcome = self.admit(&locked, acks).and_then(|admission| {
+            let appended = writer.append(&mut locked.log, batch, admission.leader_epoch, now_ms)?;
+            Ok((admission, appended))
+        });
+        if writer.is_client() && outcome.as_ref().is_err_and(is_retried) {
+            locked.log.expect_retry(batch, now_ms);
+        }
+        let (admission, appended) = outcome?;
         locked.log.index_appended(&[batch], &[min_timestamp_ms], &[appended], admission.leader_epoch);
         self.notify_append(locked, admission, writer, appended.size);
         Ok(self.accepted(admission, &appended))
     }
 
-    /// Appends several batches with one write. Returns `None`, and appends nothing, if they must be appended
-    /// individually.
+    /// Appends several batches with one write. Returns `None`, and appends nothing, if they must be appended or
+    /// rejected individually.
     pub fn append_joined(
         &self,
         batches: &[Cow<'_, [u8]>],
@@ -66,7 +72,7 @@ impl Partition {
     ) -> Result<Option<Vec<Accepted>>, PartitionError> {
         self.check_online()?;
         let mut locked = self.lock();
-        let admission = self.admit(&locked, acks)?;
+        let Ok(admission) = self.admit(&locked, acks) else { return Ok(None) };
         let Some(each) = locked.log.append_joined(batches, admission.leader_epoch, now_ms)? else {
             return Ok(None);
         };
@@ -138,4 +144,14 @@ impl Partition {
             },
         }
     }
+}
+
+/// Whether a producer sends the same batch again after this error.
+fn is_retried(error: &PartitionError) -> bool {
+    matches!(
+        error,
+        PartitionError::NotLeader
+            | PartitionError::NotEnoughReplicas { .. }
+            | PartitionError::Append(AppendError::DiskFull)
+    )
 }

@@ -41,6 +41,10 @@ impl Writer {
         }
     }
 
+    pub(crate) fn is_client(self) -> bool {
+        matches!(self, Self::Producer | Self::Transaction(_))
+    }
+
     pub(crate) fn ends_transactions(self) -> bool {
         matches!(self, Self::Marker { .. })
     }

@@ -24,6 +24,7 @@ mod lifecycle;
 mod losses;
 mod mirror;
 mod producer_history;
+mod producers;
 mod read;
 mod relocate;
 mod retention;
@@ -33,7 +34,6 @@ mod tier;
 mod truncate;
 mod verification;
 
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Weak};
@@ -58,7 +58,7 @@ use super::log_files::LogLocation;
 use super::mirror_checkpoint::MirrorCheckpoint;
 use super::offset_checkpoints::{Generation, OffsetCheckpoints};
 use super::options::LogOptions;
-use super::producer_state::{ActiveProducer, ProducerStateManager};
+use super::producer_state::ProducerStateManager;
 use super::recovery::KnownLosses;
 use super::segment::Segment;
 use super::time_ranges::PendingRanges;
@@ -278,20 +278,6 @@ impl Log {
         self.producers.high_watermark_advanced(capped);
         self.assert_offsets();
         true
-    }
-
-    pub fn active_producers(&self) -> impl ExactSizeIterator<Item = ActiveProducer> + '_ {
-        self.producers.active()
-    }
-
-    /// Removes producers that were idle for `producer.id.expiration.ms`, and returns their number.
-    pub fn expire_producers(&mut self, now_ms: i64) -> usize {
-        self.producers.expire(now_ms, self.options.producer_id_expiration_ms)
-    }
-
-    /// Expires the idempotent producers with these ids, which the caller knows will send nothing more.
-    pub fn expire_idempotent_producers(&mut self, ids: &Range<i64>) {
-        self.producers.expire_idempotent(ids);
     }
 
     pub(super) fn generation(&self) -> &Generation {

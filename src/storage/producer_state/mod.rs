@@ -4,6 +4,7 @@
 //! applies a batch that is in the log, on a leader, on a follower and during recovery. A completed transaction stays
 //! unstable until its marker is below the high watermark.
 
+mod rejected;
 mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,12 +14,15 @@ use klamm_record::{BatchHeader, BatchRef, ControlKey, ControlType, Decompression
 use klamm_record::{NO_SEQUENCE, NO_TIMESTAMP, advance_sequence};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
+use self::rejected::RejectedBatches;
 use super::error::AppendError;
 use super::transaction_index::AbortedTransaction;
 use super::verifications::{VerificationGuard, VerificationRequest, Verifications};
 
 /// How many recent batches per producer are retained to detect duplicates.
 pub(super) const BATCHES_MAX: usize = 5;
+/// How long a producer may still retry a batch: five times the Java client's `delivery.timeout.ms`, and twice librdkafka's.
+const RETRY_WINDOW_MS: i64 = 600_000;
 const NO_COORDINATOR_EPOCH: i32 = -1;
 
 /// The source of an append, which determines what is validated.
@@ -183,6 +187,7 @@ pub(super) struct ProducerStateManager {
     /// Completed transactions above the high watermark: first offset to marker offset.
     unreplicated: BTreeMap<Offset, Offset>,
     verifications: Verifications,
+    rejected: RejectedBatches,
     snapshots: BTreeSet<Offset>,
     /// The unsynced snapshots since the last regular one, oldest first. They are only for readers of the files.
     interim_snapshots: Vec<Offset>,
@@ -262,6 +267,17 @@ impl ProducerStateManager {
         producer.is_from_snapshot = false;
     }
 
+    /// Whether the batch has a producer that has no state here.
+    pub(super) fn is_unknown(&self, header: &BatchHeader) -> bool {
+        header.has_producer() && !self.producers.contains_key(&header.producer_id)
+    }
+
+    pub(super) fn expect_retry(&mut self, header: &BatchHeader, now_ms: i64) {
+        if self.is_unknown(header) {
+            self.rejected.add(header, now_ms);
+        }
+    }
+
     /// Validates a batch before a leader appends it.
     pub(super) fn check(
         &self,
@@ -280,7 +296,12 @@ impl ProducerStateManager {
         if origin == AppendOrigin::Client && self.verifications.is_ahead(header, last.is_some()) {
             return Err(out_of_order(header, last));
         }
-        let Some(producer) = known else { return Ok(()) };
+        let Some(producer) = known else {
+            if origin == AppendOrigin::Client && self.rejected.has_earlier_batch(header) {
+                return Err(out_of_order(header, None));
+            }
+            return Ok(());
+        };
         if origin == AppendOrigin::Client {
             check_sequence(header, producer)?;
         }
@@ -310,6 +331,7 @@ impl ProducerStateManager {
         if !header.has_producer() {
             return None;
         }
+        self.rejected.remove(header.producer_id);
         self.verifications.update(header);
         match marker {
             Some(marker) => self.append_end_txn_marker(header, marker),
@@ -456,6 +478,7 @@ impl ProducerStateManager {
     /// Removes the producers that were idle for `expiration_ms`.
     pub(super) fn expire(&mut self, now_ms: i64, expiration_ms: i64) -> usize {
         self.verifications.expire(now_ms, expiration_ms);
+        self.rejected.expire(now_ms);
         let before = self.producers.len();
         self.producers.retain(|_, producer| !producer.is_expired(now_ms, expiration_ms));
         before - self.producers.len()
@@ -496,6 +519,7 @@ impl ProducerStateManager {
         self.ongoing.clone_from(&other.ongoing);
         self.unreplicated.clone_from(&other.unreplicated);
         self.verifications.clone_from(&other.verifications);
+        self.rejected.clone_from(&other.rejected);
         self.end_offset = other.end_offset;
     }
 }

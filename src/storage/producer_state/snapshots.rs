@@ -3,14 +3,11 @@
 use klamm_record::NO_SEQUENCE;
 use klamm_types::{Offset, Order as _};
 
-use super::{BatchMetadata, Producer, ProducerStateManager};
+use super::{BatchMetadata, Producer, ProducerStateManager, RETRY_WINDOW_MS};
 use crate::disk::{Access, read_small, replace_file};
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
 use crate::producer_snapshot::{self, SnapshotEntry};
-
-/// How long after a shutdown a producer may still retry a batch: five times `delivery.timeout.ms`.
-const RETRY_WINDOW_MS: u64 = 600_000;
 
 impl ProducerStateManager {
     /// Resets the state and loads the latest snapshot after `start` and at or before `end`. Snapshots outside that
@@ -45,7 +42,9 @@ impl ProducerStateManager {
                     } else {
                         None
                     };
-                    if stat.is_some_and(|stat| stat.modified_ms.abs_diff(now_ms) < RETRY_WINDOW_MS) {
+                    if stat.is_some_and(|stat| {
+                        stat.modified_ms.abs_diff(now_ms) < RETRY_WINDOW_MS.unsigned_abs()
+                    }) {
                         self.expire_all_but_the_latest(now_ms, expiration_ms);
                     } else {
                         self.expire(now_ms, expiration_ms);

@@ -93,13 +93,6 @@ class Clients:
         self.spawn(title, [klamm(), "produce", *words, "-b", self.cluster.bootstrap, "--timeout", "120s", "-X", "delivery.timeout.ms=300000"])
         self.feeders[title] = Feeder(self.running[title], line, lines_per_second)
 
-    def have_written_everywhere(self) -> bool:
-        """As in Kafka, a partition accepts any first sequence number. So if a new leader rejects a producer's first batch and
-        takes its second, librdkafka reports both as delivered."""
-        def partitions(identity: int) -> set[str]:
-            return {line.split()[1] for line in self.lines(f"producer-{identity}") if line.startswith("+ ") and line.endswith("\n")}
-        return all(len(partitions(identity)) == self.partitions for identity in PYTHON_PRODUCERS)
-
     def start_all(self):
         for identity, words in PYTHON_PRODUCERS.items():
             self.start(f"producer-{identity}", "produce", self.partitions, identity, RATE, *words)
@@ -285,7 +278,6 @@ def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster,
         clients = Clients(cluster, partitions)
         clients.start_all()
         wait_until("acknowledged records", lambda: clients.acknowledged() > 100, PATIENCE)
-        wait_until("each partition knows each producer", clients.have_written_everywhere, PATIENCE)
         for topic in ("__consumer_offsets", "__transaction_state"):
             cluster.must("configs", "set", f"topic:{topic}", *compacted.SETTINGS)
         storm = make_storm(cluster, power, rng, world.sample is not None)

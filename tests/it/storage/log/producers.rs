@@ -171,6 +171,21 @@ fn redpanda_5355_a_truncated_batch_is_no_duplicate() {
 }
 
 #[test]
+fn kafka_14359_a_second_batch_waits_for_the_retry_of_a_rejected_first_one() {
+    let world = World::new();
+    let mut log = world.create();
+    let [first, second] = [0, 2].map(|sequence| batch_of(producer(1, 0, sequence), 2));
+    log.expect_retry(&first, NOW);
+    log.expect_retry(&second, NOW);
+    assert!(matches!(try_append(&mut log, &second), Err(AppendError::OutOfOrderSequence { .. })));
+    assert_eq!(try_append(&mut log, &first).unwrap(), (0, false));
+    assert_eq!(try_append(&mut log, &second).unwrap(), (2, false));
+
+    log.expect_retry(&batch_of(producer(2, 0, 0), 1), NOW);
+    assert!(try_append(&mut log, &batch_of(producer(2, 1, 5), 1)).is_ok(), "a new epoch gives the batch up");
+}
+
+#[test]
 fn idle_producers_expire_and_open_transactions_do_not() {
     let world = World::new();
     let mut log = world.create();
