@@ -16,6 +16,7 @@ use super::listeners::{
     AdvertisedListener, ListenAddress, Listener, ListenerSettings, Resolved, SecurityProtocol,
 };
 use super::log_tasks::LogTaskIntervals;
+use super::memory::MemoryLimit;
 use super::metadata_log::MetadataLogConfig;
 use super::metrics;
 use super::quorum::QuorumConfig;
@@ -97,6 +98,7 @@ pub struct BrokerConfig {
     pub producer_id_expiration_ms: i64,
     /// `replica.alter.log.dirs.io.max.bytes.per.second`
     pub alter_log_dirs_max_bytes_per_second: i64,
+    pub memory: MemoryLimit,
     pub log_tasks: LogTaskIntervals,
     pub metadata_log: MetadataLogConfig,
     pub groups: GroupSettings,
@@ -234,7 +236,6 @@ impl BrokerConfig {
         let tls = listener_tls(&layers, &resolved)?;
         let sasl = listener_sasl(&layers, &resolved)?;
         let log_dirs = log_dirs(&layers)?;
-        let metadata_log_dir = metadata_log_dir(&layers, &log_dirs)?;
         let (max_connections_per_ip, max_connections_per_ip_overrides) = per_ip_limits(&layers)?;
         let node_id = node_id(&layers)?;
         let quorum = QuorumConfig::resolve(&layers, node_id, &resolved.listeners)?;
@@ -255,8 +256,8 @@ impl BrokerConfig {
             sasl_client,
             sasl_receive_bytes_max: layers.size("sasl.server.max.receive.size")?,
             failed_authentication_delay_ms: layers.size("connection.failed.authentication.delay.ms")?,
+            metadata_log_dir: metadata_log_dir(&layers, &log_dirs)?,
             log_dirs,
-            metadata_log_dir,
             auto_create_topics_enable: layers.boolean("auto.create.topics.enable")?,
             delete_topic_enable: layers.boolean("delete.topic.enable")?,
             num_partitions: i32::try_from(layers.integer("num.partitions")?).unwrap_or(1),
@@ -277,6 +278,7 @@ impl BrokerConfig {
             producer_id_expiration_ms: layers.integer("producer.id.expiration.ms")?,
             alter_log_dirs_max_bytes_per_second: layers
                 .integer("replica.alter.log.dirs.io.max.bytes.per.second")?,
+            memory: layers.memory_limit()?,
             log_tasks: LogTaskIntervals::resolve(&layers)?,
             metadata_log: MetadataLogConfig::resolve(&layers)?,
             groups: GroupSettings::build(&layers)?,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use super::error::ConfigError;
 use super::key::{ConfigKey, Fallback, Scope, Value};
+use super::memory::{MEMORY_LIMIT, MemoryLimit, MemorySource, divisor_of};
 use super::table;
 
 /// Where a value comes from. Kafka's names and numbers.
@@ -68,6 +69,8 @@ pub(super) struct BrokerLayers {
     pub kept_for_cluster: Vec<&'static str>,
     /// Other nodes may connect, even if this one is configured as the only voter.
     pub accepts_nodes: bool,
+    /// The default of `klamm.memory.limit.bytes`.
+    pub system_memory: MemoryLimit,
     /// Dynamic, for all brokers.
     pub cluster: BTreeMap<String, String>,
     /// Dynamic, for this broker.
@@ -112,9 +115,30 @@ impl BrokerLayers {
         let key = key(name)?;
         match (self.set(name), key.fallback()) {
             (Some((text, _)), _) => key.parse(text).map(Some).map_err(|error| error.of_key(name)),
-            (None, Fallback::Value(text)) => key.parse(text).map(Some),
+            (None, Fallback::Value(text)) => match (key.parse(text)?, self.default_max(name)) {
+                (Value::Integer(default), Some(max)) => Ok(Some(Value::Integer(default.min(max)))),
+                (default, _) => Ok(Some(default)),
+            },
             (None, Fallback::Null | Fallback::Required) => Ok(None),
         }
+    }
+
+    pub(super) fn memory_limit(&self) -> Result<MemoryLimit, ConfigError> {
+        Ok(match self.optional(MEMORY_LIMIT)? {
+            Some(bytes) => MemoryLimit::new(bytes, MemorySource::Setting),
+            None => self.system_memory,
+        })
+    }
+
+    /// The most that the default of a key may be under the memory limit; `None` if it does not depend on that.
+    fn default_max(&self, name: &str) -> Option<i64> {
+        let divisor = divisor_of(name)?;
+        let bytes = i64::try_from(self.memory_limit().ok()?.bytes() / divisor).ok()?;
+        if name == "log.cleaner.dedupe.buffer.size" {
+            // Less than 1 MiB for each thread is invalid.
+            return Some(bytes.max(self.integer("log.cleaner.threads").ok()? << 20));
+        }
+        Some(bytes)
     }
 
     /// Parses the effective value of every known key that is set, including keys that nothing reads.

@@ -11,6 +11,7 @@ use super::ineffective;
 use super::key::{Effect, Scope};
 use super::layers::{BrokerLayers, default_text, listener_key};
 use super::listeners::{SecurityProtocol, from_flags};
+use super::memory::MemoryLimit;
 use super::nearest::{nearest, suggest};
 use super::quorum;
 use super::table;
@@ -42,6 +43,8 @@ pub struct Layers {
     pub tls: Option<CertificateFiles>,
     /// `--user`: the listeners require SASL authentication, and these users are super users.
     pub users: Vec<String>,
+    /// The limit of the cgroup, or the memory of the machine.
+    pub system_memory: MemoryLimit,
 }
 
 impl Layers {
@@ -81,7 +84,12 @@ impl BrokerConfig {
             if has_tls {
                 bootstrap::protect_controllers(&mut fixed)?;
             }
-            Self::build(BrokerLayers { fixed, has_file, ..BrokerLayers::default() })
+            Self::build(BrokerLayers {
+                fixed,
+                has_file,
+                system_memory: layers.system_memory,
+                ..BrokerLayers::default()
+            })
         };
         let built = if listen.is_empty() {
             build(fixed)

@@ -8,6 +8,7 @@
 mod environment;
 mod invalid_setting;
 mod ipv6;
+mod memory_limit;
 mod metadata_dir;
 mod metrics;
 mod references;
@@ -198,10 +199,12 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     references::add_jaas_file(&mut layers).iter().for_each(|warning| tracing::warn!("{warning}"));
     let registry = registry.map(|address| registry::configure(address, &mut layers)).transpose()?;
+    let system_memory = layers.system_memory;
     let (config, warnings) = invalid_setting::load(layers, file.as_deref())?;
     for warning in warnings {
         tracing::warn!("{warning}");
     }
+    memory_limit::report(config.memory, system_memory);
     topics::check(&topics, &config)?;
     config.tier.url.as_deref().map_or(Ok(()), check_tier)?;
     unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
@@ -544,6 +547,7 @@ impl Args {
             cluster_id,
             tls: None,
             users: Vec::new(),
+            system_memory: memory_limit::of_system(),
         })
     }
 }
