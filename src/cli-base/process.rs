@@ -28,6 +28,26 @@ pub fn return_allocations_from(mebibytes: u8) {
     }
 }
 
+/// Limits the number of glibc's heaps, by default eight for each processor. Memory that is free in one cannot serve the
+/// threads of another, so each may grow to the peak of the whole process.
+#[cfg_attr(not(target_env = "gnu"), allow(unused_variables))]
+pub fn limit_heaps(count: usize) {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: as in `return_allocations_from`.
+    unsafe {
+        libc::mallopt(libc::M_ARENA_MAX, count.try_into().unwrap_or(libc::c_int::MAX));
+    }
+}
+
+/// Returns the free pages of all heaps to the system. By itself, glibc returns only those at a heap's end.
+pub fn return_free_memory() {
+    #[cfg(target_env = "gnu")]
+    // SAFETY: `malloc_trim` takes an integer, touches only free memory, and does its own locking.
+    unsafe {
+        libc::malloc_trim(0);
+    }
+}
+
 static WAS_STDOUT_CLOSED: AtomicBool = AtomicBool::new(false);
 
 // SAFETY: the C library calls the functions in this section before `main`, and this one needs nothing of Rust's runtime.

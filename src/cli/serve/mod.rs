@@ -6,6 +6,7 @@
 //! Without a terminal, SIGHUP reloads the certificates instead, if there are any or if the broker is a service of systemd.
 
 mod environment;
+mod heap;
 mod invalid_setting;
 mod ipv6;
 mod memory_limit;
@@ -205,6 +206,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         tracing::warn!("{warning}");
     }
     memory_limit::report(config.memory, system_memory);
+    heap::fit_into(config.memory);
     topics::check(&topics, &config)?;
     config.tier.url.as_deref().map_or(Ok(()), check_tier)?;
     unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
@@ -219,6 +221,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut own = Startup { topics, registry, is_for_image, timeout, ..own };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
     let runtime = klamm_workers::serving_runtime(available_parallelism().map_or(2, usize::from))?;
+    runtime.spawn(heap::trim_periodically());
     let exit = runtime.block_on(serve(config, &mut own, audit, output));
     // After a signal during startup, a thread that is still recovering logs must not delay the exit.
     runtime.shutdown_background();
