@@ -15,6 +15,9 @@ pub fn wait_for_disk<T>(work: impl FnOnce() -> T) -> T {
     }
     let was_in_turn = with_thread(|thread| {
         thread.deferred.wake();
+        if is_worker() {
+            thread.watchdog.pace_handover();
+        }
         thread.has_unparked.set(false);
         thread.is_in_turn.replace(false)
     });
@@ -50,6 +53,6 @@ impl OnWorker {
 
 impl Drop for OnWorker {
     fn drop(&mut self) {
-        with_thread(|thread| thread.watchdog.end_operation());
+        with_thread(|thread| thread.watchdog.end_operation(self.is_last));
     }
 }

@@ -7,7 +7,7 @@
 use std::cell::{Cell, OnceCell};
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak, mpsc};
 use std::task::Waker;
 use std::thread::{self, Thread};
 use std::time::Duration;
@@ -23,6 +23,12 @@ const SPARE_WORKERS: usize = 2;
 const THREADS_MAX: usize = 16 << 10;
 /// A shorter wait may only mean that a thread has lost its processor, and a handover would then add to the load.
 pub(crate) const HANDOVER_WAIT: Duration = Duration::from_millis(10);
+/// After so many handovers, a worker waits until their threads have begun to run.
+const UNCONFIRMED_HANDOVERS_MAX: usize = 8;
+/// The pause in which the threads of earlier handovers get the processor.
+const CROWDED_PAUSE: Duration = Duration::from_millis(1);
+/// Limits the wait for those threads, because a process at its limit of threads starts none.
+const THREAD_START_WAIT: Duration = Duration::from_millis(100);
 pub(crate) const TICK: Duration = Duration::from_millis(5);
 /// The watchdog sleeps after so many ticks without a disk operation. With one, it could miss an operation that is beginning.
 const IDLE_TICKS_MAX: usize = 2;
@@ -70,6 +76,11 @@ pub(crate) struct Watchdog {
     is_stalled: AtomicBool,
     /// The disk operations in progress that have begun on workers.
     operations: AtomicUsize,
+    unconfirmed_handovers: AtomicUsize,
+    /// `turns` at the last confirmation.
+    confirmed_turns: AtomicUsize,
+    /// The `operations` whose worker was handed over.
+    handed_over: AtomicUsize,
     pub(crate) turns: AtomicUsize,
     ticks_left: AtomicUsize,
     deferred: Mutex<Vec<Weak<DeferredWakers>>>,
@@ -86,23 +97,52 @@ impl Watchdog {
             thread.unpark();
         }
         let mut waited = Duration::ZERO;
-        while self.operations.load(Ordering::SeqCst) >= self.workers {
+        while self.blocked_workers() >= self.workers {
             if waited >= HANDOVER_WAIT || self.is_stalled() {
                 self.is_stalled.store(true, Ordering::Relaxed);
+                self.handed_over.fetch_add(1, Ordering::SeqCst);
                 return false;
             }
             thread::park_timeout(HANDOVER_WAIT / 10);
             waited += HANDOVER_WAIT / 10;
         }
-        self.is_stalled.store(false, Ordering::Relaxed);
+        if self.operations.load(Ordering::SeqCst) < self.workers {
+            self.is_stalled.store(false, Ordering::Relaxed);
+        }
         true
+    }
+
+    /// A thread that was handed over does not count. It may only be waiting for a processor, and would then cause the next handover.
+    fn blocked_workers(&self) -> usize {
+        self.operations.load(Ordering::SeqCst).saturating_sub(self.handed_over.load(Ordering::SeqCst))
+    }
+
+    /// Waits before a handover while earlier ones have not begun to run. Each asks for a thread even if its work ends first, so a
+    /// process that lacks processor time would start thousands. Beside a stalled disk, the threads run at once.
+    pub(crate) fn pace_handover(&self) {
+        if self.unconfirmed_handovers.fetch_add(1, Ordering::Relaxed) < UNCONFIRMED_HANDOVERS_MAX {
+            return;
+        }
+        // Blocking tasks begin in order, and this one ends the wait by dropping the sender.
+        let (sender, begun) = mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || drop(sender));
+        let _ = begun.recv_timeout(THREAD_START_WAIT);
+        let turns = self.turns.load(Ordering::Relaxed);
+        let turns_before = self.confirmed_turns.swap(turns, Ordering::Relaxed);
+        if turns > turns_before.max(4 * self.workers) {
+            thread::park_timeout(CROWDED_PAUSE);
+        }
+        self.unconfirmed_handovers.store(0, Ordering::Relaxed);
     }
 
     pub(crate) fn is_stalled(&self) -> bool {
         self.is_stalled.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn end_operation(&self) {
+    pub(crate) fn end_operation(&self, was_handed_over: bool) {
+        if was_handed_over {
+            self.handed_over.fetch_sub(1, Ordering::SeqCst);
+        }
         self.operations.fetch_sub(1, Ordering::SeqCst);
     }
 
@@ -147,13 +187,13 @@ fn park_counts(runtime: &Handle) -> Vec<u64> {
 }
 
 /// Also makes the process report disk stalls. The watchdog lasts as long as the process.
-pub fn serving_runtime(processors: usize) -> io::Result<Runtime> {
+pub fn serving_runtime(processors: usize, threads_max: usize) -> io::Result<Runtime> {
     stalls::enable();
     let watchdog = Arc::new(Watchdog { workers: processors + SPARE_WORKERS, ..Watchdog::default() });
     let shared = Arc::clone(&watchdog);
     let runtime = Builder::new_multi_thread()
         .worker_threads(watchdog.workers)
-        .max_blocking_threads(THREADS_MAX)
+        .max_blocking_threads(threads_max.min(THREADS_MAX))
         .thread_name("serve")
         .on_thread_start(move || THREAD.with(|thread| drop(thread.set(shared.add_thread()))))
         .on_thread_unpark(|| {

@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn a_worker_is_handed_over_before_it_syncs() {
-        let runtime = serving_runtime(1).unwrap();
+        let runtime = serving_runtime(1, usize::MAX).unwrap();
         let task = runtime.spawn(async {
             let _turn = Turn::begin();
             [wait_for_disk(is_refused), is_refused()]

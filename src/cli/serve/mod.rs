@@ -220,7 +220,8 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (config, own) = prepare(config, tls, users)?;
     let mut own = Startup { topics, registry, is_for_image, timeout, ..own };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
-    let runtime = klamm_workers::serving_runtime(available_parallelism().map_or(2, usize::from))?;
+    let processors = available_parallelism().map_or(2, usize::from);
+    let runtime = klamm_workers::serving_runtime(processors, config.memory.threads_max())?;
     runtime.spawn(heap::trim_periodically());
     let exit = runtime.block_on(serve(config, &mut own, audit, output));
     // After a signal during startup, a thread that is still recovering logs must not delay the exit.

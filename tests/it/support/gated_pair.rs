@@ -59,7 +59,7 @@ impl GatedNode {
                 .unwrap();
         let disk = FaultyDisk::new();
         let options = NodeOptions { disk: disk.clone(), ..NodeOptions::new(config) };
-        let runtime = klamm_workers::serving_runtime(2).unwrap();
+        let runtime = klamm_workers::serving_runtime(2, usize::MAX).unwrap();
         let start = thread::spawn(move || (runtime.block_on(RunningNode::start(options)).unwrap(), runtime));
         Self { running: Some(start.join().unwrap()), disk, dir }
     }

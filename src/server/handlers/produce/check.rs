@@ -1,10 +1,12 @@
 //! Validates a produced batch before its partition's lock is taken.
 
 use std::borrow::Cow;
-use std::cell::RefCell;
 
-use klamm_record::{Rewrite, Scratch, ValidatedBatch, ValidationRules, rewrite, validate};
+use klamm_record::{
+    BatchHeader, Codec, Rewrite, Scratch, ValidatedBatch, ValidationRules, rewrite, validate,
+};
 use klamm_replication::Partition;
+use parking_lot::Mutex;
 
 use super::error::ProduceError;
 use super::{counted, objections, schemas};
@@ -13,10 +15,8 @@ use crate::schema_check::SchemaCheck;
 /// The first version that allows zstd.
 const ZSTD_FROM: i16 = 7;
 
-thread_local! {
-    /// The decompression buffer: one per thread, however many connections there are.
-    static SCRATCH: RefCell<Scratch> = RefCell::new(Scratch::default());
-}
+/// The decompression buffers that are not in use. A stalled disk starts hundreds of threads, so no thread keeps one.
+static SPARE_SCRATCH: Mutex<Vec<Scratch>> = Mutex::new(Vec::new());
 
 /// A snapshot of one partition's validation rules.
 pub(super) struct Check<'a> {
@@ -52,7 +52,16 @@ impl<'a> Check<'a> {
 
     /// Validates a batch, and rewrites it if the topic's settings require that.
     pub(super) fn batch<'b>(&self, bytes: &'b [u8]) -> Result<Checked<'b>, ProduceError> {
-        let checked = SCRATCH.with_borrow_mut(|scratch| self.with(bytes, scratch));
+        let is_uncompressed =
+            BatchHeader::parse(bytes).is_ok_and(|header| matches!(header.codec(), Ok(Codec::None)));
+        let checked = if is_uncompressed {
+            self.with(bytes, &mut Scratch::new())
+        } else {
+            let mut scratch = SPARE_SCRATCH.lock().pop().unwrap_or_default();
+            let checked = self.with(bytes, &mut scratch);
+            SPARE_SCRATCH.lock().push(scratch);
+            checked
+        };
         checked.map_err(|failure| counted(self.partition, failure))
     }
 
