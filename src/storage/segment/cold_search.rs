@@ -12,6 +12,9 @@ use crate::offset_index::OffsetIndex;
 use crate::scan::{LOOKUP_WINDOW, ScanError, Scanner};
 use crate::time_index::TimeIndex;
 
+/// A batch is read in pieces of this size.
+const WARMING_BYTES: usize = 64 << 10;
+
 /// The segments of a log at one moment. It does not borrow the log.
 #[derive(Debug)]
 pub struct ColdSearch {
@@ -83,7 +86,10 @@ impl ColdSearch {
         let mut scanner = Scanner::reading(&*file, position.min(segment.size), segment.size, LOOKUP_WINDOW);
         while let Some(batch) = scanner.next()? {
             if batch.max_timestamp_ms >= timestamp_ms {
-                scanner.bytes(&batch)?;
+                let mut piece = vec![0; WARMING_BYTES.min(batch.size as usize)];
+                for position in (batch.position..batch.position + batch.size).step_by(WARMING_BYTES) {
+                    file.read_at(&mut piece, position)?;
+                }
                 break;
             }
         }
