@@ -214,6 +214,8 @@ impl SessionCache {
         if locked.uses_topic_ids != uses_topic_ids {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
+        // From here on, an earlier fetch that still runs leaves the session alone.
+        locked.epoch = next_epoch(epoch);
         let size_before = locked.len();
         locked.update(items, forgotten);
         let size = locked.len();
@@ -222,7 +224,6 @@ impl SessionCache {
             self.inner.lock().remove(session_id);
             return Ok(FetchContext { items: Vec::new(), kind: Kind::Sessionless });
         }
-        locked.epoch = next_epoch(epoch);
         let epoch = locked.epoch;
         drop(locked);
         if size != size_before {
@@ -522,5 +523,16 @@ mod tests {
     fn epochs_wrap_past_the_reserved_ones() {
         assert_eq!(next_epoch(i32::MAX), 1);
         assert_eq!(next_epoch(0), 1);
+    }
+
+    #[test]
+    fn a_fetch_fails_if_the_next_one_has_emptied_its_session() {
+        let cache = SessionCache::new(10, 1);
+        let id = opened(&cache);
+        let running = begin(&cache, (id, 1), vec![]).unwrap();
+        let all = ["a", "b"].map(|name| (item(name, 0, 0).topic, 0));
+        cache.begin(12, id, 2, Vec::new(), &all, 0).unwrap();
+        let finished = cache.finish(running, &[outcome(5, 0); 2], Reader::Consumer, 0);
+        assert_eq!(finished, Err(ErrorCode::InvalidFetchSessionEpoch));
     }
 }
