@@ -2,8 +2,8 @@
 //! so that requests and responses contain only what has changed.
 //!
 //! A client identifies its session by id and epoch. The epoch increases by one with each fetch, and any other epoch is
-//! rejected. The cache has `max.incremental.fetch.session.cache.slots` slots. When it is full, a new session evicts the
-//! least recently used one if that was idle for more than [`EVICTION_MS`], or else one of lower priority. Followers
+//! rejected. The cache has `max.incremental.fetch.session.cache.slots` slots, and a limit on the memory of consumers'
+//! sessions. A session ends after [`EVICTION_MS`] without a fetch. In a full cache, a new one evicts those of lower priority. Followers
 //! have priority over consumers, and large sessions over small ones; a larger session of the same kind cannot evict a
 //! recent one. A client that gets no session fetches without one.
 
@@ -21,12 +21,14 @@ use self::session::Session;
 use crate::partition::Partition;
 use crate::waiters::Waiter;
 
-/// Any session may evict one that was idle this long, and a larger session may evict one that is this old.
+/// A session that was idle this long is dropped, and a larger session may evict one that is this old.
 pub const EVICTION_MS: i64 = 120_000;
 /// A session is not kept if its unknown and unauthorized partitions take more memory than this. Anyone can name those.
 const UNKNOWN_BYTES_MAX: usize = 64 << 10;
 /// The approximate memory of a partition in a session, without its topic name.
 const PARTITION_BYTES: usize = 256;
+/// The same with its name, its subscription and its part of a waiting fetch.
+const SUBSCRIBED_PARTITION_BYTES: usize = 512;
 const NO_SESSION: i32 = 0;
 const FIRST_EPOCH: i32 = 0;
 const FINAL_EPOCH: i32 = -1;
@@ -83,12 +85,15 @@ pub struct Outcome {
 
 #[derive(Debug)]
 pub struct SessionCache {
-    slots: usize,
     inner: Mutex<Inner>,
 }
 
 #[derive(Debug)]
 struct Inner {
+    slots: usize,
+    /// The partitions of all sessions of consumers.
+    consumer_partitions: usize,
+    consumer_partitions_max: usize,
     sessions: HashMap<i32, Entry>,
     by_use: BTreeSet<(i64, i32)>,
     by_priority: BTreeSet<(Priority, i32)>,
@@ -167,14 +172,17 @@ impl FetchContext {
 
 impl SessionCache {
     /// `seed` makes session ids hard to guess.
-    pub fn new(slots: usize, seed: u64) -> Self {
+    pub fn new(slots: usize, consumer_bytes_max: usize, seed: u64) -> Self {
         let inner = Inner {
+            slots,
+            consumer_partitions: 0,
+            consumer_partitions_max: consumer_bytes_max / SUBSCRIBED_PARTITION_BYTES,
             sessions: HashMap::new(),
             by_use: BTreeSet::new(),
             by_priority: BTreeSet::new(),
             random: seed,
         };
-        Self { slots, inner: Mutex::new(inner) }
+        Self { inner: Mutex::new(inner) }
     }
 
     pub fn len(&self) -> usize {
@@ -183,6 +191,10 @@ impl SessionCache {
 
     pub fn is_empty(&self) -> bool {
         self.len() == 0
+    }
+
+    pub fn drop_idle(&self, now_ms: i64) {
+        self.inner.lock().drop_idle(now_ms);
     }
 
     /// Applies a fetch request to its session.
@@ -252,7 +264,7 @@ impl SessionCache {
             Kind::Full { .. } if is_too_large => Ok((NO_SESSION, all)),
             Kind::Full { uses_topic_ids } => {
                 let session = Session::new(uses_topic_ids, context.items, outcomes);
-                Ok((self.inner.lock().insert(self.slots, session, reader, now_ms), all))
+                Ok((self.inner.lock().insert(session, reader, now_ms), all))
             }
             Kind::Incremental { id, session, epoch } => {
                 if is_too_large {
@@ -282,26 +294,54 @@ impl Inner {
         if let Some(entry) = self.sessions.remove(&id) {
             self.by_use.remove(&(entry.used_ms, id));
             self.by_priority.remove(&(entry.priority, id));
+            self.consumer_partitions -= consumer_partitions(entry.priority);
         }
     }
 
-    fn resize(&mut self, id: i32, partitions: usize) {
-        if let Some(entry) = self.sessions.get_mut(&id) {
-            self.by_priority.remove(&(entry.priority, id));
-            entry.priority.1 = partitions;
-            self.by_priority.insert((entry.priority, id));
+    fn drop_idle(&mut self, now_ms: i64) {
+        while let Some(&(used_ms, oldest)) = self.by_use.first()
+            && now_ms - used_ms > EVICTION_MS
+        {
+            self.remove(oldest);
         }
+    }
+
+    /// Removes a session that outgrows the cache. Its client learns of that with its next fetch.
+    fn resize(&mut self, id: i32, partitions: usize) {
+        let Some(entry) = self.sessions.get_mut(&id) else { return };
+        self.by_priority.remove(&(entry.priority, id));
+        self.consumer_partitions -= consumer_partitions(entry.priority);
+        entry.priority.1 = partitions;
+        self.by_priority.insert((entry.priority, id));
+        self.consumer_partitions += consumer_partitions(entry.priority);
+        if self.consumer_partitions > self.consumer_partitions_max {
+            self.remove(id);
+        }
+    }
+
+    /// Returns whether a session of this priority fits. Only then are others evicted for it.
+    fn make_room(&mut self, priority: Priority, now_ms: i64) -> bool {
+        self.drop_idle(now_ms);
+        let mut partitions = self.consumer_partitions + consumer_partitions(priority);
+        let mut evicted = Vec::new();
+        let mut candidates = self.evictable(priority, now_ms);
+        while self.sessions.len() - evicted.len() >= self.slots || partitions > self.consumer_partitions_max {
+            let Some((other, id)) = candidates.next() else { return false };
+            partitions -= consumer_partitions(other);
+            evicted.push(id);
+        }
+        drop(candidates);
+        evicted.into_iter().for_each(|id| self.remove(id));
+        true
     }
 
     /// Returns the new session's id, or [`NO_SESSION`] if the cache is full.
-    fn insert(&mut self, slots: usize, session: Session, reader: Reader, now_ms: i64) -> i32 {
+    fn insert(&mut self, session: Session, reader: Reader, now_ms: i64) -> i32 {
         let priority = (reader, session.len());
-        if self.sessions.len() >= slots {
-            match self.evictable(priority, now_ms) {
-                Some(other) => self.remove(other),
-                None => return NO_SESSION,
-            }
+        if !self.make_room(priority, now_ms) {
+            return NO_SESSION;
         }
+        self.consumer_partitions += consumer_partitions(priority);
         let id = self.unused_id();
         let session = Arc::new(Mutex::new(session));
         self.sessions.insert(id, Entry { session, priority, created_ms: now_ms, used_ms: now_ms });
@@ -310,19 +350,13 @@ impl Inner {
         id
     }
 
-    /// The session that a new one of this priority may evict.
-    fn evictable(&self, priority: Priority, now_ms: i64) -> Option<i32> {
-        if let Some(&(used_ms, oldest)) = self.by_use.first()
-            && now_ms - used_ms > EVICTION_MS
-        {
-            return Some(oldest);
-        }
-        let lesser = self.by_priority.iter().take_while(|(other, _)| *other < priority);
-        let mut candidates = lesser.filter(|((reader, _), id)| {
+    /// The sessions that a new one of this priority may evict, the lowest first.
+    fn evictable(&self, priority: Priority, now_ms: i64) -> impl Iterator<Item = (Priority, i32)> {
+        let lesser = self.by_priority.iter().copied().take_while(move |(other, _)| *other < priority);
+        lesser.filter(move |((reader, _), id)| {
             let created_ms = self.sessions.get(id).map_or(now_ms, |entry| entry.created_ms);
             *reader < priority.0 || now_ms - created_ms > EVICTION_MS
-        });
-        candidates.next().map(|(_, id)| *id)
+        })
     }
 
     fn unused_id(&mut self) -> i32 {
@@ -336,6 +370,11 @@ impl Inner {
             }
         }
     }
+}
+
+/// Followers' sessions do not count, because the number of replicas bounds them.
+fn consumer_partitions((reader, partitions): Priority) -> usize {
+    if reader == Reader::Consumer { partitions } else { 0 }
 }
 
 fn unknown_bytes(items: &[FetchItem], outcomes: &[Outcome]) -> usize {
@@ -399,7 +438,7 @@ mod tests {
 
     #[test]
     fn an_incremental_response_has_only_changed_partitions() {
-        let cache = SessionCache::new(10, 1);
+        let cache = SessionCache::new(10, usize::MAX, 1);
         let id = opened(&cache);
         let context = begin(&cache, (id, 1), vec![]).unwrap();
         assert_eq!(context.items.len(), 2, "what was named before need not be named again");
@@ -421,7 +460,7 @@ mod tests {
 
     #[test]
     fn an_idle_partition_is_read_only_if_it_is_named_or_in_a_complete_pass() {
-        let cache = SessionCache::new(10, 1);
+        let cache = SessionCache::new(10, usize::MAX, 1);
         let id = opened(&cache);
         let mut epoch = 0;
         let mut read = |items, cluster_changes, now_ms| {
@@ -446,7 +485,7 @@ mod tests {
 
     #[test]
     fn a_session_checks_its_epoch_and_its_use_of_topic_ids() {
-        let cache = SessionCache::new(10, 1);
+        let cache = SessionCache::new(10, usize::MAX, 1);
         let id = opened(&cache);
         let rejected = |result: Result<FetchContext, ErrorCode>| result.unwrap_err();
         assert_eq!(rejected(begin(&cache, (id, 2), vec![])), ErrorCode::InvalidFetchSessionEpoch);
@@ -465,7 +504,7 @@ mod tests {
 
     #[test]
     fn a_session_ends_when_it_is_closed_or_empty() {
-        let cache = SessionCache::new(10, 1);
+        let cache = SessionCache::new(10, usize::MAX, 1);
         let id = opened(&cache);
         assert!(begin(&cache, (id, FINAL_EPOCH), vec![]).unwrap().items.is_empty());
         assert!(cache.is_empty());
@@ -478,7 +517,7 @@ mod tests {
 
     #[test]
     fn a_full_cache_evicts_only_idle_sessions() {
-        let cache = SessionCache::new(1, 1);
+        let cache = SessionCache::new(1, usize::MAX, 1);
         let id = opened(&cache);
         let open_at = |now_ms| {
             let context = cache.begin(12, 0, 0, vec![item("c", 0, 0)], &[], now_ms).unwrap();
@@ -491,7 +530,7 @@ mod tests {
 
     #[test]
     fn a_full_cache_prefers_followers_and_large_sessions() {
-        let cache = SessionCache::new(2, 1);
+        let cache = SessionCache::new(2, usize::MAX, 1);
         let open = |reader, partitions, now_ms| {
             let items = (0..partitions).map(|partition| item("t", partition, 0)).collect::<Vec<_>>();
             let outcomes = vec![outcome(0, 0); items.len()];
@@ -527,12 +566,31 @@ mod tests {
 
     #[test]
     fn a_fetch_fails_if_the_next_one_has_emptied_its_session() {
-        let cache = SessionCache::new(10, 1);
+        let cache = SessionCache::new(10, usize::MAX, 1);
         let id = opened(&cache);
         let running = begin(&cache, (id, 1), vec![]).unwrap();
         let all = ["a", "b"].map(|name| (item(name, 0, 0).topic, 0));
         cache.begin(12, id, 2, Vec::new(), &all, 0).unwrap();
         let finished = cache.finish(running, &[outcome(5, 0); 2], Reader::Consumer, 0);
         assert_eq!(finished, Err(ErrorCode::InvalidFetchSessionEpoch));
+    }
+
+    #[test]
+    fn the_memory_of_consumers_sessions_is_limited_and_idle_ones_free_it() {
+        let cache = SessionCache::new(10, 3 * SUBSCRIBED_PARTITION_BYTES, 1);
+        let open = |reader| {
+            let context = begin(&cache, (0, 0), vec![item("a", 0, 0), item("b", 0, 0)]).unwrap();
+            cache.finish(context, &[outcome(5, 0); 2], reader, 0).unwrap().0
+        };
+        let id = opened(&cache);
+        assert_eq!(open(Reader::Consumer), NO_SESSION);
+        assert_ne!(open(Reader::Follower), NO_SESSION);
+        begin(&cache, (id, 1), vec![item("c", 0, 0), item("d", 0, 0)]).unwrap();
+        assert_eq!(begin(&cache, (id, 2), vec![]).unwrap_err(), ErrorCode::FetchSessionIdNotFound);
+        opened(&cache);
+        cache.drop_idle(EVICTION_MS);
+        assert_eq!(cache.len(), 2);
+        cache.drop_idle(EVICTION_MS + 1);
+        assert_eq!((cache.len(), { cache.inner.lock().consumer_partitions }), (0, 0));
     }
 }

@@ -141,7 +141,11 @@ pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> 
         transactions,
         share_states,
         shares: SharePartitionManager::new(&core, persister),
-        sessions: SessionCache::new(config.fetch_session_slots_max, random::seed()),
+        sessions: SessionCache::new(
+            config.fetch_session_slots_max,
+            config.memory.fetch_session_bytes(),
+            random::seed(),
+        ),
         leader_throttle: Throttle::new(config.quota_windows.replication),
         isr: Arc::new(IsrQueue::new(Box::new(AlterPartitionSender(core.controller.clone())))),
         mover: Arc::default(),
