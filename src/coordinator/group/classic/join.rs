@@ -6,7 +6,6 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::Uuid;
 
 use super::members::{fail_pending_join, join_error, protocols_of, respond_to_join};
-use super::rebalance::encoded_size;
 use super::{ClassicGroup, ClassicMember, ClassicState};
 use crate::api::{Client, Token};
 use crate::step::Step;
@@ -203,7 +202,7 @@ impl ClassicGroup {
             member.waiting_join = None;
         }
         let value = self.to_value();
-        if encoded_size(&value) > step.record_bytes_max {
+        if !self.check_record_size(step, &value) {
             return Some(join_error(ErrorCode::UnknownServerError, Str::empty()));
         }
         self.write(step, value);

@@ -9,7 +9,7 @@ use klamm_protocol::messages::group_metadata_value::{GroupMetadataValue, MemberM
 use klamm_protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
 use klamm_protocol::messages::sync_group_response::SyncGroupResponse;
 use klamm_protocol::{ErrorCode, Str};
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::members::{fail_pending_sync, respond_to_join, respond_to_sync};
 use super::{ClassicGroup, ClassicMember, ClassicState};
@@ -168,6 +168,21 @@ impl ClassicGroup {
         }
     }
 
+    /// Returns whether the group's record fits into a batch. If not, it logs why, since the members get no reason.
+    pub(super) fn check_record_size(&self, step: &Step<'_>, value: &GroupMetadataValue) -> bool {
+        let size = encoded_size(value);
+        let max = step.record_bytes_max;
+        if size > max {
+            warn!(
+                group = &*self.id,
+                "cannot store the group: the subscriptions and assignments of its {} members take {size} bytes, and \
+                 max.message.bytes of __consumer_offsets is {max}. Raise that, or use group.protocol=consumer",
+                value.members.len()
+            );
+        }
+        size <= max
+    }
+
     /// Writes the leader's assignment to the log and responds to the pending SyncGroup requests.
     pub(super) fn assign(&mut self, step: &mut Step<'_>, assignments: &HashMap<&Str, &Bytes>) {
         let mut value = self.to_value();
@@ -175,7 +190,7 @@ impl ClassicGroup {
             let given = assignments.get(&member.member_id);
             member.assignment = given.map(|given| Bytes::copy_from_slice(given)).unwrap_or_default();
         }
-        if encoded_size(&value) > step.record_bytes_max {
+        if !self.check_record_size(step, &value) {
             for member in self.members.values_mut() {
                 member.assignment = Bytes::new();
             }
@@ -267,7 +282,7 @@ impl ClassicGroup {
 }
 
 /// An estimate of the record's size in bytes.
-pub(super) fn encoded_size(value: &GroupMetadataValue) -> usize {
+fn encoded_size(value: &GroupMetadataValue) -> usize {
     const MEMBER_OVERHEAD: usize = 32;
     let member = |member: &MemberMetadata| {
         MEMBER_OVERHEAD
