@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_config::MemoryLimit;
 use parking_lot::Mutex;
 
 use crate::error::BucketError;
@@ -13,7 +14,7 @@ use crate::manifest::{BLOCK_BYTES, Object};
 use crate::store::Store;
 
 /// For large blocks, and again for small ones, so that records do not displace the ends of logs and the lists of files.
-const READ_BYTES_MAX: u64 = 20 << 20;
+const READ_BYTES_MAX: usize = 20 << 20;
 const SMALL_BYTES_MAX: u64 = 128 << 10;
 pub(crate) const AHEAD_BYTES_MAX: u64 = 40 << 20;
 /// Adjacent blocks are fetched together, up to about this size.
@@ -77,6 +78,9 @@ struct State {
     small: Queue,
     ahead: Queue,
     next_place: u64,
+    /// The limits of the queues, which are lower on a node with little memory.
+    read_bytes_max: u64,
+    ahead_bytes_max: u64,
 }
 
 /// Blocks with the times when they were queued, the oldest first.
@@ -101,7 +105,7 @@ impl State {
         let queue = self.queue(&block, is_ahead);
         queue.weight += block.weight(is_ahead);
         queue.blocks.insert(place, (block.clone(), now));
-        while self.queue(&block, false).weight > READ_BYTES_MAX
+        while self.queue(&block, false).weight > self.read_bytes_max
             && let Some((oldest, _)) = self.queue(&block, false).blocks.values().next().cloned()
         {
             self.remove(&oldest);
@@ -129,8 +133,13 @@ impl State {
 }
 
 impl Cache {
-    pub(crate) fn new(store: Arc<Store>) -> Self {
-        Self { store, state: Mutex::default() }
+    pub(crate) fn new(store: Arc<Store>, memory: MemoryLimit) -> Self {
+        let state = State {
+            read_bytes_max: (memory.scaled(READ_BYTES_MAX) as u64).max(REQUEST_BYTES),
+            ahead_bytes_max: memory.scaled(AHEAD_BYTES_MAX as usize) as u64,
+            ..State::default()
+        };
+        Self { store, state: Mutex::new(state) }
     }
 
     /// Calls `meanwhile` after the request has been started, if one is needed, and before waiting for it.
@@ -187,7 +196,7 @@ impl Cache {
         let state = self.state.lock();
         let keys = state.ahead.blocks.values().map(|(block, _)| block.object.key.as_str());
         let folders: HashSet<_> = keys.map(|key| key.rsplit_once('/').map(|(folder, _)| folder)).collect();
-        AHEAD_BYTES_MAX / (folders.len().max(1) as u64 + 1)
+        state.ahead_bytes_max / (folders.len().max(1) as u64 + 1)
     }
 
     /// Starts fetching the first of `blocks`, up to `weight_max`, as far as there is room.
@@ -207,7 +216,7 @@ impl Cache {
             };
             // A request is completed beyond the limit. Otherwise a reader would add one block at a time.
             let request = requests.last_mut().filter(joins).filter(|_| !is_known);
-            let is_full = !is_known && state.ahead.weight + block.weight(true) > AHEAD_BYTES_MAX;
+            let is_full = !is_known && state.ahead.weight + block.weight(true) > state.ahead_bytes_max;
             if is_full || (weight >= weight_max && request.is_none()) {
                 break;
             }

@@ -19,6 +19,7 @@ use std::sync::{Arc, Weak};
 use content::Content;
 pub(crate) use disk::not_found;
 use file::Staging;
+use klamm_config::MemoryLimit;
 use klamm_storage::disk::DiskStats;
 pub(crate) use loading::PLAIN_REFRESH_MS;
 use object_store::UpdateVersion;
@@ -150,7 +151,7 @@ impl BucketDirectory {
         let directory = Arc::new_cyclic(|this| Self {
             this: this.clone(),
             path: path.to_owned(),
-            cache: Cache::new(Arc::clone(&store)),
+            cache: Cache::new(Arc::clone(&store), MemoryLimit::default()),
             store,
             is_plain: head.version.is_none(),
             head: Mutex::new(head),

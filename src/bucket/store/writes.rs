@@ -16,7 +16,7 @@ const IN_FLIGHT_MAX: usize = 32;
 /// Uploads that run in the background.
 pub(crate) struct InFlight {
     store: Arc<Store>,
-    bytes_max: usize,
+    pub(crate) bytes_max: usize,
     /// With their sizes.
     uploads: VecDeque<(Pending<()>, usize)>,
 }

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use klamm_config::MemoryLimit;
 use klamm_storage::backup::{MARKER_FILE, Marker};
 use object_store::{ObjectStore, UpdateVersion};
 use parking_lot::Mutex;
@@ -70,7 +71,16 @@ pub struct Tier {
 impl Tier {
     /// Sends no request. With a `patience`, requests are repeated that long, and signals do not end them.
     pub fn open(url: &Path, patience: Option<Duration>) -> Result<Arc<Self>, BucketError> {
-        Ok(Self::in_store(Store::open(Address::parse(url)?, patience)?))
+        Self::open_within(url, patience, MemoryLimit::default())
+    }
+
+    /// Like [`Self::open`], with a cache that fits a node's memory.
+    pub fn open_within(
+        url: &Path,
+        patience: Option<Duration>,
+        memory: MemoryLimit,
+    ) -> Result<Arc<Self>, BucketError> {
+        Ok(Self::new(Store::open(Address::parse(url)?, patience)?, memory))
     }
 
     /// A tier in `objects` that repeats no request, for simulations.
@@ -79,7 +89,11 @@ impl Tier {
     }
 
     pub(crate) fn in_store(store: Arc<Store>) -> Arc<Self> {
-        Arc::new(Self { cache: Cache::new(Arc::clone(&store)), store, lists: Mutex::default() })
+        Self::new(store, MemoryLimit::default())
+    }
+
+    fn new(store: Arc<Store>, memory: MemoryLimit) -> Arc<Self> {
+        Arc::new(Self { cache: Cache::new(Arc::clone(&store), memory), store, lists: Mutex::default() })
     }
 
     pub fn url(&self) -> PathBuf {

@@ -5,6 +5,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use klamm_config::MemoryLimit;
 use klamm_storage::gaps::is_filler;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::ScannedBatch;
@@ -60,6 +61,13 @@ impl SegmentUpload {
             last_crc: None,
             emptied: Vec::new(),
         }
+    }
+
+    /// Has fewer bytes in flight on a node with little memory.
+    #[must_use]
+    pub fn within(mut self, memory: MemoryLimit) -> Self {
+        self.in_flight.bytes_max = memory.scaled(IN_FLIGHT_BYTES_MAX);
+        self
     }
 
     /// The segment ID in the keys of its objects.

@@ -62,6 +62,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
         remote: RemoteLogs::new(
             options.tier_url.as_deref(),
             config.tier.url.is_none() && !config.is_command(),
+            config.memory,
             Arc::clone(clock),
         ),
         has_only_readers: config.is_of_reader().into(),
@@ -161,7 +162,7 @@ pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> 
         ),
         connection_counts: Arc::default(),
         request_times: config.metrics_listener.is_some().then(|| RequestTimes::new(Arc::clone(&core.clock))),
-        telemetry: Telemetry::default(),
+        telemetry: Telemetry::within(config.memory),
         core,
     })
 }

@@ -5,6 +5,7 @@ use std::collections::{HashMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use klamm_config::MemoryLimit;
 use klamm_record::{
     BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, DecompressionLimits, Excerpt, RecordPositions, Scratch,
     decompress_to_vec,
@@ -25,8 +26,10 @@ const SMALL_BYTES: usize = 8 << 10;
 /// Topic, partition, base offset and CRC: compaction puts another batch at the same offset.
 type Key = (Uuid, i32, i64, u32);
 
-#[derive(Default)]
-pub(super) struct Excerpts(Mutex<Kept>);
+pub(super) struct Excerpts {
+    kept: Mutex<Kept>,
+    bytes_max: usize,
+}
 
 #[derive(Default)]
 struct Kept {
@@ -42,6 +45,10 @@ struct Opened {
 }
 
 impl Excerpts {
+    pub fn within(memory: MemoryLimit) -> Self {
+        Self { kept: Mutex::default(), bytes_max: memory.scaled(KEPT_BYTES_MAX) }
+    }
+
     /// A batch with only these offsets. `None` if sending the whole batch is cheaper, or if it is corrupt, which its
     /// consumer then reports.
     pub fn cut(
@@ -73,20 +80,20 @@ impl Excerpts {
     }
 
     pub fn clear(&self) {
-        *self.0.lock() = Kept::default();
+        *self.kept.lock() = Kept::default();
     }
 
     fn opened(&self, key: Key, batch: &Region) -> Option<Arc<Opened>> {
-        if let Some(known) = self.0.lock().by_key.get(&key) {
+        if let Some(known) = self.kept.lock().by_key.get(&key) {
             return Some(Arc::clone(known));
         }
         let opened = Arc::new(Opened::new(&read(batch).ok()?)?);
-        let kept = &mut *self.0.lock();
+        let kept = &mut *self.kept.lock();
         if kept.by_key.insert(key, Arc::clone(&opened)).is_none() {
             kept.oldest_first.push_back(key);
             kept.bytes += opened.size();
         }
-        while kept.bytes > KEPT_BYTES_MAX {
+        while kept.bytes > self.bytes_max {
             kept.bytes -= kept.by_key.remove(&kept.oldest_first.pop_front()?)?.size();
         }
         Some(opened)

@@ -106,7 +106,7 @@ impl SharePartitionManager {
             core: Arc::clone(core),
             persister,
             groups: Mutex::default(),
-            excerpts: Arc::default(),
+            excerpts: Arc::new(Excerpts::within(core.config().memory)),
             producer: InternalProducer::default(),
             dead_letters_dropped: AtomicU64::new(0),
         })
@@ -196,8 +196,9 @@ impl SharePartitionManager {
         let is_rejected = new.iter().any(|id| is_unknown(&id))
             && new.iter().chain(partitions).filter(is_unknown).nth(UNKNOWN_PARTITIONS_MAX).is_some();
         let sessions = groups.values().flat_map(|group| group.sessions.values());
+        let partitions_max = self.core.config().memory.scaled(PARTITIONS_MAX);
         let is_full = !new.is_empty()
-            && sessions.map(|session| session.partitions.len()).sum::<usize>() + new.len() > PARTITIONS_MAX;
+            && sessions.map(|session| session.partitions.len()).sum::<usize>() + new.len() > partitions_max;
         let session = session_of(&mut groups, &turn.group, &turn.member)?;
         session.fetches = session.fetches.wrapping_add(1);
         if is_rejected {
@@ -206,7 +207,7 @@ impl SharePartitionManager {
         }
         if is_full {
             let message =
-                format!("the share sessions of a broker can have at most {PARTITIONS_MAX} partitions");
+                format!("the share sessions of a broker can have at most {partitions_max} partitions");
             return Err(ApiError::new(ErrorCode::ShareSessionLimitReached, message));
         }
         session.partitions.extend(&new);

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
+use klamm_config::MemoryLimit;
 use klamm_metadata::{Image, MetricsSubscription, RequestedMetrics};
 use klamm_observe::exposition::Exposition;
 use klamm_protocol::ErrorCode;
@@ -70,6 +71,7 @@ pub struct Telemetry {
 
 #[derive(Debug, Default)]
 struct State {
+    memory: MemoryLimit,
     subscriptions: Subscriptions,
     clients: HashMap<Uuid, Client>,
     /// The total size of all clients' series.
@@ -106,6 +108,10 @@ struct Client {
 }
 
 impl Telemetry {
+    pub fn within(memory: MemoryLimit) -> Self {
+        Self { state: Mutex::new(State { memory, ..State::default() }) }
+    }
+
     /// GetTelemetrySubscriptions. `instance_id` is zero in a client's first request. Fails if the client asks again
     /// within its push interval.
     pub fn subscribe(
@@ -236,7 +242,7 @@ impl State {
         self.bytes -= client.bytes;
         client.take(samples);
         self.bytes += client.bytes;
-        self.forget_oldest(|state| state.bytes <= BYTES_MAX);
+        self.forget_oldest(|state| state.bytes <= state.memory.scaled(BYTES_MAX));
     }
 
     fn shown(&mut self, now_ms: i64) -> Vec<Shown> {

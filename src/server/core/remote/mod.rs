@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 
 use klamm_bucket::{BucketError, Mismatch, PartitionKey, RemoteLog, Tier, TierManifest};
+use klamm_config::MemoryLimit;
 use klamm_log_reader::LogReader;
 use klamm_protocol::tier::TierStatus;
 use klamm_protocol::{ApiError, ErrorCode};
@@ -103,15 +104,22 @@ pub(crate) fn key_of(partition: &Partition) -> PartitionKey {
 }
 
 impl RemoteLogs {
-    pub(crate) fn new(url: Option<&str>, is_read_only: bool, clock: Arc<dyn Clock>) -> Arc<Self> {
+    pub(crate) fn new(
+        url: Option<&str>,
+        is_read_only: bool,
+        memory: MemoryLimit,
+        clock: Arc<dyn Clock>,
+    ) -> Arc<Self> {
         let none = || BucketError::Invalid("the broker has no tier; start it with --tier".to_owned());
         Arc::new(Self {
-            tier: url.ok_or_else(none).and_then(|url| Tier::open(Path::new(url), Some(PATIENCE))),
+            tier: url
+                .ok_or_else(none)
+                .and_then(|url| Tier::open_within(Path::new(url), Some(PATIENCE), memory)),
             is_read_only,
             clock,
             known: Mutex::default(),
-            chunks: Mutex::default(),
-            threads: Semaphore::new(READER_THREADS),
+            chunks: Mutex::new(reads::Chunks::within(memory)),
+            threads: Semaphore::new(memory.scaled(READER_THREADS).max(2)),
             fetch_rate: AtomicI64::new(i64::MAX),
             counts: TierCounts::default(),
         })

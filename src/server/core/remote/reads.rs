@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use klamm_config::MemoryLimit;
 use klamm_log_reader::LogReader;
 use klamm_protocol::ApiError;
 use klamm_replication::{Isolation, Partition, PartitionError};
@@ -52,20 +53,25 @@ impl Chunk {
     }
 }
 
-#[derive(Default)]
 pub(super) struct Chunks {
+    bytes_max: usize,
     all: Vec<Chunk>,
     throttle: Throttle,
 }
 
 impl Chunks {
+    pub(super) fn within(memory: MemoryLimit) -> Self {
+        let bytes_max = memory.scaled(BYTES_MAX).max(4 * CHUNK_BYTES);
+        Self { bytes_max, all: Vec::new(), throttle: Throttle::default() }
+    }
+
     pub(super) fn drop_idle(&mut self, now: Duration) {
         self.all.retain(|it| it.records.is_none() || now.saturating_sub(it.used_at) < IDLE_MAX);
     }
 
     /// Returns whether there is room for another chunk.
     fn make_room(&mut self, now: Duration) -> bool {
-        while self.all.iter().map(Chunk::weight).sum::<usize>() + CHUNK_BYTES > BYTES_MAX {
+        while self.all.iter().map(Chunk::weight).sum::<usize>() + CHUNK_BYTES > self.bytes_max {
             let is_spare = |it: &Chunk| {
                 it.records.is_some() && (it.is_taken || now.saturating_sub(it.used_at) > ABANDONED_AFTER)
             };

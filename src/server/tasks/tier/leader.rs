@@ -296,7 +296,7 @@ impl Round<'_> {
             Some(segment) => segment,
         };
         let Ok(_room) = self.shared.uploads.try_acquire() else { return Ok(Some(TICK)) };
-        let upload = claim.writer.upload();
+        let upload = claim.writer.upload().within(self.core.config().memory);
         let id = upload.id().to_owned();
         let published = match self.upload(upload, &claim.manifest, &segment) {
             Ok((uploaded, epochs)) => self.change(claim, |manifest| manifest.append(uploaded, &epochs)),
@@ -360,8 +360,9 @@ impl Round<'_> {
     ) -> Result<Option<Offset>, TierError> {
         let clock = &self.core.clock;
         let began_at = clock.elapsed();
+        let object_bytes = self.core.config().memory.scaled(OBJECT_BYTES).max(OBJECT_BYTES / 8);
         let (region, aborted, dir) = self.with_log(|log| {
-            let slice = log.read(offsets.start, offsets.end, OBJECT_BYTES, true)?;
+            let slice = log.read(offsets.start, offsets.end, object_bytes, true)?;
             Ok((
                 slice.region,
                 log.aborted_transactions(offsets.start, slice.upper_bound)?,

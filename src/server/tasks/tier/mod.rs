@@ -33,7 +33,7 @@ const TICK: Duration = Duration::from_millis(200);
 /// With thousands of partitions, they are looked at less often.
 const TICK_PER_PARTITION: Duration = Duration::from_micros(200);
 const ROUNDS_MAX: usize = 16;
-/// Fewer than the rounds, so that an election does not wait for uploads. Each holds up to 32 MiB.
+/// Fewer than the rounds, so that an election does not wait for uploads. Each holds up to 32 MiB, or less on a small node.
 const UPLOADS_MAX: usize = 3;
 /// Above the time in which a request to the store fails by itself.
 const STALL_MIN: Duration = Duration::from_secs(20);
