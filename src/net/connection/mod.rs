@@ -3,81 +3,28 @@
 //! With both halves in one task, an immediate response wakes no other task, and requests that arrived together are
 //! answered in one write. Delayed responses are polled from the start, and sent in request order.
 
+mod closed;
+mod timeouts;
+
 use std::collections::VecDeque;
 use std::future::Future;
-use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use klamm_types::Clock;
 use klamm_workers::Turn;
-use thiserror::Error;
 use tokio::task::yield_now;
 
+pub use self::closed::Closed;
+use self::timeouts::{State, Timeouts};
 use super::budget::{Budget, Share};
 use super::frames::{FrameError, FrameReader};
 use super::hold::{Hold, processor_time};
 use super::outbox::Outbox;
 use super::quotas::ConnectionSlot;
 use super::socket::Socket;
-use super::tls::HandshakeError;
 use super::{Limits, Peer, Piece, Reply, RequestOutcome, Served, Service};
-
-#[derive(Debug, Error)]
-pub enum Closed {
-    #[error("the client closed the connection")]
-    ByPeer,
-    #[error("the client closed the connection in the middle of a request")]
-    InsideFrame,
-    #[error("{0}")]
-    Frame(#[from] FrameError),
-    #[error("{0}")]
-    Handshake(#[from] HandshakeError),
-    #[error("the client did not finish the TLS handshake within {0:?} of connecting")]
-    SlowHandshake(Duration),
-    /// The service rejected a request.
-    #[error("{0}")]
-    Rejected(String),
-    /// The socket failed, or reading a file for a response did.
-    #[error("{0}")]
-    Io(#[from] io::Error),
-    #[error("the connection was idle for {0:?} (connections.max.idle.ms)")]
-    Idle(Duration),
-    #[error("the client sent no complete request within {0:?} of connecting")]
-    NoRequest(Duration),
-    #[error("the client did not complete SASL authentication within {0:?} of connecting")]
-    NoLogin(Duration),
-    #[error("the client sent only part of a request within {0:?}")]
-    SlowFrame(Duration),
-    #[error("the broker has too many connections, and this one was used least recently (max.connections)")]
-    Evicted,
-    #[error("the broker is shutting down")]
-    Stopping,
-}
-
-impl Closed {
-    /// Whether the cause deserves a warning in the log.
-    pub fn is_misbehavior(&self) -> bool {
-        match self {
-            Self::Handshake(error) => error.is_misbehavior(),
-            Self::Frame(_)
-            | Self::SlowHandshake(_)
-            | Self::Rejected(_)
-            | Self::SlowFrame(_)
-            | Self::NoRequest(_)
-            | Self::NoLogin(_)
-            | Self::Evicted
-            | Self::InsideFrame => true,
-            Self::Io(error) => !matches!(
-                error.kind(),
-                io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe | io::ErrorKind::ConnectionAborted
-            ),
-            Self::ByPeer | Self::Idle(_) | Self::Stopping => false,
-        }
-    }
-}
 
 /// The memory that a queued response occupies.
 fn memory_bytes(response: &RequestOutcome) -> usize {
@@ -376,115 +323,4 @@ impl<S: Service> Connection<S> {
 /// Small responses are not charged, so that the budget's lock is not taken for every request.
 fn charged(memory_bytes: usize) -> usize {
     if memory_bytes < 256 << 10 { 0 } else { memory_bytes }
-}
-
-/// What a connection is waiting for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum State {
-    /// The broker owes a response; there is no deadline.
-    Serving,
-    /// A frame is partly received.
-    Receiving,
-    /// The peer must read or send.
-    Quiet,
-}
-
-/// Enforces the timeouts with one timer, which is reset only when it fires or when an idle connection becomes active.
-struct Timeouts {
-    clock: Arc<dyn Clock>,
-    timer: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
-    opened_at: Duration,
-    moved: u64,
-    frames: u64,
-    /// The peer has not authenticated yet.
-    is_unauthenticated: bool,
-    /// The last observed progress, unchanged since `since`.
-    seen: (State, u64, u64),
-    since: Duration,
-    /// There was no progress between two checks, so the timer waits for the whole idle timeout.
-    is_idle: bool,
-}
-
-impl Timeouts {
-    fn new(clock: Arc<dyn Clock>) -> Self {
-        let now = clock.elapsed();
-        Self {
-            clock,
-            timer: None,
-            opened_at: now,
-            moved: 0,
-            frames: 0,
-            is_unauthenticated: false,
-            seen: (State::Quiet, 0, 0),
-            since: now,
-            is_idle: false,
-        }
-    }
-
-    /// Resolves when a deadline has passed; otherwise arms the timer for the next check.
-    fn poll_expired(
-        &mut self,
-        context: &mut Context<'_>,
-        state: State,
-        limits: &Limits,
-        reader: &FrameReader,
-    ) -> Poll<Closed> {
-        if self.is_idle && self.seen != (state, self.moved, self.frames) {
-            self.timer = None;
-        }
-        loop {
-            if let Some(timer) = &mut self.timer
-                && timer.as_mut().poll(context).is_pending()
-            {
-                return Poll::Pending;
-            }
-            let now = self.clock.elapsed();
-            let deadline = match self.deadline(now, state, limits, reader) {
-                Ok(deadline) => deadline,
-                Err(closed) => return Poll::Ready(closed),
-            };
-            let clock = Arc::clone(&self.clock);
-            self.timer = Some(Box::pin(async move { clock.wait_until(deadline).await }));
-        }
-    }
-
-    /// When to check again, or why the connection has timed out.
-    fn deadline(
-        &mut self,
-        now: Duration,
-        state: State,
-        limits: &Limits,
-        reader: &FrameReader,
-    ) -> Result<Duration, Closed> {
-        // Progress is counted in frames, so that trickling bytes do not extend a frame's deadline.
-        let seen = match state {
-            State::Receiving => (state, 0, self.frames),
-            _ => (state, self.moved, self.frames),
-        };
-        self.is_idle = state == State::Quiet && seen == self.seen;
-        if seen != self.seen {
-            self.seen = seen;
-            self.since = now;
-        }
-        if self.frames == 0 {
-            let deadline = self.opened_at + limits.first_request_max.max(reader.time_allowed(Duration::ZERO));
-            return if now >= deadline { Err(Closed::NoRequest(now - self.opened_at)) } else { Ok(deadline) };
-        }
-        if self.is_unauthenticated {
-            let deadline = self.opened_at + limits.first_request_max;
-            return if now >= deadline { Err(Closed::NoLogin(now - self.opened_at)) } else { Ok(deadline) };
-        }
-        let (allowed, look_again) = match state {
-            State::Serving => return Ok(now + limits.idle_max),
-            State::Receiving => (reader.time_allowed(limits.partial_frame_max), limits.partial_frame_max),
-            State::Quiet if self.is_idle => (limits.idle_max, limits.idle_max),
-            State::Quiet => (limits.idle_max, limits.idle_max.min(limits.partial_frame_max)),
-        };
-        let quiet = now.saturating_sub(self.since);
-        match (quiet >= allowed, state) {
-            (true, State::Receiving) => Err(Closed::SlowFrame(quiet)),
-            (true, _) => Err(Closed::Idle(limits.idle_max)),
-            (false, _) => Ok((self.since + allowed).min(now + look_again)),
-        }
-    }
 }
