@@ -57,7 +57,7 @@ impl MemoryLimit {
 
     /// The size of each of the pools for small requests, for brokers' requests and for responses.
     pub fn pool_bytes(self) -> usize {
-        size(self.bytes / 16)
+        size((self.bytes / 16).min(64 * MIB))
     }
 
     /// For what connections have read before they get a reservation.

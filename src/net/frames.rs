@@ -1,19 +1,19 @@
 //! Frames off the wire: `size i32, payload`. Pure state; the connection does the reading.
 //!
-//! The buffer grows with the bytes received, not with the declared size: a declared size of 100 MB with four bytes behind
-//! it costs 1 MiB of address space that is never touched. A frame larger than [`CHUNK_BYTES`] gets a buffer
-//! of its own, so that its handler can take the bytes without copying.
+//! Small frames are read in chunks, and are charged to their pool once they are complete. A frame with a reservation gets a buffer
+//! of exactly its size. Either way the memory stays counted until the last slice of it is dropped.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes, BytesMut};
 use thiserror::Error;
 
-/// What is read at a time while no large frame is being received.
-pub const CHUNK_BYTES: usize = 64 << 10;
-/// How much room a large frame gets at first; it doubles when that is full.
-const LARGE_FIRST_BYTES: usize = 1 << 20;
+use crate::memory::{Pool, Reservation, UNRESERVED_BYTES_MAX};
+
+/// So much of a frame must have arrived before it gets a reservation.
+pub const HEAD_BYTES: usize = 128;
 /// The size prefix.
 const SIZE_BYTES: usize = 4;
 /// The smallest request there is: a header.
@@ -49,15 +49,28 @@ pub enum FrameError {
 
 /// Collects bytes and cuts them into frames.
 #[derive(Debug)]
-pub struct FrameReader {
-    /// Complete frames that [`FrameReader::frames`] has split off the front of `buffer`, so that they can be shared.
+pub(crate) struct FrameReader {
+    /// Complete frames that are split off the front of `buffer`, so that they can be shared.
     complete: Bytes,
     buffer: BytesMut,
-    /// The size of the frame at the front, its prefix included, once that has been checked.
-    announced: Option<usize>,
+    /// For the frame at the front of `buffer`, which then has no other.
+    reservation: Option<Reservation>,
+    /// Where frames without a reservation are charged.
+    pool: Arc<Pool>,
     size_max: usize,
     /// Overrides `size_max` and the minimum while it is set.
     allowed: Option<RangeInclusive<usize>>,
+}
+
+struct ReservedBuffer {
+    bytes: Vec<u8>,
+    _reservation: Reservation,
+}
+
+impl AsRef<[u8]> for ReservedBuffer {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
 }
 
 /// The complete frames at the front of a buffer, without their prefixes.
@@ -87,8 +100,15 @@ fn complete_frame_size(bytes: &[u8], size_max: usize) -> Option<usize> {
 
 impl FrameReader {
     /// A reader of frames up to `size_max` bytes.
-    pub fn new(size_max: usize) -> Self {
-        Self { complete: Bytes::new(), buffer: BytesMut::new(), announced: None, size_max, allowed: None }
+    pub fn new(size_max: usize, pool: Arc<Pool>) -> Self {
+        Self {
+            complete: Bytes::new(),
+            buffer: BytesMut::new(),
+            reservation: None,
+            pool,
+            size_max,
+            allowed: None,
+        }
     }
 
     /// Restricts the size of the frames that follow; `None` lifts the restriction.
@@ -101,30 +121,18 @@ impl FrameReader {
     /// # Errors
     /// [`FrameError`], as soon as the prefix shows it.
     pub fn next_frame(&mut self) -> Result<Option<Bytes>, FrameError> {
-        if !self.complete.is_empty() {
-            let size = SIZE_BYTES + self.read_size(&self.complete)?;
-            return Ok(Some(self.take_complete(size).slice(SIZE_BYTES..)));
-        }
-        let size = match self.announced {
-            Some(size) => size,
-            None if self.buffer.len() < SIZE_BYTES => return Ok(None),
-            None => {
-                let size = SIZE_BYTES + self.read_size(&self.buffer)?;
-                self.announced = Some(size);
-                size
+        if self.complete.is_empty() {
+            if self.buffer.len() < SIZE_BYTES {
+                return Ok(None);
             }
-        };
-        if self.buffer.len() < size {
-            return Ok(None);
+            let end = SIZE_BYTES + self.read_size(&self.buffer)?;
+            if self.buffer.len() < end {
+                return Ok(None);
+            }
+            self.split_off_complete(end);
         }
-        self.announced = None;
-        self.buffer.advance(SIZE_BYTES);
-        let frame = self.buffer.split_to(size - SIZE_BYTES).freeze();
-        if self.buffer.is_empty() {
-            // Lets the frame be the only owner of its memory, and an idle connection own none.
-            self.buffer = BytesMut::new();
-        }
-        Ok(Some(frame))
+        let size = SIZE_BYTES + self.read_size(&self.complete)?;
+        Ok(Some(self.take_complete(size).slice(SIZE_BYTES..)))
     }
 
     /// Up to `count_max` frames, which stay in the reader. They end before a frame that [`FrameReader::next_frame`] would
@@ -136,12 +144,24 @@ impl FrameReader {
                 end += size;
             }
             if end > 0 {
-                self.complete = self.buffer.split_to(end).freeze();
-                self.announced = None;
-                self.release_room();
+                self.split_off_complete(end);
             }
         }
         Frames { rest: self.complete.clone(), count_max }
+    }
+
+    /// Moves the bytes up to `end` to an allocation of that size, so that a waiting request keeps no more than it is charged.
+    fn split_off_complete(&mut self, end: usize) {
+        let rest = BytesMut::from(&self.buffer[end..]);
+        let mut bytes = Vec::from(std::mem::replace(&mut self.buffer, rest));
+        if end <= UNRESERVED_BYTES_MAX {
+            self.complete = Bytes::copy_from_slice(&bytes[..end]);
+            return;
+        }
+        bytes.truncate(end);
+        bytes.shrink_to_fit();
+        let reservation = self.reservation.take().unwrap_or_else(|| self.pool.charge(end));
+        self.complete = Bytes::from_owner(ReservedBuffer { bytes, _reservation: reservation });
     }
 
     /// Removes the first `count` of [`FrameReader::frames`].
@@ -159,41 +179,52 @@ impl FrameReader {
         }
     }
 
-    /// Where to read to, and how many bytes at most.
-    pub fn room(&mut self) -> (&mut BytesMut, usize) {
-        match self.announced {
-            Some(size) if size > CHUNK_BYTES => {
-                let missing = size - self.buffer.len();
-                self.make_large_room(size);
-                let room = self.buffer.capacity() - self.buffer.len();
-                (&mut self.buffer, missing.min(room))
-            }
-            _ => {
-                if self.buffer.capacity() - self.buffer.len() < CHUNK_BYTES / 4 {
-                    self.buffer.reserve(CHUNK_BYTES);
-                }
-                let room = self.buffer.capacity() - self.buffer.len();
-                (&mut self.buffer, room)
-            }
+    /// The size and the head of the incomplete frame at the front, if it can get a reservation and has none.
+    pub fn unreserved_frame(&self) -> Option<(usize, &[u8])> {
+        if self.reservation.is_some() || self.buffer.len() < SIZE_BYTES + HEAD_BYTES {
+            return None;
         }
+        let size = self.read_size(&self.buffer).ok()?;
+        let head = &self.buffer[SIZE_BYTES..];
+        (size > UNRESERVED_BYTES_MAX && size > head.len()).then_some((size, head))
     }
 
-    /// Frees an empty buffer, so that an idle connection holds no memory.
-    pub fn release_room(&mut self) {
-        if self.buffer.is_empty() && self.announced.is_none() {
-            self.buffer = BytesMut::new();
-        }
+    /// Allocates the buffer for [`Self::unreserved_frame`], which has `size` bytes.
+    pub fn allocate(&mut self, size: usize, reservation: Reservation) {
+        let mut whole = BytesMut::with_capacity(SIZE_BYTES + size);
+        whole.extend_from_slice(&self.buffer);
+        self.buffer = whole;
+        self.reservation = Some(reservation);
     }
 
-    /// Bytes held for a large frame that is not whole: what the budgets count.
-    pub fn charged_bytes(&self) -> usize {
-        let held = self.complete.len() + self.buffer.len();
-        if held <= CHUNK_BYTES { 0 } else { held }
+    pub fn reservation(&self) -> Option<&Reservation> {
+        self.reservation.as_ref()
+    }
+
+    /// Where to read to, and how many bytes at most: the rest of a frame with a reservation, or else `chunk_bytes`.
+    pub fn room(&mut self, chunk_bytes: usize) -> (&mut BytesMut, usize) {
+        if self.reservation.is_some() {
+            let missing = self.buffer.capacity() - self.buffer.len();
+            return (&mut self.buffer, missing);
+        }
+        self.buffer.reserve(chunk_bytes);
+        (&mut self.buffer, chunk_bytes)
+    }
+
+    /// Frees the unused part of a chunk, so that an idle connection holds no memory. Returns the size of the rest.
+    pub fn release_room(&mut self) -> usize {
+        if self.reservation.is_some() {
+            return 0;
+        }
+        if self.buffer.capacity() > self.buffer.len() {
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+        self.buffer.len()
     }
 
     /// Whether a frame has begun and is not whole.
     pub fn is_partial(&self) -> bool {
-        self.announced.is_some() || !self.buffer.is_empty() || !self.complete.is_empty()
+        !self.buffer.is_empty() || !self.complete.is_empty()
     }
 
     /// How long the frame in progress may take in all, given the grace period.
@@ -221,17 +252,6 @@ impl FrameReader {
         }
         Ok(size)
     }
-
-    /// Room for at least one more byte of a frame of `size` bytes, in a buffer of its own.
-    fn make_large_room(&mut self, size: usize) {
-        if self.buffer.len() < self.buffer.capacity() && self.buffer.capacity() > CHUNK_BYTES {
-            return;
-        }
-        let capacity = size.min((self.buffer.len() * 2).max(LARGE_FIRST_BYTES));
-        let mut larger = BytesMut::with_capacity(capacity);
-        larger.extend_from_slice(&self.buffer);
-        self.buffer = larger;
-    }
 }
 
 #[cfg(test)]
@@ -239,10 +259,15 @@ mod tests {
     use bytes::BufMut as _;
 
     use super::*;
+    use crate::memory::{Pools, SMALL_BYTES_MAX as CHUNK_BYTES};
+
+    fn reader(size_max: usize) -> FrameReader {
+        FrameReader::new(size_max, Arc::clone(&Pools::new(Default::default(), 0).small_requests))
+    }
 
     fn feed(reader: &mut FrameReader, mut bytes: &[u8]) {
         while !bytes.is_empty() {
-            let (buffer, room) = reader.room();
+            let (buffer, room) = reader.room(CHUNK_BYTES);
             let now = bytes.len().min(room);
             buffer.put_slice(&bytes[..now]);
             bytes = &bytes[now..];
@@ -261,11 +286,14 @@ mod tests {
             [8, 9, 100, CHUNK_BYTES, CHUNK_BYTES + 1, 3 << 20, 12].iter().map(|&n| vec![7; n]).collect();
         let wire: Vec<u8> = payloads.iter().flat_map(|p| frame(p)).collect();
         for step in [1_000, 4_096, 70_000, wire.len()] {
-            let mut reader = FrameReader::new(100 << 20);
+            let mut reader = reader(100 << 20);
             let mut seen = Vec::new();
             let mut rest = &wire[..];
             while !rest.is_empty() {
-                let (buffer, room) = reader.room();
+                if let Some((size, _)) = reader.unreserved_frame() {
+                    reader.allocate(size, reader.pool.charge(size));
+                }
+                let (buffer, room) = reader.room(CHUNK_BYTES);
                 let now = rest.len().min(room).min(step);
                 buffer.put_slice(&rest[..now]);
                 rest = &rest[now..];
@@ -275,12 +303,13 @@ mod tests {
             }
             assert!(seen == payloads, "cut into pieces of {step}");
             assert!(!reader.is_partial());
+            assert_eq!(reader.pool.usage().used, 0);
         }
     }
 
     #[test]
     fn frames_in_place_end_before_one_that_is_partial_or_too_large() {
-        let mut reader = FrameReader::new(20);
+        let mut reader = reader(20);
         let wire =
             [frame(&[1; 8]), frame(&[2; 20]), frame(&[3; 9]), frame(&[4; 21]), frame(&[5; 8])].concat();
         let firsts =
@@ -295,35 +324,28 @@ mod tests {
     }
 
     #[test]
-    fn a_large_frame_owns_its_memory() {
-        let mut reader = FrameReader::new(100 << 20);
-        let wire = frame(&vec![1; 900_000]);
-        let mut rest = &wire[..];
-        let frame = loop {
-            let (buffer, room) = reader.room();
-            let now = rest.len().min(room).min(10_000);
-            buffer.put_slice(&rest[..now]);
-            rest = &rest[now..];
-            if let Some(frame) = reader.next_frame().unwrap() {
-                break frame;
-            }
-        };
-        assert!(frame.try_into_mut().is_ok());
+    fn a_frame_is_charged_until_its_last_slice_is_dropped() {
+        let mut reader = reader(100 << 20);
+        feed(&mut reader, &frame(&[1; 9_000]));
+        let slice = reader.next_frame().unwrap().unwrap().slice(..10);
+        assert_eq!(reader.pool.usage().used, 9_004);
+        drop(slice);
+        assert_eq!(reader.pool.usage().used, 0);
     }
 
     #[test]
     fn a_declared_size_alone_allocates_next_to_nothing() {
-        let mut reader = FrameReader::new(100 << 20);
+        let mut reader = reader(100 << 20);
         feed(&mut reader, &(100_i32 << 20).to_be_bytes());
         assert_eq!(reader.next_frame().unwrap(), None);
-        let (buffer, _) = reader.room();
-        assert!(buffer.capacity() <= LARGE_FIRST_BYTES);
+        assert_eq!(reader.unreserved_frame(), None);
+        assert_eq!(reader.release_room(), SIZE_BYTES);
     }
 
     #[test]
     fn invalid_sizes_are_rejected_after_four_bytes() {
         let rejected = |prefix: [u8; 4]| {
-            let mut reader = FrameReader::new(100 << 20);
+            let mut reader = reader(100 << 20);
             feed(&mut reader, &prefix);
             reader.next_frame().unwrap_err()
         };

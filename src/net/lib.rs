@@ -2,16 +2,15 @@
 //!
 //! A connection reads frames of `size i32, payload`, passes each to the [`Service`] in order of arrival, and writes the
 //! responses in that order while later requests are already being served. Guarantees:
-//! - A declared length alone allocates nothing: buffers grow with the bytes received.
+//! - A declared length alone allocates nothing. A frame's buffer needs a reservation from the node's [`memory`].
 //! - An invalid frame (negative, empty or oversized length, a TLS hello, HTTP) closes its connection with one log line
 //!   and affects no other.
 //! - At most [`Limits::in_flight_max`] requests of a connection are in flight. Requests and responses in memory stay
-//!   within a budget per connection and an overall one; beyond it the connection is not read, and TCP applies
+//!   within a limit per connection and the shared pools; beyond them the connection is not read, and TCP applies
 //!   backpressure.
 //! - Responses can carry file ranges ([`Piece::File`]), which go from the page cache to the socket.
 
 mod backlog;
-pub mod budget;
 pub mod connection;
 pub mod credential_program;
 pub mod descriptors;
@@ -20,6 +19,7 @@ mod hold;
 pub mod http;
 pub mod in_process;
 pub mod listener;
+pub mod memory;
 pub mod outbox;
 pub mod outgoing;
 pub mod quotas;
@@ -38,6 +38,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_security::Principal;
+
+use self::memory::RequestKind;
 
 /// Part of a response: bytes in memory, or a file range that is sent without being read here.
 #[derive(Clone)]
@@ -157,8 +159,13 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
+    /// Classifies an authenticated peer's request by `head`, which has at least its first [`frames::HEAD_BYTES`] or all of it.
+    fn kind(&self, _: &Self::Session, _head: &[u8]) -> RequestKind {
+        RequestKind::Other
+    }
+
     /// Offers all complete frames before the first goes to [`Service::call`]. The service may serve some at the front
-    /// together, without copying them.
+    /// together, without copying them, if their kind is [`RequestKind::Records`].
     fn call_run(self: &Arc<Self>, _: &mut Self::Session, _: frames::Frames) -> Option<Vec<Served>> {
         None
     }

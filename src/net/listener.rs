@@ -15,9 +15,10 @@ use tokio::net::{TcpListener, TcpStream, UnixListener};
 use tokio::sync::{Semaphore, mpsc, watch};
 use tracing::{debug, info, warn};
 
-use super::budget::Budget;
 use super::connection::{Closed, Connection};
 use super::descriptors::has_room_for;
+use super::memory::Pools;
+use super::memory::socket_buffers::{ListenerBuffers, buffer_bytes};
 use super::quotas::{ConnectionQuotas, ConnectionSlot, Rejected};
 use super::repeats::Repeats;
 use super::socket::Socket;
@@ -207,12 +208,19 @@ struct Shared<S> {
     quotas: ConnectionQuotas,
     /// Permits for rejected connections that are not closed yet.
     held: Arc<Semaphore>,
-    budget: Budget,
+    pools: Arc<Pools>,
     clock: ClockHandle,
     stop: watch::Sender<Stop>,
     alive: mpsc::Sender<()>,
     /// Handshakes that failed: nodes that do not trust each other try a hundred times a second.
     failed: Repeats,
+}
+
+impl<S> Shared<S> {
+    /// For a connection that is opened now.
+    fn socket_buffer_bytes(&self) -> usize {
+        buffer_bytes(self.pools.limit, self.quotas.count())
+    }
 }
 
 struct ClockHandle(Arc<dyn Clock>);
@@ -235,7 +243,7 @@ impl<S: Service> SocketServer<S> {
         service: Arc<S>,
         limits: Limits,
         quotas: ConnectionQuotas,
-        budget: Budget,
+        pools: Arc<Pools>,
         clock: Arc<dyn Clock>,
     ) -> Self {
         let (alive, drained) = mpsc::channel(1);
@@ -244,7 +252,7 @@ impl<S: Service> SocketServer<S> {
         let limits = Arc::new(limits);
         let held = Arc::new(Semaphore::new(THROTTLED_MAX));
         let failed = Repeats::default();
-        let shared = Shared { service, limits, quotas, held, budget, clock, stop, alive, failed };
+        let shared = Shared { service, limits, quotas, held, pools, clock, stop, alive, failed };
         Self { shared: Arc::new(shared), drained }
     }
 
@@ -291,9 +299,18 @@ impl<S: Service> SocketServer<S> {
 }
 
 async fn accept_forever<S: Service>(shared: &Arc<Shared<S>>, listener: &Listener) {
+    let mut buffers = ListenerBuffers::AUTOMATIC;
     loop {
+        let changed = shared.quotas.changed();
+        if let Inner::Tcp(tcp) = &listener.inner {
+            buffers.resize(tcp, shared.socket_buffer_bytes(), &shared.limits);
+        }
+        let accepted = tokio::select! {
+            accepted = listener.accept() => accepted,
+            () = changed => continue,
+        };
         let has_priority = || shared.quotas.is_between_nodes(&listener.name);
-        match listener.accept().await {
+        match accepted {
             Ok((Socket::Tcp(stream), _)) if !has_room_for(&stream, has_priority()) => {}
             Ok((Socket::Unix(stream), _)) if !has_room_for(&stream, has_priority()) => {}
             Ok((socket, peer)) => match shared.quotas.admit(&peer.listener, peer.ip).await {
@@ -424,7 +441,15 @@ fn handshake_and_serve<S: Service>(
 fn open<S: Service>(shared: &Shared<S>, socket: Socket, peer: &Peer) -> Connection<S> {
     let service = Arc::clone(&shared.service);
     let limits = Arc::clone(&shared.limits);
-    Connection::new(socket, peer, service, limits, &shared.budget, Arc::clone(&shared.clock.0))
+    Connection::new(
+        socket,
+        peer,
+        service,
+        limits,
+        &shared.pools,
+        shared.socket_buffer_bytes(),
+        Arc::clone(&shared.clock.0),
+    )
 }
 
 async fn reading_stops(stop: &mut watch::Receiver<Stop>) {

@@ -21,6 +21,12 @@ const GATHERED_BYTES_MAX: usize = 256 << 10;
 const GATHERED_RANGE_BYTES_MAX: usize = 12 << 10;
 /// A piece takes some hundred bytes of memory, however short it is.
 const PIECES_MAX: usize = 16 << 10;
+/// The memory of a piece in the queue, which has up to twice the room that it needs.
+const PIECE_BYTES: usize = 2 * size_of::<Piece>();
+/// An empty queue keeps room for so many pieces.
+const IDLE_PIECES_MAX: usize = 64;
+/// The kernel takes up to 64 KiB beyond its limit, and TLS buffers twice that. A smaller buffer than this is filled in steps.
+const STEPPED_BUFFER_BYTES_MAX: usize = 128 << 10;
 /// The most that one sendfile call sends. Before each call, klamm checks whether the end of the range is cached.
 const SEND_FILE_BYTES_MAX: usize = 1 << 20;
 
@@ -46,9 +52,20 @@ pub struct Outbox {
     pieces: VecDeque<Piece>,
     memory_bytes: usize,
     backlog: Backlog,
+    /// If set, a write has at most this size, and waits until the socket has room.
+    write_bytes_max: Option<usize>,
 }
 
 impl Outbox {
+    /// For a socket that may hold `bytes` that are not sent.
+    pub(crate) fn for_buffer(bytes: usize) -> Self {
+        Self { write_bytes_max: (bytes < STEPPED_BUFFER_BYTES_MAX).then_some(bytes), ..Self::default() }
+    }
+
+    pub(crate) fn lift_write_limit(&mut self) {
+        self.write_bytes_max = None;
+    }
+
     pub fn push(&mut self, pieces: Vec<Piece>) {
         for piece in pieces.into_iter().filter(|piece| !piece.is_empty()) {
             if let Piece::Bytes(bytes) = &piece {
@@ -69,7 +86,7 @@ impl Outbox {
 
     /// The bytes of memory that wait to be sent.
     pub fn memory_bytes(&self) -> usize {
-        self.memory_bytes
+        self.memory_bytes + self.pieces.len() * PIECE_BYTES
     }
 
     /// Writes until the queue is empty (`Ready`) or the socket is full; `moved` counts the bytes. Fails with
@@ -80,18 +97,22 @@ impl Outbox {
         socket: &mut Socket,
         moved: &mut u64,
     ) -> Poll<io::Result<()>> {
+        let bytes_max = self.write_bytes_max.unwrap_or(usize::MAX);
         while !self.pieces.is_empty() {
-            self.read_short_ranges()?;
+            if self.write_bytes_max.is_some() {
+                ready!(socket.poll_room(context))?;
+            }
+            self.read_short_ranges(bytes_max.min(GATHERED_BYTES_MAX))?;
             let sent = match (self.pieces.front(), self.pieces.get(1)) {
                 (Some(Piece::File { file, position, len }), _) => {
-                    let len = (*len).min(SEND_FILE_BYTES_MAX);
+                    let len = (*len).min(SEND_FILE_BYTES_MAX).min(bytes_max);
                     let send = || socket.poll_send_file(context, file, *position, len);
                     ready!(self.backlog.send(file, position + len as u64 - 1, send))?
                 }
-                (Some(Piece::Bytes(bytes)), Some(Piece::File { .. })) => {
+                (Some(Piece::Bytes(bytes)), Some(Piece::File { .. })) if bytes.len() <= bytes_max => {
                     ready!(socket.poll_write_more(context, bytes))?
                 }
-                _ => ready!(self.poll_gathered(context, socket))?,
+                _ => ready!(self.poll_gathered(context, socket, bytes_max))?,
             };
             if sent == 0 {
                 return Poll::Ready(Err(io::ErrorKind::UnexpectedEof.into()));
@@ -99,11 +120,12 @@ impl Outbox {
             *moved += sent as u64;
             self.advance(sent);
         }
+        self.pieces.shrink_to(IDLE_PIECES_MAX);
         socket.poll_flush(context)
     }
 
     /// Reads the ranges at the front that are cheaper to copy.
-    fn read_short_ranges(&mut self) -> io::Result<()> {
+    fn read_short_ranges(&mut self, bytes_max: usize) -> io::Result<()> {
         let has_several = self
             .pieces
             .iter()
@@ -116,7 +138,7 @@ impl Outbox {
             if let Piece::File { file, position, len } = piece {
                 let is_short =
                     transfer(*len) == Transfer::Copy || (has_several && *len < GATHERED_RANGE_BYTES_MAX);
-                if !is_short || gathered >= GATHERED_BYTES_MAX {
+                if !is_short || gathered >= bytes_max {
                     return Ok(());
                 }
                 let bytes = read_range(file, *position, *len)?;
@@ -128,11 +150,21 @@ impl Outbox {
         Ok(())
     }
 
-    fn poll_gathered(&self, context: &mut Context<'_>, socket: &mut Socket) -> Poll<io::Result<usize>> {
+    fn poll_gathered(
+        &self,
+        context: &mut Context<'_>,
+        socket: &mut Socket,
+        mut room: usize,
+    ) -> Poll<io::Result<usize>> {
         let mut slices = Vec::with_capacity(self.pieces.len().min(SLICES_MAX));
         for piece in self.pieces.iter().take(SLICES_MAX) {
             let Piece::Bytes(bytes) = piece else { break };
-            slices.push(IoSlice::new(bytes));
+            let len = bytes.len().min(room);
+            slices.push(IoSlice::new(&bytes[..len]));
+            room -= len;
+            if room == 0 {
+                break;
+            }
         }
         socket.poll_write(context, &slices)
     }

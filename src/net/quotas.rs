@@ -172,6 +172,16 @@ impl ConnectionQuotas {
         self.shared.changed.notify_waiters();
     }
 
+    /// The open connections of all listeners.
+    pub(crate) fn count(&self) -> usize {
+        self.shared.state.lock().all.count
+    }
+
+    /// Resolves when a connection closes or a limit changes after this call.
+    pub(crate) fn changed(&self) -> impl Future<Output = ()> {
+        self.shared.changed.notified()
+    }
+
     /// The current [`ConnectionLimits::overrides`].
     pub fn overrides(&self) -> HashMap<IpAddr, u32> {
         self.shared.state.lock().limits.overrides.clone()

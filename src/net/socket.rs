@@ -6,11 +6,14 @@ use std::io::{self, IoSlice};
 use std::os::fd::AsFd;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use bytes::{BufMut as _, BytesMut};
 use nix::errno::Errno;
 use nix::libc;
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::sendfile::sendfile64;
+use nix::sys::socket::{getsockopt, sockopt};
 use socket2::SockRef;
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, Interest};
 use tokio::net::{TcpStream, UnixStream};
@@ -31,6 +34,53 @@ impl Socket {
     /// To be called on the broker's runtime.
     pub fn in_process(end: BrokerEnd) -> io::Result<Self> {
         Ok(Self::InProcess(UnixStream::from_std(end.responses)?, end.requests))
+    }
+
+    fn tcp(&self) -> Option<&TcpStream> {
+        match self {
+            Self::Tcp(stream) => Some(stream),
+            Self::Tls(stream) => Some(stream.tcp()),
+            Self::Unix(_) | Self::InProcess(..) => None,
+        }
+    }
+
+    /// The kernel's memory for bytes that the peer has not taken; 0 if it does not tell.
+    pub(crate) fn queued_bytes(&self) -> u32 {
+        let (info, field) = match self {
+            Self::Tcp(stream) => (getsockopt(stream, MemoryInfo), libc::SK_MEMINFO_WMEM_QUEUED),
+            Self::Tls(stream) => (getsockopt(stream.tcp(), MemoryInfo), libc::SK_MEMINFO_WMEM_QUEUED),
+            Self::Unix(stream) | Self::InProcess(stream, _) => {
+                (getsockopt(stream, MemoryInfo), libc::SK_MEMINFO_WMEM_ALLOC)
+            }
+        };
+        info.map_or(0, |info| info[field as usize])
+    }
+
+    /// Makes closing a reset. Otherwise the kernel would keep the unsent bytes for minutes.
+    pub(crate) fn discard_on_close(&self) {
+        if let Some(stream) = self.tcp() {
+            // It fails only if the connection has ended.
+            let _ = SockRef::from(stream).set_linger(Some(Duration::ZERO));
+        }
+    }
+
+    /// Frees the unused room for reading. Returns the memory that TLS still holds for a request.
+    pub(crate) fn release_room(&mut self) -> usize {
+        if let Self::Tls(stream) = self { stream.release_room() } else { 0 }
+    }
+
+    /// Resolves when TLS has buffered nothing, and the kernel is below its limit of unsent bytes.
+    pub(crate) fn poll_room(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        ready!(self.poll_flush(context))?;
+        let Some(stream) = self.tcp() else { return Poll::Ready(Ok(())) };
+        let check = |socket: &TcpStream| match poll(
+            &mut [PollFd::new(socket.as_fd(), PollFlags::POLLOUT)],
+            PollTimeout::ZERO,
+        )? {
+            0 => Err(io::ErrorKind::WouldBlock.into()),
+            _ => Ok(0),
+        };
+        poll_writable(context, stream, check).map_ok(drop)
     }
 
     /// Reads into the spare room of `buffer`, at most `room` bytes. `Ok(0)` is the end.
@@ -110,6 +160,12 @@ impl Socket {
         }
     }
 }
+
+/// The first fields of the socket option `SO_MEMINFO`.
+#[derive(Clone, Copy)]
+struct MemoryInfo;
+
+nix::getsockopt_impl!(MemoryInfo, libc::SOL_SOCKET, libc::SO_MEMINFO, [u32; 6], sockopt::GetStruct<[u32; 6]>);
 
 /// An unencrypted socket.
 trait Plain: AsFd {

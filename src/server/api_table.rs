@@ -112,3 +112,10 @@ impl<S: ControllerAccess> ApiTable<S> {
         Ok((row.handle)(service, session, call)?)
     }
 }
+
+/// Whether the peer has the permission of a broker. A denial is not logged, since the handler authorizes the request.
+pub(crate) fn may_be_broker(service: &impl ControllerAccess, session: &Session, key: ApiKey) -> bool {
+    let mut call = Call::without_frame(key, 0, 0, &session.peer);
+    call.authorize_with(service.authorizer(), || service.controller().image());
+    call.authorization.allows_on_cluster(Operation::ClusterAction)
+}

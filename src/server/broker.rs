@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use klamm_net::memory::Pools;
 use klamm_replication::{SessionCache, Throttle};
 use klamm_security::authorization::Authorizer;
 
@@ -42,6 +43,8 @@ pub(crate) struct Broker {
     pub authenticator: Arc<Authenticator>,
     /// `None` if ACLs are not enforced.
     pub authorizer: Option<Arc<Authorizer>>,
+    /// The memory of the connections.
+    pub pools: Arc<Pools>,
     pub quotas: Arc<ClientQuotas>,
     pub connection_counts: Arc<ConnectionCounts>,
     /// `None` without a metrics listener.

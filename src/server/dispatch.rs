@@ -7,6 +7,7 @@ use bytes::Bytes;
 use klamm_controller::Controller;
 use klamm_coordinator::share::state::StateApi;
 use klamm_net::frames::Frames;
+use klamm_net::memory::RequestKind;
 use klamm_net::{Peer, Reply, Served, Service, Unauthenticated};
 use klamm_protocol::ApiKey;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
@@ -45,7 +46,7 @@ use klamm_protocol::messages::write_share_group_state_request::WriteShareGroupSt
 use klamm_security::authorization::{Authorizer, Operation};
 
 use crate::access::client_quotas::Account;
-use crate::api_table::{ApiTable, Row, anyone, decided, named, needs};
+use crate::api_table::{ApiTable, Row, anyone, decided, may_be_broker, named, needs};
 use crate::broker::Broker;
 use crate::handlers::decided::ControllerAccess;
 use crate::handlers::{
@@ -54,6 +55,7 @@ use crate::handlers::{
     producers, sasl, share_records, share_states, telemetry, tokens, transactions, users, write_txn_markers,
 };
 use crate::quorum;
+use crate::request::kinds::kind_of;
 use crate::request::rejections::Rejectable;
 use crate::request::session::Session;
 
@@ -209,6 +211,10 @@ impl Service for Broker {
 
     fn unauthenticated(&self, session: &Session) -> Option<Unauthenticated> {
         session.unauthenticated()
+    }
+
+    fn kind(&self, session: &Session, head: &[u8]) -> RequestKind {
+        kind_of(head, |key| may_be_broker(self, session, key))
     }
 
     fn call_run(self: &Arc<Self>, session: &mut Session, frames: Frames) -> Option<Vec<Served>> {

@@ -34,6 +34,15 @@ pub enum Closed {
     NoLogin(Duration),
     #[error("the client sent only part of a request within {0:?}")]
     SlowFrame(Duration),
+    #[error("the client moved no data for {0:?}, and others need the memory that it held in the pool {1}")]
+    Stuck(Duration, &'static str),
+    #[error("the memory pool {0} is full, so the client must try again (klamm.memory.limit.bytes)")]
+    NoMemory(&'static str),
+    #[error(
+        "a request of {size} bytes needs {cost} bytes of memory, and the node has {max} for one request: send smaller \
+         requests, or give the node more memory (klamm.memory.limit.bytes)"
+    )]
+    ExceedsMemory { size: usize, cost: usize, max: usize },
     #[error("the broker has too many connections, and this one was used least recently (max.connections)")]
     Evicted,
     #[error("the broker is shutting down")]
@@ -51,6 +60,9 @@ impl Closed {
             | Self::SlowFrame(_)
             | Self::NoRequest(_)
             | Self::NoLogin(_)
+            | Self::Stuck(..)
+            | Self::NoMemory(_)
+            | Self::ExceedsMemory { .. }
             | Self::Evicted
             | Self::InsideFrame => true,
             Self::Io(error) => !matches!(

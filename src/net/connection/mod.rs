@@ -3,7 +3,9 @@
 //! With both halves in one task, an immediate response wakes no other task, and requests that arrived together are
 //! answered in one write. Delayed responses are polled from the start, and sent in request order.
 
+mod accounting;
 mod closed;
+mod stuck;
 mod timeouts;
 
 use std::collections::VecDeque;
@@ -16,11 +18,13 @@ use klamm_types::Clock;
 use klamm_workers::Turn;
 use tokio::task::yield_now;
 
+use self::accounting::Account;
 pub use self::closed::Closed;
+use self::stuck::Awaited;
 use self::timeouts::{State, Timeouts};
-use super::budget::{Budget, Share};
 use super::frames::{FrameError, FrameReader};
 use super::hold::{Hold, processor_time};
+use super::memory::{Pools, RequestKind, Reservation};
 use super::outbox::Outbox;
 use super::quotas::ConnectionSlot;
 use super::socket::Socket;
@@ -37,19 +41,28 @@ fn memory_bytes(response: &RequestOutcome) -> usize {
     pieces.iter().map(|piece| if let Piece::Bytes(bytes) = piece { bytes.len() } else { 0 }).sum()
 }
 
+/// Requests whose response is not ready, or is behind one that is not.
+struct InFlight {
+    served: Served,
+    /// Kept until the response is ready.
+    charge: Option<Reservation>,
+}
+
 pub struct Connection<S: Service> {
     socket: Socket,
     reader: FrameReader,
     service: Arc<S>,
     session: S::Session,
-    responses: VecDeque<Served>,
+    responses: VecDeque<InFlight>,
     /// The number of requests that the queued responses cover.
     in_flight: usize,
     waiting_count: usize,
     /// The memory of `responses`.
     queued_bytes: usize,
     outbox: Outbox,
-    share: Share,
+    account: Account,
+    /// Why the last poll has paused, if the peer was the cause.
+    awaited: Option<Awaited>,
     limits: Arc<Limits>,
     watch: Timeouts,
     /// Set while the client is throttled.
@@ -64,20 +77,22 @@ impl<S: Service> Connection<S> {
         peer: &Peer,
         service: Arc<S>,
         limits: Arc<Limits>,
-        budget: &Budget,
+        pools: &Arc<Pools>,
+        socket_buffer_bytes: usize,
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self {
             socket,
-            reader: FrameReader::new(limits.request_bytes_max),
+            reader: FrameReader::new(limits.request_bytes_max, Arc::clone(&pools.small_requests)),
             session: service.open(peer),
             service,
             responses: VecDeque::new(),
             in_flight: 0,
             waiting_count: 0,
             queued_bytes: 0,
-            outbox: Outbox::default(),
-            share: budget.share(),
+            outbox: Outbox::for_buffer(socket_buffer_bytes),
+            account: Account::new(pools),
+            awaited: None,
             watch: Timeouts::new(clock),
             limits,
             hold: None,
@@ -121,6 +136,10 @@ impl<S: Service> Connection<S> {
             Ok(Poll::Pending) => {}
             Ok(Poll::Ready(closed)) | Err(closed) => return Poll::Ready(closed),
         }
+        if let Poll::Ready(closed) = self.poll_memory(context) {
+            self.socket.discard_on_close();
+            return Poll::Ready(closed);
+        }
         let state = self.state();
         self.watch.poll_expired(context, state, &self.limits, &self.reader)
     }
@@ -131,15 +150,23 @@ impl<S: Service> Connection<S> {
         let turn_end = self.watch.clock.elapsed() + turn.length();
         let mut has_served = false;
         loop {
+            self.serve_postponed(context);
             self.collect_responses(context);
+            self.charge_responses();
             let written = self.outbox.poll_send(context, &mut self.socket, &mut self.watch.moved)?;
+            self.charge_responses();
+            self.awaited = written.is_pending().then_some(Awaited::Reading);
             if self.ending.is_some() {
+                self.account.stop_waiting();
                 if written.is_pending() || !self.responses.is_empty() {
                     return Ok(Poll::Pending);
                 }
                 return Ok(Poll::Ready(self.ending.take().unwrap_or(Closed::ByPeer)));
             }
-            if self.is_full(context) || self.is_throttled(context) {
+            // A request that has its memory is finished first, so that no throttled client holds any.
+            let is_throttled = self.is_throttled(context) && self.reader.reservation().is_none();
+            if self.is_full() || is_throttled {
+                self.account.stop_waiting_for_frame();
                 return Ok(Poll::Pending);
             }
             // The first poll of `yield_now` has this task woken once the worker has polled the sockets.
@@ -157,10 +184,8 @@ impl<S: Service> Connection<S> {
     }
 
     /// Whether reading must pause because too many responses or bytes are queued.
-    fn is_full(&mut self, context: &Context<'_>) -> bool {
-        let memory = self.queued_bytes + self.outbox.memory_bytes();
-        self.has_too_many_responses()
-            || !self.share.set(charged(memory) + self.reader.charged_bytes(), context.waker())
+    fn is_full(&self) -> bool {
+        self.has_too_many_responses() || self.lacks_memory()
     }
 
     /// Whether reading must pause because the client is throttled.
@@ -184,10 +209,11 @@ impl<S: Service> Connection<S> {
     }
 
     fn poll_read(&mut self, context: &mut Context<'_>) -> Result<Poll<()>, Closed> {
-        let (buffer, room) = self.reader.room();
+        let Poll::Ready(chunk_bytes) = self.poll_reserve(context)? else { return Ok(Poll::Pending) };
+        let (buffer, room) = self.reader.room(chunk_bytes);
         match self.socket.poll_read(context, buffer, room)? {
             Poll::Pending => {
-                self.reader.release_room();
+                self.awaited.get_or_insert(Awaited::Sending);
                 Ok(Poll::Pending)
             }
             Poll::Ready(0) if self.reader.is_partial() => Err(Closed::InsideFrame),
@@ -207,12 +233,10 @@ impl<S: Service> Connection<S> {
     /// Passes the complete frames in the buffer to the service. Returns whether there were any.
     fn serve_frames(&mut self, context: &mut Context<'_>, turn_end: Duration) -> bool {
         let mut served = false;
-        while self.reader.is_partial()
-            && self.ending.is_none()
-            && self.hold.is_none()
-            && !self.has_too_many_responses()
-            && (!served || self.watch.clock.elapsed() < turn_end)
-        {
+        while self.reader.is_partial() && self.ending.is_none() {
+            if served && (self.hold.is_some() || self.is_full() || self.watch.clock.elapsed() >= turn_end) {
+                break;
+            }
             match self.serve_next(context) {
                 Ok(true) => {}
                 Ok(false) => break,
@@ -233,18 +257,22 @@ impl<S: Service> Connection<S> {
         {
             for served in run {
                 self.reader.skip(served.frames);
-                self.enqueue(context, served);
+                self.enqueue(context, served, RequestKind::Records, 0);
             }
             return Ok(true);
         }
+        let is_authenticated = unauthenticated.is_none();
         self.reader.allow(unauthenticated.map(|unauthenticated| unauthenticated.frame_bytes));
         let Some(frame) = self.reader.next_frame()? else { return Ok(false) };
-        let reply = self.service.call(&mut self.session, frame);
-        self.enqueue(context, Served { frames: 1, reply });
+        let kind =
+            if is_authenticated { self.service.kind(&self.session, &frame) } else { RequestKind::Login };
+        self.serve_frame(context, kind, &frame);
         Ok(true)
     }
 
-    fn enqueue(&mut self, context: &mut Context<'_>, Served { frames, mut reply }: Served) {
+    /// `size` is that of the request, if it has no records.
+    fn enqueue(&mut self, context: &mut Context<'_>, served: Served, kind: RequestKind, size: usize) {
+        let Served { frames, mut reply } = served;
         self.watch.frames += frames as u64;
         if let Reply::Later(future) = &mut reply
             && let Poll::Ready(response) = future.as_mut().poll(context)
@@ -252,37 +280,44 @@ impl<S: Service> Connection<S> {
             reply = Reply::Now(response);
         }
         match reply {
-            Reply::Now(RequestOutcome::Silence) => return,
-            Reply::Now(RequestOutcome::Send(pieces)) if self.responses.is_empty() => {
-                return self.outbox.push(pieces);
-            }
+            Reply::Now(RequestOutcome::Silence) => {}
+            Reply::Now(RequestOutcome::Send(pieces)) if self.responses.is_empty() => self.outbox.push(pieces),
             Reply::Now(RequestOutcome::Hold { pieces, pause }) if self.responses.is_empty() => {
                 self.outbox.push(pieces);
-                return self.throttle_for(pause);
+                self.throttle_for(pause);
             }
-            Reply::Now(ref response) => self.queued_bytes += memory_bytes(response),
-            Reply::Later(_) => self.waiting_count += 1,
+            reply => {
+                let mut charge = None;
+                if let Reply::Now(response) = &reply {
+                    self.queued_bytes += memory_bytes(response);
+                } else {
+                    charge = self.charge_waiting(kind, size);
+                    self.waiting_count += 1;
+                }
+                self.in_flight += frames;
+                self.responses.push_back(InFlight { served: Served { frames, reply }, charge });
+            }
         }
-        self.in_flight += frames;
-        self.responses.push_back(Served { frames, reply });
+        self.charge_responses();
     }
 
     /// Polls delayed responses, and moves those at the front of the queue to the outbox.
     fn collect_responses(&mut self, context: &mut Context<'_>) {
         if self.waiting_count > 0 {
-            for Served { reply, .. } in &mut self.responses {
+            for InFlight { served: Served { reply, .. }, charge } in &mut self.responses {
                 if let Reply::Later(future) = reply
                     && let Poll::Ready(response) = future.as_mut().poll(context)
                 {
                     self.queued_bytes += memory_bytes(&response);
                     *reply = Reply::Now(response);
+                    *charge = None;
                     self.waiting_count -= 1;
                 }
             }
         }
-        while let Some(served) = self.responses.pop_front() {
-            let Reply::Now(response) = served.reply else { return self.responses.push_front(served) };
-            self.in_flight -= served.frames;
+        while let Some(first) = self.responses.pop_front() {
+            let Reply::Now(response) = first.served.reply else { return self.responses.push_front(first) };
+            self.in_flight -= first.served.frames;
             self.queued_bytes -= memory_bytes(&response);
             match response {
                 RequestOutcome::Send(pieces) => self.outbox.push(pieces),
@@ -310,7 +345,8 @@ impl<S: Service> Connection<S> {
     }
 
     fn state(&self) -> State {
-        if !self.responses.is_empty() && self.outbox.is_empty() {
+        let is_owed = !self.responses.is_empty() || self.account.is_waiting();
+        if is_owed && self.outbox.is_empty() {
             State::Serving
         } else if self.reader.is_partial() && self.outbox.is_empty() && self.hold.is_none() {
             State::Receiving
@@ -318,9 +354,4 @@ impl<S: Service> Connection<S> {
             State::Quiet
         }
     }
-}
-
-/// Small responses are not charged, so that the budget's lock is not taken for every request.
-fn charged(memory_bytes: usize) -> usize {
-    if memory_bytes < 256 << 10 { 0 } else { memory_bytes }
 }

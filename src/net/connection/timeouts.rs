@@ -14,7 +14,7 @@ use crate::frames::FrameReader;
 /// What a connection is waiting for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum State {
-    /// The broker owes a response; there is no deadline.
+    /// The broker owes a response or memory; there is no deadline.
     Serving,
     /// A frame is partly received.
     Receiving,
@@ -52,6 +52,12 @@ impl Timeouts {
             since: now,
             is_idle: false,
         }
+    }
+
+    /// Begins the deadlines anew after a wait for memory, which is not the peer's fault.
+    pub(super) fn restart(&mut self) {
+        self.since = self.clock.elapsed();
+        self.opened_at = self.since;
     }
 
     /// Resolves when a deadline has passed; otherwise arms the timer for the next check.
@@ -99,7 +105,7 @@ impl Timeouts {
             self.seen = seen;
             self.since = now;
         }
-        if self.frames == 0 {
+        if self.frames == 0 && state != State::Serving {
             let deadline = self.opened_at + limits.first_request_max.max(reader.time_allowed(Duration::ZERO));
             return if now >= deadline { Err(Closed::NoRequest(now - self.opened_at)) } else { Ok(deadline) };
         }
@@ -108,7 +114,7 @@ impl Timeouts {
             return if now >= deadline { Err(Closed::NoLogin(now - self.opened_at)) } else { Ok(deadline) };
         }
         let (allowed, look_again) = match state {
-            State::Serving => return Ok(now + limits.idle_max),
+            State::Serving => return Ok(now + limits.idle_max.min(limits.partial_frame_max)),
             State::Receiving => (reader.time_allowed(limits.partial_frame_max), limits.partial_frame_max),
             State::Quiet if self.is_idle => (limits.idle_max, limits.idle_max),
             State::Quiet => (limits.idle_max, limits.idle_max.min(limits.partial_frame_max)),

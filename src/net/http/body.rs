@@ -9,7 +9,7 @@ use http_body_util::BodyExt as _;
 use hyper::body::{Body as _, Incoming};
 use klamm_types::Clock;
 
-use crate::budget::{Budget, Share};
+use super::budget::{Budget, Share};
 
 /// A body up to this size is not charged, so that stalled large requests do not delay small ones.
 const UNCHARGED_BYTES_MAX: usize = 32 << 10;

@@ -3,6 +3,7 @@
 
 mod answers;
 mod body;
+mod budget;
 mod client;
 pub mod pages;
 mod pool;

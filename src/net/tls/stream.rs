@@ -19,6 +19,10 @@ use super::handshake_error::explain_to_client;
 
 /// How much is read from the socket at a time: four records of TLS.
 const READ_BYTES: usize = 64 << 10;
+/// What is read for a handshake, and for a caller that takes even less.
+const READ_BYTES_MIN: usize = 4 << 10;
+/// What rustls holds of a record that is not taken yet: its encrypted and its decrypted form.
+const RECORD_MEMORY_BYTES: usize = 36 << 10;
 /// How much of a file is encrypted at a time.
 const FILE_BYTES: usize = 64 << 10;
 /// Above this, buffered output is flushed before more is encrypted.
@@ -74,6 +78,16 @@ impl TlsStream {
         Self { tcp, session, received: BytesMut::new(), pending_bytes: 0, is_ended: false }
     }
 
+    pub(crate) fn tcp(&self) -> &TcpStream {
+        &self.tcp
+    }
+
+    /// Frees the unused room for reading. Returns the approximate memory of what is received and not taken.
+    pub(crate) fn release_room(&mut self) -> usize {
+        self.received = BytesMut::from(&self.received[..]);
+        self.received.len() + RECORD_MEMORY_BYTES
+    }
+
     pub(super) fn session(&self) -> &Connection {
         &self.session
     }
@@ -93,7 +107,7 @@ impl TlsStream {
             if !self.session.is_handshaking() {
                 return Poll::Ready(Ok(()));
             }
-            if self.received.is_empty() && ready!(self.poll_receive(context))? == 0 {
+            if self.received.is_empty() && ready!(self.poll_receive(context, READ_BYTES_MIN))? == 0 {
                 return Poll::Ready(Err(Failure::Closed { has_begun: *has_begun }));
             }
             if !*has_begun && self.received[0] != HANDSHAKE && matches!(self.session, Connection::Server(_)) {
@@ -138,7 +152,8 @@ impl TlsStream {
                 if taken > 0 {
                     return Poll::Ready(Ok(taken));
                 }
-                self.is_ended = ready!(self.poll_receive(context))? == 0;
+                let bytes = if room < READ_BYTES_MIN { READ_BYTES_MIN } else { READ_BYTES };
+                self.is_ended = ready!(self.poll_receive(context, bytes))? == 0;
             }
             if !self.is_ended {
                 self.decrypt().map_err(|error| self.broken(&error))?;
@@ -189,8 +204,8 @@ impl TlsStream {
         self.session.process_new_packets().map(drop)
     }
 
-    fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        self.received.reserve(READ_BYTES);
+    fn poll_receive(&mut self, context: &mut Context<'_>, bytes: usize) -> Poll<io::Result<usize>> {
+        self.received.reserve(bytes);
         let read = pin!(self.tcp.read_buf(&mut self.received)).poll(context);
         if read.is_pending() {
             self.received = BytesMut::new();

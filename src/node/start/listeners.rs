@@ -125,7 +125,7 @@ impl ControllerListeners {
         let quotas =
             ConnectionQuotas::new(Arc::clone(clock), ConnectionLimits::none(), AddressRates::default());
         let gate =
-            SocketServer::new(service, limits, quotas, connection_limits::budget(config), Arc::clone(clock));
+            SocketServer::new(service, limits, quotas, connection_limits::pools(config), Arc::clone(clock));
         let _inside = self.runtime.enter();
         self.bound.drain(..).for_each(|listener| gate.open(listener));
         gate

@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, ToSocketAddrs as _};
+use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_config::{BrokerConfig, SecurityProtocol};
 use klamm_net::Limits;
-use klamm_net::budget::Budget;
+use klamm_net::memory::Pools;
 use klamm_net::quotas::{ConnectionLimit, ConnectionLimits, ConnectionQuotas};
 use thiserror::Error;
 use tracing::warn;
@@ -68,8 +69,8 @@ pub fn of_each(config: &BrokerConfig) -> Limits {
 }
 
 /// The memory for the requests and responses of all client listeners, or of all controller listeners.
-pub fn budget(config: &BrokerConfig) -> Budget {
-    Budget::new(config.queued_max_request_bytes.map_or(usize::MAX / 2, |bytes| bytes as usize))
+pub fn pools(config: &BrokerConfig) -> Arc<Pools> {
+    Pools::new(config.memory, config.queued_max_request_bytes.map_or(usize::MAX / 2, |bytes| bytes as usize))
 }
 
 /// The inter-broker listener, if clients have a separate one.

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_controller::Controller;
 use klamm_metadata::authorization::authorizer_of;
+use klamm_net::memory::RequestKind;
 use klamm_net::{Peer, Reply, Service, Unauthenticated};
 use klamm_protocol::ApiKey;
 use klamm_protocol::messages::add_raft_voter_request::AddRaftVoterRequest;
@@ -58,10 +59,11 @@ use klamm_security::authorization::{Authorizer, Operation};
 pub(super) use voters::{add, describe, remove};
 
 use crate::access::authentication::Authenticator;
-use crate::api_table::{ApiTable, anyone, decided, named, needs};
+use crate::api_table::{ApiTable, anyone, decided, may_be_broker, named, needs};
 use crate::handlers::configs::{alter_configs, incremental_alter_configs};
 use crate::handlers::decided::ControllerAccess;
 use crate::handlers::{acls, api_versions, sasl, tokens, users};
+use crate::request::kinds::kind_of;
 use crate::request::session::Session;
 
 /// The state behind the controller listener.
@@ -171,6 +173,10 @@ impl Service for ControllerService {
 
     fn unauthenticated(&self, session: &Session) -> Option<Unauthenticated> {
         session.unauthenticated()
+    }
+
+    fn kind(&self, session: &Session, head: &[u8]) -> RequestKind {
+        kind_of(head, |key| may_be_broker(self, session, key))
     }
 
     fn call(self: &Arc<Self>, session: &mut Session, frame: Bytes) -> Reply {

@@ -34,7 +34,7 @@ pub struct Call {
     pub key: ApiKey,
     pub version: i16,
     correlation_id: i32,
-    /// The frame, starting at the header. Its sole owner may modify it in place.
+    /// The frame, starting at the header.
     pub frame: Bytes,
     body_at: usize,
     /// Kafka's admin client may write to internal topics.

@@ -4,6 +4,7 @@
 pub(crate) mod call;
 pub(crate) mod connection_counts;
 pub(crate) mod intake;
+pub(crate) mod kinds;
 pub(crate) mod rejections;
 pub(crate) mod request_times;
 pub(crate) mod sasl;

@@ -16,6 +16,7 @@ use super::absent_directory::AbsentDirectory;
 use super::metadata_publisher::warn_of_ignored_settings;
 use super::{BrokerError, BrokerOptions};
 use crate::access::client_quotas::ClientQuotas;
+use crate::access::connection_limits;
 use crate::broker::Broker;
 use crate::core::remote::RemoteLogs;
 use crate::core::{Core, Failures, LogAtStart};
@@ -160,6 +161,7 @@ pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> 
             config.quota_windows.clients,
             image.client_quotas(),
         ),
+        pools: connection_limits::pools(&config),
         connection_counts: Arc::default(),
         request_times: config.metrics_listener.is_some().then(|| RequestTimes::new(Arc::clone(&core.clock))),
         telemetry: Telemetry::within(config.memory),

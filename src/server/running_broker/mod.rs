@@ -130,9 +130,9 @@ impl RunningBroker {
         let quotas = ConnectionQuotas::new(Arc::clone(&core.clock), options.connection_limits, rates);
         connection_limits::follow(&quotas, &options.config, &config);
         let limits = connection_limits::of_each(&config);
-        let budget = connection_limits::budget(&config);
+        let pools = Arc::clone(&broker.pools);
         let gate =
-            SocketServer::new(Arc::clone(&broker), limits, quotas.clone(), budget, Arc::clone(&core.clock));
+            SocketServer::new(Arc::clone(&broker), limits, quotas.clone(), pools, Arc::clone(&core.clock));
         let mut running = Self { broker, gate, flusher, tasks: Vec::new(), workers: Vec::new() };
         let is_standalone = !core.controller.is_member();
         let mut assignments = PendingAssignments::default();

@@ -41,6 +41,10 @@ const RACKS_FROM: i16 = 11;
 const COMPLETE_PASS_INTERVAL_MS: i64 = 1_000;
 /// A fetch that repeats more partitions than this does not wait.
 const REPEATED_MAX: usize = 1_000;
+/// The most that a consumer gets, beyond one batch, while the pool of responses is full.
+const SCARCE_MEMORY_BYTES_MAX: usize = 16 << 10;
+/// A longer wait ends early if other requests need its memory.
+const UNINTERRUPTED_WAIT: Duration = Duration::from_secs(1);
 
 /// Responds immediately if there is enough data, and otherwise waits for more.
 pub fn handle(broker: &Arc<Broker>, _: &mut Session, mut call: Call) -> Result<Reply, DecodeError> {
@@ -90,6 +94,8 @@ struct Fetch {
     /// The consumer's rack, if a preferred read replica may be chosen.
     rack: Option<String>,
     max_bytes: usize,
+    /// The pool of responses was full at the last read, so a consumer gets few records, and none from the tier.
+    lacks_memory: bool,
     /// The request's `max_bytes` is negative.
     is_negative: bool,
     min_bytes: usize,
@@ -145,6 +151,7 @@ impl Fetch {
             replica,
             rack,
             max_bytes,
+            lacks_memory: false,
             is_negative: request.max_bytes < 0,
             min_bytes: usize::try_from(request.min_bytes).unwrap_or(0).min(max_bytes),
             max_wait: duration_of_ms(request.max_wait_ms),
@@ -175,6 +182,12 @@ impl Fetch {
             self.context.refresh();
             self.found = self.lookup.find(broker, &self.context.items);
             self.context.subscribe(&self.found, self.reader());
+        }
+        self.lacks_memory = self.replica.is_none() && broker.pools.responses.is_full();
+        if self.lacks_memory {
+            broker.pools.responses.note_shortage(broker.core.clock.elapsed());
+            self.max_bytes = self.max_bytes.min(SCARCE_MEMORY_BYTES_MAX);
+            self.min_bytes = self.min_bytes.min(self.max_bytes);
         }
         let unreported = std::mem::take(&mut self.unreported);
         let mut attempt = Attempt {
@@ -250,7 +263,7 @@ impl Fetch {
             broker.core.note_failure(partition, &error);
             error.code()
         })?;
-        if outcome.is_remote {
+        if outcome.is_remote && !self.lacks_memory {
             add_remote_records(broker, partition, &spec, &mut outcome)?;
         }
         if !outcome.is_empty() && (self.is_negative || item.partition_max_bytes < 0) {
@@ -286,6 +299,8 @@ impl Fetch {
             duration_of_ms(if attempt.awaits_tier { broker.core.config().tier.fetch_wait_ms } else { 0 });
         let mut deadline = broker.core.clock.wait(self.max_wait.max(tier_wait));
         let mut stopping = std::pin::pin!(broker.core.stopping());
+        let may_be_interrupted = self.replica.is_none() && self.max_wait > UNINTERRUPTED_WAIT;
+        let mut interrupted = std::pin::pin!(memory_is_needed(broker));
         loop {
             let bytes = attempt.bytes;
             self.context.drop_unchanged(&attempt.outcomes());
@@ -306,6 +321,7 @@ impl Fetch {
                 biased;
                 () = &mut deadline => true,
                 () = waiter => false,
+                () = &mut interrupted, if may_be_interrupted => true,
                 () = &mut stopping => true,
             };
             attempt = self.read(broker, false);
@@ -327,6 +343,16 @@ impl Fetch {
             }
         }
         true
+    }
+}
+
+/// Resolves once other requests wait for memory, but not before [`UNINTERRUPTED_WAIT`].
+async fn memory_is_needed(broker: &Broker) {
+    loop {
+        broker.core.clock.wait(UNINTERRUPTED_WAIT).await;
+        if broker.pools.has_waiting_requests() {
+            return;
+        }
     }
 }
 

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_config::{BrokerConfig, Layers, ListenAddress};
-use klamm_net::budget::Budget;
 use klamm_net::listener::{Listener, SocketServer};
+use klamm_net::memory::Pools;
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::tls::TlsServer;
 use klamm_net::{Limits, Peer, Piece, Reply, RequestOutcome, Service};
@@ -107,7 +107,13 @@ impl Service for Mirror {
 
 fn mirror(config: &BrokerConfig, clock: Arc<dyn Clock>) -> (SocketServer<Mirror>, String) {
     let quotas = ConnectionQuotas::new(Arc::clone(&clock), ConnectionLimits::none(), AddressRates::default());
-    let gate = SocketServer::new(Arc::new(Mirror), Limits::default(), quotas, Budget::new(1 << 20), clock);
+    let gate = SocketServer::new(
+        Arc::new(Mirror),
+        Limits::default(),
+        quotas,
+        Pools::new(Default::default(), 1 << 20),
+        clock,
+    );
     let tls = TlsServer::new(&config.tls["SSL"], &|path| std::fs::read(path)).unwrap();
     let listener = Listener::bind("SSL", &ListenAddress::parse("127.0.0.1:0").unwrap(), 50).unwrap();
     let address = listener.address().to_string();

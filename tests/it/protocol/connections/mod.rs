@@ -1,12 +1,14 @@
 //! A connection as its peer sees it: order, limits, and what happens to bytes that are no request.
 
+mod memory;
+
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use klamm_config::ListenAddress;
-use klamm_net::budget::Budget;
+use klamm_config::{ListenAddress, MemoryLimit, MemorySource};
 use klamm_net::listener::{Listener, SocketServer};
+use klamm_net::memory::{Pools, RequestKind};
 use klamm_net::quotas::{ConnectionLimits, ConnectionQuotas};
 use klamm_net::socket::Socket;
 use klamm_net::{Limits, Peer, Piece, Reply, RequestOutcome, Service};
@@ -20,7 +22,8 @@ use tokio::sync::Notify;
 use crate::support::eventually;
 
 /// Answers each frame with itself. A frame that begins with `w` waits for a notice first, `c` closes, `s`
-/// is silent, `h` holds the client back for [`PAUSE`], and `l` takes a millisecond.
+/// is silent, `h` holds the client back for [`PAUSE`], and `l` takes a millisecond. `p` keeps its bytes until a `b`, which
+/// comes from a broker, and `h` is a heartbeat too. `m` and `f` get [`LARGE_RESPONSE_BYTES`], and only `m` can be repeated.
 struct Echo {
     seen: Mutex<Vec<Bytes>>,
     notice: Arc<Notify>,
@@ -29,6 +32,8 @@ struct Echo {
 
 /// Longer than half a frame may take.
 const PAUSE: Duration = Duration::from_secs(200);
+
+const LARGE_RESPONSE_BYTES: usize = 900_000;
 
 impl Echo {
     fn new() -> Arc<Self> {
@@ -51,8 +56,18 @@ impl Service for Echo {
 
     fn open(&self, _: &Peer) {}
 
+    fn kind(&self, (): &(), head: &[u8]) -> RequestKind {
+        match head[0] {
+            b'b' => RequestKind::Broker,
+            b'h' => RequestKind::Heartbeat,
+            b'm' => RequestKind::Repeatable,
+            b'w' => RequestKind::Other,
+            _ => RequestKind::Records,
+        }
+    }
+
     fn call(self: &Arc<Self>, (): &mut (), frame: Bytes) -> Reply {
-        self.seen.lock().push(frame.clone());
+        self.seen.lock().push(Bytes::copy_from_slice(&frame));
         let response = RequestOutcome::Send(vec![Piece::Bytes(framed(&frame).into())]);
         match frame[0] {
             b'w' => {
@@ -62,6 +77,20 @@ impl Service for Echo {
                     response
                 }))
             }
+            b'p' => {
+                let notice = Arc::clone(&self.notice);
+                Reply::Later(Box::pin(async move {
+                    notice.notified().await;
+                    RequestOutcome::Send(vec![Piece::Bytes(framed(&frame[..8]).into())])
+                }))
+            }
+            b'b' => {
+                self.notice.notify_waiters();
+                Reply::Now(response)
+            }
+            b'm' | b'f' => Reply::Now(RequestOutcome::Send(vec![Piece::Bytes(
+                framed(&vec![0; LARGE_RESPONSE_BYTES]).into(),
+            )])),
             b'c' => Reply::Now(RequestOutcome::Close { reason: "asked to".to_owned() }),
             b's' => Reply::Now(RequestOutcome::Silence),
             b'h' => {
@@ -81,18 +110,19 @@ struct Fixture {
     gate: SocketServer<Echo>,
     echo: Arc<Echo>,
     clock: Arc<ManualClock>,
-    budget: Budget,
+    pools: Arc<Pools>,
 }
 
 fn fixture(limits: Limits) -> Fixture {
     let echo = Echo::new();
     let clock = Arc::clone(&echo.clock);
-    let budget = Budget::new(1 << 20);
+    // Its other pools have 2 MiB each.
+    let pools = Pools::new(MemoryLimit::new(32 << 20, MemorySource::Setting), 1 << 20);
     let clock_handle: Arc<dyn Clock> = Arc::<ManualClock>::clone(&clock);
     let one_each = ConnectionLimits { per_ip_max: 1, ..ConnectionLimits::none() };
     let quotas = ConnectionQuotas::new(Arc::clone(&clock_handle), one_each, AddressRates::default());
-    let gate = SocketServer::new(Arc::clone(&echo), limits, quotas, budget.clone(), clock_handle);
-    Fixture { gate, echo, clock, budget }
+    let gate = SocketServer::new(Arc::clone(&echo), limits, quotas, Arc::clone(&pools), clock_handle);
+    Fixture { gate, echo, clock, pools }
 }
 
 impl Fixture {
@@ -192,7 +222,7 @@ async fn no_more_requests_are_read_than_may_be_in_flight() {
 }
 
 #[tokio::test]
-async fn large_frames_share_the_budget_and_all_get_through() {
+async fn large_frames_share_their_pool_and_all_get_through() {
     let fixture = fixture(Limits::default());
     let payload = vec![b'x'; 700_000];
     let clients = (0..6).map(|_| {
@@ -216,7 +246,7 @@ async fn large_frames_share_the_budget_and_all_get_through() {
     for client in clients.collect::<Vec<_>>() {
         client.await.unwrap();
     }
-    eventually("the budget is released", async || fixture.budget.used() == 0).await;
+    eventually("the pools are empty", async || fixture.pools.usage().iter().all(|pool| pool.used == 0)).await;
 }
 
 #[tokio::test]

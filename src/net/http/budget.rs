@@ -1,7 +1,7 @@
-//! The memory budget that all connections share, for requests being received and responses waiting to be sent.
+//! The memory budget of HTTP request bodies, whose size may be unknown until they end.
 //!
-//! `used <= capacity`, except that one connection at a time may overdraw to finish its frame, so that half-received
-//! frames cannot deadlock. At worst the broker holds `capacity` plus one frame of the maximum size.
+//! `used <= capacity`, except that one connection at a time may overdraw to finish its body, so that half-received
+//! bodies cannot deadlock. At worst the server holds `capacity` plus one body of the maximum size.
 
 use std::sync::Arc;
 use std::task::Waker;
@@ -30,10 +30,6 @@ impl Budget {
 
     pub fn share(&self) -> Share {
         Share { budget: self.clone(), taken: 0, overdraws: false }
-    }
-
-    pub fn used(&self) -> usize {
-        self.shared.lock().used
     }
 }
 
@@ -103,11 +99,11 @@ mod tests {
         assert!(a.set(80, waker));
         assert!(b.set(50, waker), "the first beyond the capacity overdraws");
         assert!(!c.set(1, waker), "the second does not");
-        assert!(b.set(70, waker), "the overdraft grows until its frame is whole");
+        assert!(b.set(70, waker), "the overdraft grows until its body is whole");
         b.release();
         assert!(c.set(20, waker));
         drop((a, b, c));
-        assert_eq!(budget.used(), 0);
+        assert_eq!(budget.shared.lock().used, 0);
     }
 
     #[test]
