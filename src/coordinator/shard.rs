@@ -130,6 +130,30 @@ impl Shard {
         self.state.groups.len()
     }
 
+    /// The approximate memory of the groups and their offsets.
+    pub fn memory_bytes(&self) -> usize {
+        self.state
+            .groups
+            .iter()
+            .map(|(id, group)| id.len() + group.memory_bytes() + self.state.offsets.memory_bytes(id))
+            .sum()
+    }
+
+    /// Whether the request may create a group.
+    pub fn would_add_group(&self, request: &Request) -> bool {
+        let group_id = match request {
+            Request::JoinGroup(request) => &request.group_id,
+            Request::OffsetCommit(request) => &request.group_id,
+            Request::TxnOffsetCommit(commit) => &commit.request.group_id,
+            Request::ConsumerGroupHeartbeat(request) => &request.group_id,
+            Request::ShareGroupHeartbeat(request) => &request.group_id,
+            Request::StreamsGroupHeartbeat(request) => &request.group_id,
+            Request::AlterShareGroupOffsets(request) => &request.group_id,
+            _ => return false,
+        };
+        !self.state.groups.contains_key(group_id)
+    }
+
     pub fn group(&self, group_id: &str) -> Option<&Group> {
         self.state.groups.get(group_id)
     }

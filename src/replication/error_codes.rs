@@ -17,7 +17,8 @@ impl PartitionError {
             Self::FencedLeaderEpoch { .. } => ErrorCode::FencedLeaderEpoch,
             Self::UnknownLeaderEpoch { .. } => ErrorCode::UnknownLeaderEpoch,
             Self::NotLeader => ErrorCode::NotLeaderOrFollower,
-            Self::NotEnoughReplicas { .. } => ErrorCode::NotEnoughReplicas,
+            // Kafka has no code for a lack of memory, and every producer retries this one.
+            Self::NotEnoughReplicas { .. } | Self::TooManyProducers => ErrorCode::NotEnoughReplicas,
             Self::NotEnoughReplicasAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
             Self::Busy => ErrorCode::ReplicaNotAvailable,
             Self::Deleted => ErrorCode::UnknownTopicOrPartition,

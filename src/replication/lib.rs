@@ -20,6 +20,7 @@ mod refetch;
 mod relocation;
 pub mod replicas;
 mod settings;
+pub mod state_limits;
 pub mod throttle;
 mod topic;
 mod traffic;

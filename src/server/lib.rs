@@ -34,6 +34,7 @@ mod request;
 mod running_broker;
 mod schema_check;
 mod share;
+mod stored_state;
 mod tasks;
 mod telemetry;
 mod transactions;

@@ -53,6 +53,11 @@ pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> 
 }
 
 pub fn parse(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, String> {
+    Ok(entries(bytes)?.collect())
+}
+
+/// Checks a snapshot, and decodes its entries one at a time.
+pub(crate) fn entries(bytes: &[u8]) -> Result<impl Iterator<Item = SnapshotEntry>, String> {
     let (header, body) = bytes
         .split_first_chunk::<HEADER_SIZE>()
         .ok_or_else(|| format!("{} bytes are too few for a snapshot", bytes.len()))?;
@@ -70,7 +75,7 @@ pub fn parse(bytes: &[u8]) -> Result<Vec<SnapshotEntry>, String> {
     if !rest.is_empty() || usize::try_from(count) != Ok(entries.len()) {
         return Err(format!("{count} entries are expected, but {} bytes follow", body.len()));
     }
-    Ok(entries.iter().map(parse_entry).collect())
+    Ok(entries.iter().map(parse_entry))
 }
 
 fn parse_entry(entry: &[u8; ENTRY_SIZE]) -> SnapshotEntry {

@@ -5,6 +5,7 @@ mod classic;
 mod consumer;
 mod counts;
 mod heartbeats;
+mod memory;
 mod metadata_hash;
 pub(crate) mod offsets;
 mod share;

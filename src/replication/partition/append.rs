@@ -49,6 +49,12 @@ impl Partition {
             return Ok(accepted);
         }
         let outcome = self.admit(&locked, acks).and_then(|admission| {
+            if writer.is_client()
+                && self.has_too_many_producers(&locked)
+                && locked.log.has_new_producer(batch)
+            {
+                return Err(PartitionError::TooManyProducers);
+            }
             let appended = writer.append(&mut locked.log, batch, admission.leader_epoch, now_ms)?;
             Ok((admission, appended))
         });
@@ -73,6 +79,9 @@ impl Partition {
         self.check_online()?;
         let mut locked = self.lock();
         let Ok(admission) = self.admit(&locked, acks) else { return Ok(None) };
+        if self.has_too_many_producers(&locked) {
+            return Ok(None);
+        }
         let Some(each) = locked.log.append_joined(batches, admission.leader_epoch, now_ms)? else {
             return Ok(None);
         };
@@ -84,6 +93,10 @@ impl Partition {
             each.iter().map(|appended| appended.size).sum(),
         );
         Ok(Some(each.iter().map(|appended| self.accepted(admission, appended)).collect()))
+    }
+
+    fn has_too_many_producers(&self, locked: &PartitionState) -> bool {
+        locked.log.producer_count() >= self.context().state_limits().producers_max()
     }
 
     fn admit(&self, locked: &PartitionState, acks: Acks) -> Result<Admission, PartitionError> {
@@ -152,6 +165,7 @@ fn is_retried(error: &PartitionError) -> bool {
         error,
         PartitionError::NotLeader
             | PartitionError::NotEnoughReplicas { .. }
+            | PartitionError::TooManyProducers
             | PartitionError::Append(AppendError::DiskFull)
     )
 }

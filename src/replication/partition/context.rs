@@ -14,6 +14,7 @@ use klamm_types::{BrokerId, Clock};
 
 use super::flushes::FlushQueue;
 use crate::leader::{BrokerStatus, IsrParams};
+use crate::state_limits::StateLimits;
 use crate::traffic::{IsrChanges, RemovedTraffic};
 
 pub struct ReplicaContext {
@@ -26,6 +27,7 @@ pub struct ReplicaContext {
     background_flushes: FlushQueue,
     removed_traffic: RemovedTraffic,
     isr_changes: IsrChanges,
+    state_limits: StateLimits,
     /// One bit for each checkpoint that may be stale.
     touched: AtomicU8,
 }
@@ -47,6 +49,7 @@ impl ReplicaContext {
             background_flushes: FlushQueue::default(),
             removed_traffic: RemovedTraffic::default(),
             isr_changes: IsrChanges::default(),
+            state_limits: StateLimits::default(),
             touched: AtomicU8::new(u8::MAX),
         }
     }
@@ -82,6 +85,10 @@ impl ReplicaContext {
     /// The traffic counts of removed replicas.
     pub(crate) fn removed_traffic(&self) -> &RemovedTraffic {
         &self.removed_traffic
+    }
+
+    pub fn state_limits(&self) -> &StateLimits {
+        &self.state_limits
     }
 
     pub fn isr_changes(&self) -> &IsrChanges {

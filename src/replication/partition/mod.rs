@@ -49,6 +49,9 @@ pub enum PartitionError {
     /// The ISR is too small for acks=all. Nothing was appended.
     #[error("{in_sync} replicas are in sync, fewer than min.insync.replicas={min}")]
     NotEnoughReplicas { in_sync: usize, min: i32 },
+    /// Nothing was appended.
+    #[error("the broker has no memory for another producer ID (klamm.memory.limit.bytes); reuse producers")]
+    TooManyProducers,
     /// The ISR shrank below the minimum after an acks=all append.
     #[error("the record was appended, but too few replicas are in sync now")]
     NotEnoughReplicasAfterAppend,

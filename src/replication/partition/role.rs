@@ -12,6 +12,7 @@ use parking_lot::MutexGuard;
 
 use super::Partition;
 use crate::leader::{Leader, LogOffsets};
+use crate::state_limits::PRODUCER_BYTES;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Following {
@@ -141,6 +142,7 @@ pub(crate) struct Locked<'a> {
     held: MutexGuard<'a, PartitionState>,
     /// Set when the state is first borrowed mutably.
     offsets_before: Option<FetchOffsets>,
+    producers_before: usize,
     /// The state before that, in debug builds.
     before: Option<Snapshot>,
     _no_syncs: SyncScope,
@@ -166,6 +168,7 @@ impl<'a> Locked<'a> {
             partition,
             held,
             offsets_before: None,
+            producers_before: 0,
             before: None,
             _no_syncs: SyncScope::of_partition_lock(),
             _release: Release(partition),
@@ -206,6 +209,10 @@ impl Drop for Locked<'_> {
         if let Some(before) = self.offsets_before {
             self.partition.context().touch();
             self.mark_sessions(before);
+            let added = self.held.log.producer_count().saturating_sub(self.producers_before);
+            if added > 0 {
+                self.partition.context().state_limits().note_growth(added * PRODUCER_BYTES);
+            }
         }
         self.held.log.limit_open_files();
         if let Some(kind) = self.held.log.take_flush_request() {
@@ -226,6 +233,7 @@ impl DerefMut for Locked<'_> {
     fn deref_mut(&mut self) -> &mut PartitionState {
         if self.offsets_before.is_none() {
             self.offsets_before = Some(FetchOffsets::of(&self.held));
+            self.producers_before = self.held.log.producer_count();
             self.before = cfg!(debug_assertions).then(|| self.held.snapshot());
         }
         &mut self.held

@@ -96,7 +96,9 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
     match read::<S>(&slot.partition, slot.epoch) {
         Ok((shard, end)) => {
             let count = shard.count();
+            let bytes = shard.memory_bytes();
             slot.loaded(shard, end);
+            slot.core.partitions.context().state_limits().note_growth(bytes);
             if count > 0 {
                 let took_ms = (slot.core.clock.elapsed().saturating_sub(begun)).as_millis();
                 info!(partition = %slot.partition.id(), count, took_ms, "loaded {}", S::WHAT);

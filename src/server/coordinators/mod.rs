@@ -18,7 +18,7 @@ use std::collections::HashMap;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use klamm_coordinator::{Client, Now, Token, TopicChanges, group_partition};
@@ -80,6 +80,8 @@ pub struct Coordinators<S: Shard> {
     next_token: AtomicU64,
     /// Wakes the timer task when a deadline moves closer.
     wake: Arc<Notify>,
+    /// The node has no memory for further groups or transactional IDs.
+    is_full: Arc<AtomicBool>,
 }
 
 impl<S: Shard> Coordinators<S> {
@@ -90,6 +92,7 @@ impl<S: Shard> Coordinators<S> {
             slots: RwLock::default(),
             followed: DiskMutex::default(),
             next_token: AtomicU64::default(),
+            is_full: Arc::default(),
             wake: Arc::default(),
         })
     }
@@ -222,6 +225,25 @@ impl<S: Shard> Coordinators<S> {
     /// Calls `look` on each loaded shard, locking one at a time.
     pub fn look<T>(&self, look: impl Fn(&S) -> T) -> Vec<T> {
         self.all().iter().filter_map(|slot| slot.look(&look)).collect()
+    }
+
+    /// The memory of the loaded shards, and an estimate for those that failovers can bring.
+    pub fn memory_bytes(&self) -> usize {
+        let loaded = self.look(S::memory_bytes);
+        let image = self.core.image();
+        let Some(topic) = image.topic(S::TOPIC) else { return 0 };
+        let partitions =
+            || topic.partitions.values().filter(|partition| partition.replicas.contains(&self.core.id.0));
+        let bytes: usize = loaded.iter().sum();
+        // IDs are spread by their hash, but the average of a few shards proves little.
+        let by_average = bytes * partitions().count() / loaded.len().max(1);
+        let replication_factor = partitions().map(|partition| partition.replicas.len()).max().unwrap_or(1);
+        by_average.clamp(bytes, bytes * replication_factor)
+    }
+
+    /// While it is full, requests that would add a group or an ID get an error that clients retry.
+    pub fn set_full(&self, is_full: bool) {
+        self.is_full.store(is_full, Ordering::Relaxed);
     }
 
     pub fn next_token(&self) -> Token {

@@ -44,6 +44,12 @@ pub trait Shard: Default + Send + Sized + 'static {
     /// How many groups, transactions or share partitions it holds.
     fn count(&self) -> usize;
 
+    /// Their approximate memory.
+    fn memory_bytes(&self) -> usize;
+
+    /// Whether `request` may add one, and so is refused while the node has no memory for more.
+    fn would_add(&self, request: &Self::Request) -> bool;
+
     /// The interval between [`Step::Expire`] steps.
     fn expiry_interval_ms(config: &BrokerConfig) -> i64;
 

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -22,6 +22,9 @@ use super::{Coordinators, Outcome, PendingOutcome, load, now_of};
 use crate::core::Core;
 use crate::core::acknowledgement::until_durable;
 
+/// About the most memory that a byte of a shard's records adds. That of a new group with one offset does.
+const MEMORY_PER_RECORD_BYTE: usize = 16;
+
 const NEVER_MS: i64 = i64::MAX;
 /// The timeout and the polling interval of [`Slot::until_loaded`].
 const LOADING_WAIT: Duration = Duration::from_secs(10);
@@ -35,6 +38,7 @@ pub struct Slot<S: Shard> {
     pub services: Arc<S::Services>,
     /// Wakes the timer task when a deadline moves closer.
     wake: Arc<Notify>,
+    is_full: Arc<AtomicBool>,
     state: DiskMutex<State<S>>,
     next_deadline_ms: AtomicI64,
     /// The offset after the last batches that must be flushed.
@@ -81,6 +85,7 @@ impl<S: Shard> Slot<S> {
             core: Arc::clone(&coordinators.core),
             services: Arc::clone(&coordinators.services),
             wake: Arc::clone(&coordinators.wake),
+            is_full: Arc::clone(&coordinators.is_full),
             state: DiskMutex::new(State::Loading),
             next_deadline_ms: AtomicI64::new(NEVER_MS),
             flush_end: AtomicI64::new(0),
@@ -160,6 +165,11 @@ impl<S: Shard> Slot<S> {
         let token = request.token;
         let mut state = self.state.lock();
         match &*state {
+            State::Active(active)
+                if self.is_full.load(Ordering::Relaxed) && active.shard.would_add(&request.request) =>
+            {
+                return PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress));
+            }
             State::Active(_) => {}
             State::Loading => return PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress)),
             State::Gone(code) => return PendingOutcome::Now(Err(*code)),
@@ -417,6 +427,7 @@ impl<S: Shard> Slot<S> {
     fn append(&self, batches: &[Bytes], now_ms: i64) -> Result<Option<Offset>, AppendFailure> {
         let mut end = None;
         for batch in batches {
+            self.core.partitions.context().state_limits().note_growth(batch.len() * MEMORY_PER_RECORD_BYTE);
             let writer = Writer::Coordinator;
             let appended = self.partition.append_by(writer, batch, Acks::All, self.epoch.0, now_ms);
             let accepted = appended.inspect_err(|error| self.core.note_failure(&self.partition, error))?;

@@ -68,6 +68,14 @@ impl Shard for klamm_coordinator::Shard {
         self.group_count()
     }
 
+    fn memory_bytes(&self) -> usize {
+        self.memory_bytes()
+    }
+
+    fn would_add(&self, request: &Request) -> bool {
+        self.would_add_group(request)
+    }
+
     fn expiry_interval_ms(config: &BrokerConfig) -> i64 {
         config.groups.offsets_retention_check_interval_ms
     }

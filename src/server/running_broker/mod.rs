@@ -172,6 +172,9 @@ impl RunningBroker {
         self.spawn_worker(isr::run(core(), Arc::clone(&broker.isr)));
         self.spawn_worker(replica_directories::run(core(), assignments));
         self.spawn(log_ends::run(core()));
+        if !broker.core.config().is_command() {
+            self.spawn_worker(crate::stored_state::run(Arc::clone(&broker)));
+        }
         if broker.core.config().tier.url.is_some() {
             self.spawn_worker(tier::run(core()));
         }

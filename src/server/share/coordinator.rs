@@ -125,6 +125,16 @@ impl Shard for state::Shard {
         self.count()
     }
 
+    fn memory_bytes(&self) -> usize {
+        const SHARE_PARTITION_BYTES: usize = 1_000;
+        self.count() * SHARE_PARTITION_BYTES
+    }
+
+    /// Its requests come from brokers, for groups that exist already.
+    fn would_add(&self, _: &Self::Request) -> bool {
+        false
+    }
+
     fn expiry_interval_ms(config: &BrokerConfig) -> i64 {
         config.groups.share.coordinator.prune_interval_ms
     }

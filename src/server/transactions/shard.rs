@@ -18,6 +18,9 @@ use super::producer_ids::ProducerIds;
 use crate::coordinators::{Coordinators, Effects, Shard, ShardContext, ShardRequest, Slot, Step};
 use crate::groups::GroupCoordinator;
 
+/// The memory of an ID in a hash table that has just grown.
+const TRANSACTIONAL_ID_BYTES: usize = 450;
+
 pub type TransactionCoordinator = Coordinators<transactions::Shard>;
 
 /// What the transaction coordinator needs besides its log.
@@ -102,6 +105,15 @@ impl Shard for transactions::Shard {
 
     fn count(&self) -> usize {
         self.transaction_count()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.transaction_count() * TRANSACTIONAL_ID_BYTES
+    }
+
+    fn would_add(&self, request: &Request) -> bool {
+        let Request::InitProducerId(request) = request else { return false };
+        request.transactional_id.as_ref().is_some_and(|id| self.transaction(id).is_none())
     }
 
     fn expiry_interval_ms(config: &BrokerConfig) -> i64 {

@@ -174,6 +174,7 @@ impl Log {
             end,
             &mut self.producers,
         )?;
+        self.producers.end_loading();
         self.producers.high_watermark_advanced(self.high_watermark);
         let snapshot = self.producers.take_snapshot(&self.location)?;
         self.unsynced_snapshots.extend(snapshot);

@@ -4,16 +4,18 @@
 //! applies a batch that is in the log, on a leader, on a follower and during recovery. A completed transaction stays
 //! unstable until its marker is below the high watermark.
 
+mod expiry;
 mod rejected;
 mod snapshots;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 
 use klamm_record::{BatchHeader, BatchRef, ControlKey, ControlType, DecompressionLimits, EndMarker, Scratch};
 use klamm_record::{NO_SEQUENCE, NO_TIMESTAMP, advance_sequence};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
+use self::expiry::Loading;
 use self::rejected::RejectedBatches;
 use super::error::AppendError;
 use super::transaction_index::AbortedTransaction;
@@ -187,6 +189,9 @@ pub(super) struct ProducerStateManager {
     /// Completed transactions above the high watermark: first offset to marker offset.
     unreplicated: BTreeMap<Offset, Offset>,
     verifications: Verifications,
+    loading: Option<Loading>,
+    /// The end offset at some recent times, oldest first.
+    end_times: VecDeque<(i64, Offset)>,
     rejected: RejectedBatches,
     snapshots: BTreeSet<Offset>,
     /// The unsynced snapshots since the last regular one, oldest first. They are only for readers of the files.
@@ -322,6 +327,7 @@ impl ProducerStateManager {
         // Producers are forgotten before the first batch after the forget offset, and after the last one before it.
         self.set_end_offset(header.last_offset());
         let aborted = self.apply(header, marker);
+        self.expire_while_loading();
         self.end_offset = header.next_offset();
         self.set_end_offset(self.end_offset);
         aborted
@@ -488,9 +494,7 @@ impl ProducerStateManager {
     /// one more snapshot, because readers compare its entries with the batches to recognize a segment of another log.
     pub(super) fn expire_idempotent(&mut self, ids: &Range<i64>) {
         self.producers.retain(|id, producer| {
-            if producer.transaction_first_offset.is_some()
-                || producer.coordinator_epoch != NO_COORDINATOR_EPOCH
-            {
+            if producer.is_transactional() {
                 return true;
             }
             if ids.contains(&id.0) {

@@ -1,7 +1,7 @@
 //! Saves the producers' state in `.snapshot` files, and loads it from them.
 
 use klamm_record::NO_SEQUENCE;
-use klamm_types::{Offset, Order as _};
+use klamm_types::Offset;
 
 use super::{BatchMetadata, Producer, ProducerStateManager, RETRY_WINDOW_MS};
 use crate::disk::{Access, read_small, replace_file};
@@ -11,7 +11,8 @@ use crate::producer_snapshot::{self, SnapshotEntry};
 
 impl ProducerStateManager {
     /// Resets the state and loads the latest snapshot after `start` and at or before `end`. Snapshots outside that
-    /// range are deleted. A corrupt one is deleted too, and the previous one is used.
+    /// range are deleted. A corrupt one is deleted too, and the previous one is used. Producers expire from here
+    /// until [`Self::end_loading`], also during a replay.
     pub(crate) fn reload(
         &mut self,
         location: &LogLocation,
@@ -21,6 +22,7 @@ impl ProducerStateManager {
         expiration_ms: i64,
     ) -> Result<(), StorageError> {
         self.clear();
+        self.begin_loading(now_ms, expiration_ms);
         self.remove_interim_snapshots(location, 0)?;
         // The snapshot at the log end offset is retained even if all records are deleted, because it confirms that
         // offset.
@@ -33,9 +35,13 @@ impl ProducerStateManager {
         while let Some(&offset) = self.snapshots.last() {
             let path = location.file(offset, Suffix::Snapshot);
             let bytes = read_small(&*location.disk, &path).map_err(StorageError::io("read", &path))?;
-            match producer_snapshot::parse(&bytes.unwrap_or_default()) {
+            let bytes = bytes.unwrap_or_default();
+            match producer_snapshot::entries(&bytes) {
                 Ok(entries) => {
-                    entries.iter().for_each(|entry| self.load_entry(entry));
+                    for entry in entries {
+                        self.load_entry(&entry);
+                        self.expire_while_loading();
+                    }
                     let has_expired = self.producers.values().any(|it| it.is_expired(now_ms, expiration_ms));
                     let stat = if has_expired {
                         location.disk.stat(&path).map_err(StorageError::io("stat", &path))?
@@ -65,24 +71,10 @@ impl ProducerStateManager {
         Ok(())
     }
 
-    /// Expiration uses record timestamps, so an active producer that copies old records appears expired. It may be
-    /// about to retry a batch whose response was lost in the restart, so the most recent writers are retained until the
-    /// next expiration check.
-    fn expire_all_but_the_latest(&mut self, now_ms: i64, expiration_ms: i64) {
-        const KEPT: usize = 256;
-        let last_offset = |producer: &Producer| producer.last_batch().map(|batch| batch.last_offset);
-        let mut offsets: Vec<Offset> =
-            self.producers.values().filter_map(|producer| last_offset(producer)).collect();
-        offsets.order();
-        let kept_from = offsets.get(offsets.len().saturating_sub(KEPT)).copied().unwrap_or_default();
-        self.producers.retain(|_, producer| {
-            last_offset(producer) >= Some(kept_from) || !producer.is_expired(now_ms, expiration_ms)
-        });
-    }
-
     fn clear(&mut self) {
         self.producers.clear();
         self.ongoing.clear();
+        self.end_times.clear();
         self.unreplicated.clear();
         // The truncation may have removed a marker.
         self.verifications.clear();
@@ -211,9 +203,9 @@ impl ProducerStateManager {
         self.reset(location, offset)?;
         let Some(bytes) = snapshot else { return Ok(()) };
         let path = location.file(offset, Suffix::Snapshot);
-        let entries = producer_snapshot::parse(bytes).map_err(|why| StorageError::corrupt(&path, why))?;
+        let entries = producer_snapshot::entries(bytes).map_err(|why| StorageError::corrupt(&path, why))?;
         replace_file(&*location.disk, &path, bytes).map_err(StorageError::io("write", &path))?;
-        entries.iter().for_each(|entry| self.load_entry(entry));
+        entries.for_each(|entry| self.load_entry(&entry));
         self.snapshots.insert(offset);
         self.last_snapshot_offset = offset;
         Ok(())

@@ -274,6 +274,7 @@ impl LogLoader<'_> {
         self.load_producers(loaded, loaded.log_start_offset, end)?;
         loaded.log_end_offset = end;
         loaded.flushed_offset = end;
+        loaded.producers.end_loading();
         self.prune_snapshots(loaded)?;
         loaded.epochs.truncate_from_end(end.next());
         find_first_epochs(self.location, loaded)?;
@@ -339,6 +340,7 @@ impl LogLoader<'_> {
             self.remove_snapshot(offset)?;
         }
         loaded.flushed_offset = self.hints.recovery_point.min(loaded.log_end_offset);
+        loaded.producers.end_loading();
         self.prune_snapshots(loaded)?;
         // Retain an epoch that starts at the log end offset and has no records yet.
         loaded.epochs.truncate_from_end(loaded.log_end_offset.next());
@@ -428,6 +430,7 @@ impl LogLoader<'_> {
         let segment = &mut segments[slot];
         recovered.bytes_checked += segment.size;
         producers.set_end_offset(segment.base.max(producers.end_offset()));
+        producers.repeat_eviction(self.location);
         unsynced_snapshots.extend(producers.take_snapshot(self.location)?);
         unsynced_indexes.push(segment.base);
         let mut replay = StateReplay { loader: self, rules, producers, epochs, newest };

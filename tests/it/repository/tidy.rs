@@ -22,6 +22,7 @@ const PURE: &[(&str, &[&str])] = &[
         &[
             "replication/manager/mod.rs",
             "replication/manager/removal.rs",
+            "replication/state_limits.rs",
             "replication/fetcher/",
             "replication/fetchers.rs",
             "replication/refetch.rs",

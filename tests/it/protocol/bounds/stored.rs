@@ -19,7 +19,13 @@ use crate::support::in_process::{Client, idempotent, name_of, produce_request};
 
 /// A broker with one shard of each coordinator, and the topic `t` of ten partitions.
 async fn coordinator() -> (Broker, Client) {
+    coordinator_within("1GiB").await
+}
+
+async fn coordinator_within(memory: &str) -> (Broker, Client) {
     let broker = Broker::start(&[
+        "--set",
+        &format!("klamm.memory.limit.bytes={memory}"),
         "--set",
         "offsets.topic.num.partitions=1",
         "--set",
@@ -79,6 +85,40 @@ async fn ten_thousand_groups_with_a_member_and_ten_offsets_each() {
     };
     store(&mut client, 1, 10_000, join, |it| it.error_code).await;
     broker.memory.never_grew_by(112);
+}
+
+#[tokio::test]
+async fn groups_beyond_the_memory_limit_wait_and_the_stored_ones_go_on() {
+    let (broker, mut client) = coordinator_within("32MiB").await;
+    let commit = |group: usize| {
+        let partition = |partition_index| OffsetCommitRequestPartition {
+            partition_index,
+            committed_metadata: Some("x".repeat(4_000).into()),
+            ..Default::default()
+        };
+        let topic = OffsetCommitRequestTopic {
+            name: "t".into(),
+            partitions: (0..10).map(partition).collect(),
+            ..Default::default()
+        };
+        OffsetCommitRequest {
+            group_id: format!("group-{group}").into(),
+            topics: vec![topic],
+            ..Default::default()
+        }
+    };
+    store(&mut client, 8, 250, commit, |it| it.topics[0].partitions[0].error_code).await;
+    broker.serving.wait_for_log("mostly groups and their offsets");
+    call_many(&mut client, 8, 50, |group| commit(250 + group), drop).await;
+    broker.serving.wait_for_log("New IDs and groups must wait");
+    for (group, expected) in [(1_000, "COORDINATOR_LOAD_IN_PROGRESS"), (0, "NONE")] {
+        assert_eq!(
+            name_of(client.call(8, &commit(group)).await.topics[0].partitions[0].error_code),
+            expected
+        );
+    }
+    let produce = produce_request("t", 0, -1, idempotent((7, 0), 0, &[b"a kind that is not the cause"]));
+    assert_eq!(client.call(12, &produce).await.responses[0].partition_responses[0].error_code, 0);
 }
 
 #[tokio::test]

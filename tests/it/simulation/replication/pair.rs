@@ -215,6 +215,45 @@ fn too_few_in_sync_take_nothing_and_acknowledge_nothing() {
     assert_eq!(leader.high_watermark(), 1, "what one replica has is not committed");
 }
 
+fn append_idempotent(replica: &Replica, id: i64, base_sequence: i32) -> Result<Accepted, PartitionError> {
+    let producer =
+        ProducerState { id: ProducerId(id), epoch: ProducerEpoch(0), base_sequence, is_transactional: false };
+    let mut builder = BatchBuilder::new(Compression::NONE).by(producer);
+    builder.append(NOW_MS, None, Some(b"a"), []);
+    replica.partition.append(&builder.build().unwrap(), Acks::All, -1, NOW_MS)
+}
+
+#[test]
+fn kafka_14359_an_election_between_a_producers_first_two_batches_keeps_their_order() {
+    let (_leader, follower) = pair();
+    assert!(matches!(append_idempotent(&follower, 7, 0), Err(PartitionError::NotLeader)));
+    follower.partition.become_leader_or_follower(&registration(2, 2, &[1, 2]));
+    assert!(matches!(
+        append_idempotent(&follower, 7, 1),
+        Err(PartitionError::Append(AppendError::OutOfOrderSequence { .. }))
+    ));
+    assert_eq!(
+        [0, 1].map(|sequence| append_idempotent(&follower, 7, sequence).unwrap().base_offset.0),
+        [0, 1]
+    );
+}
+
+#[test]
+fn only_a_leader_refuses_producers_for_lack_of_memory_and_only_new_ones() {
+    let (leader, follower) = pair();
+    leader.surroundings.state_limits().set_producers_max(1);
+    follower.surroundings.state_limits().set_producers_max(0);
+    append_idempotent(&leader, 7, 0).unwrap();
+    assert!(matches!(append_idempotent(&leader, 8, 0), Err(PartitionError::TooManyProducers)));
+    append_idempotent(&leader, 7, 1).unwrap();
+    leader.append(&["without a producer ID"]).unwrap();
+    leader.surroundings.state_limits().set_producers_max(2);
+    assert!(append_idempotent(&leader, 8, 1).is_err(), "the refused batch comes first");
+    append_idempotent(&leader, 8, 0).unwrap();
+    follower.fetch(&leader);
+    assert_eq!(follower.end(), 4);
+}
+
 #[test]
 fn an_isr_change_counts_once_whether_the_response_or_the_image_comes_first() {
     let (leader, _follower) = pair();

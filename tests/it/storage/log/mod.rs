@@ -8,6 +8,7 @@ mod kafka_directories;
 mod lifetime;
 mod model;
 mod old_formats;
+mod producer_eviction;
 mod producers;
 mod shortcuts;
 mod truncations;

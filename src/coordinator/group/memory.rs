@@ -1,0 +1,43 @@
+//! Estimates the memory of groups and committed offsets. The interop suite `memory` fills a real node with them.
+
+use super::Group;
+use super::offsets::Offsets;
+
+const GROUP_BYTES: usize = 1_000;
+/// With its timers, its assignment and the nodes of the maps that it begins.
+const MEMBER_BYTES: usize = 3_000;
+/// The first node of the map of a topic's partitions.
+const TOPIC_BYTES: usize = 1_200;
+/// The nodes of that map are about half full.
+const OFFSET_BYTES: usize = 190;
+
+impl Group {
+    pub(crate) fn memory_bytes(&self) -> usize {
+        let mut bytes = GROUP_BYTES;
+        let members = match self {
+            Self::Classic(group) => {
+                for member in group.members.values() {
+                    bytes += member.assignment.len();
+                    bytes += member.protocols.iter().map(|protocol| protocol.metadata.len()).sum::<usize>();
+                }
+                group.members.len()
+            }
+            Self::Consumer(group) => group.member_count(),
+            Self::Share(group) => group.member_count(),
+            Self::Streams(group) => group.member_count(),
+        };
+        bytes + members * MEMBER_BYTES
+    }
+}
+
+impl Offsets {
+    /// The metadata of a topic's first offset stands for all, so that the time does not grow with the partitions.
+    pub(crate) fn memory_bytes(&self, group_id: &str) -> usize {
+        let mut bytes = 0;
+        for (_, partitions) in self.of_group(group_id).into_iter().flatten() {
+            let metadata_bytes = partitions.values().next().map_or(0, |first| first.metadata.len());
+            bytes += TOPIC_BYTES + partitions.len() * (OFFSET_BYTES + metadata_bytes);
+        }
+        bytes
+    }
+}
