@@ -3,6 +3,8 @@
 use std::fmt::{Display, Write as _};
 
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// A piece ends with the line that reaches this size.
+const PIECE_BYTES: usize = 60 << 10;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -23,20 +25,21 @@ pub struct Metric {
 }
 
 /// A page of metrics that is being written.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Exposition {
     text: String,
+    /// Takes each full piece, and returns whether it wants the rest.
+    send: Option<Box<dyn FnMut(String) -> bool>>,
+    is_cancelled: bool,
 }
 
 /// One metric, with a sample for each set of labels.
-#[derive(Debug)]
 pub struct Family<'p> {
-    text: &'p mut String,
+    page: &'p mut Exposition,
     name: &'p str,
 }
 
 /// A [`Metric`] that is being written: its labels have their names from the table.
-#[derive(Debug)]
 pub struct Samples<'p> {
     family: Family<'p>,
     labels: &'static [&'static str],
@@ -57,6 +60,16 @@ impl Samples<'_> {
 }
 
 impl Exposition {
+    /// A page that is passed to `send` in pieces, until that returns `false`. [`Self::into_text`] returns the last piece.
+    pub fn in_pieces(send: impl FnMut(String) -> bool + 'static) -> Self {
+        Self { send: Some(Box::new(send)), ..Self::default() }
+    }
+
+    /// Whether nobody wants the rest of the page.
+    pub fn is_cancelled(&self) -> bool {
+        self.is_cancelled
+    }
+
     /// Begins a metric of a table.
     pub fn metric(&mut self, metric: &Metric) -> Samples<'_> {
         Samples { family: self.family(metric.name, metric.kind, metric.help), labels: metric.labels }
@@ -72,7 +85,7 @@ impl Exposition {
         let _ = write!(self.text, "# HELP {name} ");
         push_escaped(&mut self.text, help, false);
         let _ = writeln!(self.text, "\n# TYPE {name} {kind}");
-        Family { text: &mut self.text, name }
+        Family { page: self, name }
     }
 
     pub fn into_text(self) -> String {
@@ -88,8 +101,11 @@ impl Family<'_> {
 
     /// A sample of a histogram: `suffix` is `_bucket`, `_sum` or `_count`.
     pub fn part(&mut self, suffix: &str, labels: &[(&str, &str)], value: impl Display) {
+        if self.page.is_cancelled {
+            return;
+        }
         // A page may have a million of these: nothing is allocated for one.
-        let page = &mut *self.text;
+        let page = &mut self.page.text;
         page.push_str(self.name);
         page.push_str(suffix);
         for (index, (label, text)) in labels.iter().enumerate() {
@@ -101,6 +117,11 @@ impl Family<'_> {
         }
         page.push_str(if labels.is_empty() { " " } else { "} " });
         let _ = writeln!(page, "{value}");
+        if page.len() >= PIECE_BYTES
+            && let Some(send) = &mut self.page.send
+        {
+            self.page.is_cancelled = !send(std::mem::take(page));
+        }
     }
 }
 

@@ -4,13 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HeaderValue, WWW_AUTHENTICATE};
 use hyper::{Response, StatusCode};
 use klamm_client::Cluster;
 use klamm_config::SCHEMA_RECORD_BYTES_MAX;
-use klamm_net::http::server::{BodyError, BodyReader, Handler, HttpLimits, HttpPeer, HttpServer};
+use klamm_net::http::server::{
+    BodyError, BodyReader, Handler, HttpLimits, HttpPeer, HttpServer, ResponseBody,
+};
 use klamm_net::http::{HttpRequest, Url};
 use klamm_net::tls::{TlsClient, TlsServer};
 use klamm_schemas::registry::{ApiError, Decision, Method, Request};
@@ -79,7 +80,7 @@ impl Handler for Api {
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
         peer: HttpPeer,
-    ) -> Boxed<'static, Response<Full<Bytes>>> {
+    ) -> Boxed<'static, Response<ResponseBody>> {
         Box::pin(self.respond(request, peer))
     }
 }
@@ -96,7 +97,7 @@ impl Api {
         self: Arc<Self>,
         request: hyper::Request<Incoming>,
         peer: HttpPeer,
-    ) -> Response<Full<Bytes>> {
+    ) -> Response<ResponseBody> {
         let is_apicurio = request.uri().path().contains("/apis/registry/");
         let result = match self.receive(request, &peer).await {
             Ok(incoming) => self.dispatch(incoming).await,
@@ -110,7 +111,7 @@ impl Api {
             Err(rejection) if is_apicurio => (rejection.status(), rejection.problem().to_string()),
             Err(rejection) => (rejection.status(), rejection.body().to_string()),
         };
-        let mut response = Response::new(Full::from(body));
+        let mut response = Response::new(ResponseBody::whole(body));
         *response.status_mut() = StatusCode::from_u16(status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
         let media_type = if is_apicurio { "application/json" } else { MEDIA_TYPE };
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(media_type));

@@ -50,6 +50,8 @@ impl Metrics {
 }
 
 impl Pages for Metrics {
+    type Page = Page;
+
     async fn page(&self, path: &str) -> Option<Page> {
         (path == "/metrics").then(|| Page {
             status: 200,

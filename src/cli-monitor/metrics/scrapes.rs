@@ -74,6 +74,8 @@ impl Scrapes {
 }
 
 impl Pages for Scrapes {
+    type Page = Page;
+
     async fn page(&self, path: &str) -> Option<Page> {
         match path {
             METRICS => Some(self.page.get(self.scrape()).await),

@@ -8,6 +8,7 @@ mod client;
 pub mod pages;
 mod pool;
 mod proxies;
+mod response_body;
 pub mod server;
 mod url;
 

@@ -3,15 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Method, Request, Response, StatusCode};
 use klamm_types::{Boxed, Clock};
 use tokio::net::TcpListener;
 
-use super::server::{Handler, HttpLimits, HttpPeer, HttpServer};
+use super::server::{Handler, HttpLimits, HttpPeer, HttpServer, ResponseBody};
 
 const LIMITS: HttpLimits = HttpLimits {
     connections_max: 64,
@@ -23,10 +21,10 @@ const LIMITS: HttpLimits = HttpLimits {
 const RENDER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Page {
+pub struct Page<Text = String> {
     pub status: u16,
     pub content_type: &'static str,
-    pub text: String,
+    pub text: Text,
 }
 
 impl Page {
@@ -36,9 +34,18 @@ impl Page {
     }
 }
 
+impl From<Page> for Page<ResponseBody> {
+    fn from(Page { status, content_type, text }: Page) -> Self {
+        Self { status, content_type, text: ResponseBody::whole(text) }
+    }
+}
+
 pub trait Pages: Send + Sync + 'static {
+    /// A [`Page`], unless some are written in pieces.
+    type Page: Into<Page<ResponseBody>>;
+
     /// The page at `path`, which has no query; `None` becomes a 404.
-    fn page(&self, path: &str) -> impl Future<Output = Option<Page>> + Send;
+    fn page(&self, path: &str) -> impl Future<Output = Option<Self::Page>> + Send;
 }
 
 /// Never resolves. Dropping the future closes all connections.
@@ -57,7 +64,7 @@ impl<P: Pages> Handler for PageHandler<P> {
         self: Arc<Self>,
         request: Request<Incoming>,
         _: HttpPeer,
-    ) -> Boxed<'static, Response<Full<Bytes>>> {
+    ) -> Boxed<'static, Response<ResponseBody>> {
         Box::pin(async move {
             if ![Method::GET, Method::HEAD].contains(request.method()) {
                 let mut response = response_with(Page::line(405, "Method Not Allowed"));
@@ -65,16 +72,20 @@ impl<P: Pages> Handler for PageHandler<P> {
                 return response;
             }
             let path = request.uri().path();
-            response_with(tokio::select! {
-                page = self.pages.page(path) => page.unwrap_or_else(|| Page::line(404, format!("there is no page {path}"))),
-                () = self.clock.wait(RENDER_TIMEOUT) => Page::line(503, "the page takes too long"),
-            })
+            tokio::select! {
+                page = self.pages.page(path) => match page {
+                    Some(page) => response_with(page),
+                    None => response_with(Page::line(404, format!("there is no page {path}"))),
+                },
+                () = self.clock.wait(RENDER_TIMEOUT) => response_with(Page::line(503, "the page takes too long")),
+            }
         })
     }
 }
 
-fn response_with(page: Page) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::from(page.text));
+fn response_with(page: impl Into<Page<ResponseBody>>) -> Response<ResponseBody> {
+    let page = page.into();
+    let mut response = Response::new(page.text);
     *response.status_mut() = StatusCode::from_u16(page.status).unwrap_or(StatusCode::SERVICE_UNAVAILABLE);
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(page.content_type));
     response
@@ -91,6 +102,8 @@ mod tests {
     struct OnePage;
 
     impl Pages for OnePage {
+        type Page = Page;
+
         async fn page(&self, path: &str) -> Option<Page> {
             (path == "/a").then(|| Page::line(200, "all is well"))
         }

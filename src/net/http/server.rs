@@ -7,8 +7,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use http_body_util::Full;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -16,12 +14,14 @@ use hyper::{Request, Response};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use klamm_security::Principal;
 use klamm_types::{Boxed, Clock};
+use socket2::SockRef;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tracing::{debug, warn};
 
 pub use super::body::{BodyError, BodyReader};
+pub use super::response_body::{BodyPiece, ResponseBody};
 use crate::descriptors::has_room_for;
 use crate::listener::ACCEPT_BACKOFF;
 use crate::tls::TlsServer;
@@ -29,6 +29,8 @@ use crate::tls::TlsServer;
 /// How long unread input is discarded before closing. Closing with unread input resets the connection, which can discard the
 /// response.
 const LINGER: Duration = Duration::from_secs(5);
+/// What the kernel holds for a client that does not read.
+const UNSENT_BYTES_MAX: u32 = 128 << 10;
 
 /// A connection with or without TLS, so that hyper is instantiated once.
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -58,7 +60,7 @@ pub trait Handler: Send + Sync + 'static {
         self: Arc<Self>,
         request: Request<Incoming>,
         peer: HttpPeer,
-    ) -> Boxed<'static, Response<Full<Bytes>>>;
+    ) -> Boxed<'static, Response<ResponseBody>>;
 }
 
 pub struct HttpServer {
@@ -123,6 +125,7 @@ impl HttpServer {
     async fn handshake(&self, tcp: TcpStream) -> Result<(Box<dyn Stream>, Principal), String> {
         // Responses are small, and clients wait for each.
         let _ = tcp.set_nodelay(true);
+        let _ = SockRef::from(&tcp).set_tcp_notsent_lowat(UNSENT_BYTES_MAX);
         let Some(tls) = &self.tls else { return Ok((Box::new(tcp), Principal::anonymous())) };
         let (stream, principal) = tokio::select! {
             opened = tls.greet(tcp) => opened.map_err(|error| error.to_string())?,
@@ -167,11 +170,11 @@ mod tests {
             self: Arc<Self>,
             request: Request<Incoming>,
             _: HttpPeer,
-        ) -> Boxed<'static, Response<Full<Bytes>>> {
+        ) -> Boxed<'static, Response<ResponseBody>> {
             Box::pin(async {
                 let body =
                     BodyReader::new(4, 4, TIMEOUT).read(request.into_body(), &*SystemClock::new()).await;
-                Response::new(Full::from(format!("{body:?}")))
+                Response::new(ResponseBody::whole(format!("{body:?}")))
             })
         }
     }

@@ -2,7 +2,8 @@
 //! `/metrics` is `/metrics/broker` followed by `/metrics/clients`, the metrics that clients have pushed.
 //!
 //! [`table`] has a row for each metric. Request handling only increments counters. Everything else is computed per
-//! scrape, on a thread that serves no clients, and concurrent scrapes share one page.
+//! scrape, on a thread that serves no clients, and concurrent scrapes share one reading. A page can be far larger than what it
+//! describes, so it is written in pieces.
 
 mod in_sync;
 mod process;
@@ -11,21 +12,24 @@ mod recent;
 mod table;
 mod unread;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use klamm_config::{BrokerConfig, ListenAddress};
 use klamm_controller::{Controller, QuorumDescription};
 use klamm_net::http::pages::{Page, Pages, serve};
+use klamm_net::http::server::{BodyPiece, ResponseBody};
 use klamm_net::listener::{BindError, Listener};
-use klamm_observe::exposition::CONTENT_TYPE;
+use klamm_observe::exposition::{CONTENT_TYPE, Exposition};
 use klamm_observe::shared::Shared;
 use klamm_storage::LogDirectories;
 use klamm_types::{Clock, task};
+use parking_lot::Mutex;
 use reading::{BrokerReading, NodeReading};
 use recent::{Recent, Sums};
 pub use table::metric_definitions;
+use tokio::sync::mpsc;
 use tokio::task::{JoinHandle, spawn_blocking};
 use unread::Unread;
 
@@ -37,6 +41,13 @@ use crate::share::ShareOffsets;
 const BACKLOG: i32 = 128;
 /// How long a scrape waits for the controller thread, which may be blocked on its disk, and for share coordinators.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// While slow scrapes hold so many readings, further ones get the latest of those.
+const READINGS_MAX: usize = 2;
+
+struct Reading {
+    node: NodeReading,
+    broker: Option<BrokerReading>,
+}
 
 /// The metrics listener. It is open from the start of the node until dropped.
 pub struct MetricsListener {
@@ -86,8 +97,9 @@ struct PageServer {
     recent: ArcSwapOption<Recent>,
     /// Since the Unix epoch.
     started: Duration,
-    broker_page: Shared<Page>,
-    clients_page: Shared<Page>,
+    reading: Shared<Option<Arc<Reading>>>,
+    /// Those that are being written, the latest last.
+    readings: Mutex<Vec<Weak<Reading>>>,
     in_sync_page: Shared<Page>,
     unread: Arc<Unread>,
 }
@@ -108,8 +120,8 @@ impl MetricsListener {
             subject: ArcSwapOption::empty(),
             recent: ArcSwapOption::empty(),
             started: Duration::from_millis(clock.now_ms().unsigned_abs()),
-            broker_page: Shared::default(),
-            clients_page: Shared::default(),
+            reading: Shared::default(),
+            readings: Mutex::default(),
             in_sync_page: Shared::default(),
             unread: Arc::default(),
         });
@@ -138,25 +150,22 @@ impl Drop for MetricsListener {
 }
 
 impl Pages for PageServer {
-    async fn page(&self, path: &str) -> Option<Page> {
-        match path {
-            "/metrics" => {
-                let mut page = self.broker_page.get(self.metrics()).await;
-                if page.status == 200 {
-                    page.text += &self.clients_page.get(self.client_metrics()).await.text;
-                }
-                Some(page)
-            }
-            "/metrics/broker" => Some(self.broker_page.get(self.metrics()).await),
-            "/metrics/clients" => Some(self.clients_page.get(self.client_metrics()).await),
-            "/health" => Some(Page::line(200, "healthy")),
-            "/ready" => Some(match self.unready() {
-                None => Page::line(200, "ready"),
-                Some(why) => Page::line(503, why),
-            }),
-            "/in-sync" => Some(self.in_sync_page.get(self.in_sync()).await),
-            _ => None,
-        }
+    type Page = Page<ResponseBody>;
+
+    async fn page(&self, path: &str) -> Option<Self::Page> {
+        let broker = self.subject.load().as_ref().and_then(|it| it.broker.clone());
+        Some(match path {
+            "/metrics" => self.metrics(broker).await,
+            "/metrics/broker" => self.metrics(None).await,
+            "/metrics/clients" => self.write(None, broker).await,
+            "/health" => Page::line(200, "healthy").into(),
+            "/ready" => match self.unready() {
+                None => Page::line(200, "ready").into(),
+                Some(why) => Page::line(503, why).into(),
+            },
+            "/in-sync" => self.in_sync_page.get(self.in_sync()).await.into(),
+            _ => return None,
+        })
     }
 }
 
@@ -187,24 +196,51 @@ impl PageServer {
         }
     }
 
-    async fn metrics(&self) -> Page {
+    /// The node's metrics, and those that the clients of `clients_of` have pushed.
+    async fn metrics(&self, clients_of: Option<Arc<Broker>>) -> Page<ResponseBody> {
         let (Some(subject), Some(recent)) = (self.subject.load_full(), self.recent.load_full()) else {
-            return Page::line(503, "the node is starting or has stopped");
+            return Page::line(503, "the node is starting or has stopped").into();
         };
-        match self.write(subject, &recent).await {
-            Some(text) => Page { status: 200, content_type: CONTENT_TYPE, text },
-            None => Page::line(503, "the metrics cannot be read"),
+        match self.reading.get(self.read(subject, &recent)).await {
+            Some(reading) => self.write(Some(reading), clients_of).await,
+            None => Page::line(503, "the metrics cannot be read").into(),
         }
     }
 
-    async fn client_metrics(&self) -> Page {
-        let broker = self.subject.load().as_ref().and_then(|it| it.broker.clone());
+    async fn write(
+        &self,
+        reading: Option<Arc<Reading>>,
+        clients_of: Option<Arc<Broker>>,
+    ) -> Page<ResponseBody> {
         let now_ms = self.clock.elapsed_ms();
-        let text = spawn_blocking(move || broker.map(|broker| broker.telemetry.page(now_ms))).await;
-        Page { status: 200, content_type: CONTENT_TYPE, text: text.ok().flatten().unwrap_or_default() }
+        let (sender, pieces) = mpsc::channel(1);
+        spawn_blocking(move || {
+            let more = sender.clone();
+            let mut page =
+                Exposition::in_pieces(move |text| more.blocking_send(BodyPiece::More(text)).is_ok());
+            if let Some(reading) = reading {
+                table::write(&mut page, &reading.node, reading.broker.as_ref());
+            }
+            if let Some(broker) = clients_of {
+                broker.telemetry.write(&mut page, now_ms);
+            }
+            // The client may have gone.
+            let _ = sender.blocking_send(BodyPiece::Last(page.into_text()));
+        });
+        Page { status: 200, content_type: CONTENT_TYPE, text: ResponseBody::from_pieces(pieces).await }
     }
 
-    async fn write(&self, subject: Arc<MetricsSource>, recent: &Recent) -> Option<String> {
+    /// The latest reading, if there is no room for another.
+    fn reused_reading(&self) -> Option<Arc<Reading>> {
+        let mut readings = self.readings.lock();
+        readings.retain(|reading| reading.strong_count() > 0);
+        readings.get(READINGS_MAX - 1)?.upgrade()
+    }
+
+    async fn read(&self, subject: Arc<MetricsSource>, recent: &Recent) -> Option<Arc<Reading>> {
+        if let Some(reading) = self.reused_reading() {
+            return Some(reading);
+        }
         let quorum = self.quorum(&subject.controller).await;
         let rates = recent.rates(Sums::now(self.clock.elapsed(), &subject.controller));
         let broker = match &subject.broker {
@@ -228,10 +264,10 @@ impl PageServer {
             }
         };
         let started = self.started;
-        let written = spawn_blocking(move || {
-            table::page(&NodeReading::take(&subject, quorum, rates, started), broker.as_ref())
-        });
-        written.await.ok()
+        let node = spawn_blocking(move || NodeReading::take(&subject, quorum, rates, started)).await.ok()?;
+        let reading = Arc::new(Reading { node, broker });
+        self.readings.lock().push(Arc::downgrade(&reading));
+        Some(reading)
     }
 
     async fn quorum(&self, controller: &Controller) -> Option<QuorumDescription> {

@@ -1,6 +1,6 @@
 //! The snapshot from which one scrape is rendered. Partitions and coordinator shards are locked briefly, one at a time.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,7 +20,7 @@ use klamm_workers::{Stalls, stalls};
 use super::MetricsSource;
 use super::process::Process;
 use super::recent::Rates;
-use super::unread::{CommittedOffset, NextRecord, Unread};
+use super::unread::{CommittedOffsets, NextRecords, Unread};
 use crate::broker::Broker;
 use crate::core::Core;
 use crate::core::remote::RemoteLogs;
@@ -67,7 +67,7 @@ pub struct BrokerReading {
     pub ends: Ends,
     pub share_offsets: ShareOffsets,
     /// The next record at each committed offset, for partitions that it leads.
-    unread: Arc<HashMap<CommittedOffset, NextRecord>>,
+    unread: NextRecords,
     now_ms: i64,
     /// Traffic by topic.
     pub topics: BTreeMap<Str, Counts>,
@@ -243,8 +243,7 @@ impl BrokerReading {
         if offset >= replica.high_watermark {
             return Some(Duration::ZERO);
         }
-        let found = self.unread.get(&CommittedOffset { topic: topic.clone(), partition: index, offset })?;
-        let Some(written_ms) = found.written_ms else { return Some(Duration::ZERO) };
+        let written_ms = self.unread.get(&(topic.clone(), index))?.at(offset)?;
         // The producer's clock may be ahead.
         let waited_ms = self.now_ms.saturating_sub(written_ms);
         (written_ms >= 0).then(|| duration_of_ms(waited_ms))
@@ -252,14 +251,12 @@ impl BrokerReading {
 
     /// The consumed partitions that other brokers lead.
     pub fn missing_ends(&self) -> Vec<(Str, i32)> {
-        let mut missing = Vec::new();
+        let mut missing = BTreeSet::new();
         for (topic, partitions) in self.groups.iter().flat_map(|group| &group.topics) {
             let indexes = partitions.iter().map(|(index, _)| (topic.clone(), *index));
             missing.extend(indexes.filter(|partition| !self.ends.contains_key(partition)));
         }
-        missing.order();
-        missing.dedup();
-        missing
+        missing.into_iter().collect()
     }
 
     pub fn share_keys(&self) -> HashSet<ShareKey> {
@@ -287,17 +284,15 @@ impl BrokerReading {
 }
 
 /// The committed offsets that are below the high watermarks in `ends`.
-fn offsets(groups: &[GroupSummary], ends: &Ends) -> HashSet<CommittedOffset> {
-    let mut offsets = HashSet::new();
+fn offsets(groups: &[GroupSummary], ends: &Ends) -> CommittedOffsets {
+    let mut offsets = CommittedOffsets::new();
     for (topic, partitions) in groups.iter().flat_map(|group| &group.topics) {
-        let lags = |(index, offset): &&(i32, i64)| {
-            ends.get(&(topic.clone(), *index)).is_some_and(|end| offset < end)
-        };
-        offsets.extend(partitions.iter().filter(lags).map(|&(partition, offset)| CommittedOffset {
-            topic: topic.clone(),
-            partition,
-            offset,
-        }));
+        for (index, offset) in partitions {
+            let key = (topic.clone(), *index);
+            if ends.get(&key).is_some_and(|end| offset < end) {
+                offsets.entry(key).or_default().push(*offset);
+            }
+        }
     }
     offsets
 }

@@ -28,16 +28,17 @@ struct Row {
 }
 
 /// Renders all metrics in Prometheus text format.
-pub fn page(node: &NodeReading, broker: Option<&BrokerReading>) -> String {
-    let mut page = Exposition::default();
+pub fn write(page: &mut Exposition, node: &NodeReading, broker: Option<&BrokerReading>) {
     for Row { metric, source } in ROWS {
+        if page.is_cancelled() {
+            return;
+        }
         match (source, broker) {
             (Source::Node(write), _) => write(node, &mut page.metric(metric)),
             (Source::Broker(write), Some(broker)) => write(broker, &mut page.metric(metric)),
             (Source::Broker(_), None) => {}
         }
     }
-    page.into_text()
 }
 
 /// Every metric that a node can report, in the order of the page.

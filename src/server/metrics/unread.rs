@@ -4,7 +4,7 @@
 //! is located as for a fetch, and its header is read without the partition's lock. The result is cached while the
 //! committed offset stays the same, so that abandoned groups cost nothing.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use klamm_protocol::Str;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef, DecompressionLimits, Scratch, TimestampType};
 use klamm_replication::{Isolation, Partition, PartitionError};
 use klamm_storage::{AbortedTransaction, ReadError, Region};
-use klamm_types::{LeaderEpoch, Offset, Uuid};
+use klamm_types::{LeaderEpoch, Offset, Order as _, Uuid};
 use parking_lot::Mutex;
 
 use crate::core::Core;
@@ -24,64 +24,78 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 const BATCHES_MAX: usize = 64;
 /// If a batch's timestamps span no more than this, the header stands for all its records.
 const SPAN_MS_MAX: i64 = 100;
+/// Stands for the timestamp where no record is left. As any time in the future, it gives no lag.
+const NO_RECORD_MS: i64 = i64::MAX;
 
-/// A committed offset.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct CommittedOffset {
-    pub topic: Str,
-    pub partition: i32,
-    pub offset: i64,
+/// Committed offsets by topic and partition.
+pub type CommittedOffsets = HashMap<(Str, i32), Vec<i64>>;
+pub type NextRecords = Arc<HashMap<(Str, i32), Timestamps>>;
+
+/// The timestamp of the next record at each committed offset of one partition.
+#[derive(Debug)]
+pub struct Timestamps {
+    /// The topic id and leader epoch for which they can be cached; `None` if they may change.
+    stay_in: Option<(Uuid, LeaderEpoch)>,
+    /// Sorted by offset. There can be hundreds of thousands on a broker.
+    by_offset: Vec<(i64, i64)>,
 }
 
-/// The first record at or after an offset.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct NextRecord {
-    /// Its timestamp; `None` if no record is left.
-    pub written_ms: Option<i64>,
-    /// The topic id and leader epoch for which this can be cached; `None` if it may change.
-    stays_in: Option<(Uuid, LeaderEpoch)>,
+impl Timestamps {
+    pub fn at(&self, offset: i64) -> Option<i64> {
+        let index = self.by_offset.binary_search_by_key(&offset, |(offset, _)| *offset).ok()?;
+        Some(self.by_offset[index].1)
+    }
 }
 
 /// The results of the previous scrape.
 #[derive(Debug, Default)]
-pub struct Unread(Mutex<Arc<HashMap<CommittedOffset, NextRecord>>>);
+pub struct Unread(Mutex<NextRecords>);
 
 impl Unread {
-    /// Finds the first record at each of `offsets`. The order is random, so that all get a turn if the time budget is
-    /// too small.
-    pub fn look(
-        &self,
-        core: &Core,
-        offsets: HashSet<CommittedOffset>,
-    ) -> Arc<HashMap<CommittedOffset, NextRecord>> {
+    /// Finds the first record at each of `offsets`. The order of partitions is random, so that all get a turn if the time
+    /// budget is too small.
+    pub fn look(&self, core: &Core, offsets: CommittedOffsets) -> NextRecords {
         let known = Arc::clone(&self.0.lock());
         let deadline = core.clock.elapsed() + TIMEOUT;
-        let look = |position: CommittedOffset| {
-            let partition = core.partitions.topic(&position.topic)?.partition(position.partition).cloned()?;
-            let life = (partition.topic_id(), partition.leader_epoch());
-            let found = match known.get(&position).filter(|found| found.stays_in == Some(life)) {
-                Some(found) => *found,
-                None if core.clock.elapsed() >= deadline => return None,
-                None => find(core, &partition, life, Offset(position.offset))?,
-            };
-            Some((position, found))
-        };
-        let found: Arc<HashMap<CommittedOffset, NextRecord>> =
-            Arc::new(offsets.into_iter().filter_map(look).collect());
+        let mut found = HashMap::new();
+        for (key, offsets) in offsets {
+            let Ok(partition) = core.partition_as_broker(&key.0, key.1) else { continue };
+            let timestamps = look_in(core, &partition, offsets, known.get(&key), deadline);
+            found.insert(key, timestamps);
+        }
+        let found = Arc::new(found);
         *self.0.lock() = Arc::clone(&found);
         found
     }
 }
 
-/// The first record at or after `from`; `None` if it cannot be determined.
-fn find(
+fn look_in(
     core: &Core,
     partition: &Arc<Partition>,
-    life: (Uuid, LeaderEpoch),
-    from: Offset,
-) -> Option<NextRecord> {
-    // Compaction may remove the record.
-    let stays_in = (!partition.config().cleanup_policy.compact).then_some(life);
+    mut offsets: Vec<i64>,
+    known: Option<&Timestamps>,
+    deadline: Duration,
+) -> Timestamps {
+    let life = (partition.topic_id(), partition.leader_epoch());
+    let known = known.filter(|known| known.stay_in == Some(life));
+    offsets.order();
+    offsets.dedup();
+    let mut by_offset = Vec::with_capacity(offsets.len());
+    for offset in offsets {
+        let written_ms = match known.and_then(|known| known.at(offset)) {
+            Some(written_ms) if written_ms != NO_RECORD_MS => Some(written_ms),
+            _ if core.clock.elapsed() >= deadline => None,
+            _ => find(core, partition, Offset(offset)),
+        };
+        by_offset.extend(written_ms.map(|written_ms| (offset, written_ms)));
+    }
+    // Compaction may remove a record.
+    let stay_in = (!partition.config().cleanup_policy.compact).then_some(life);
+    Timestamps { stay_in, by_offset }
+}
+
+/// The timestamp of the first record at or after `from`; `None` if it cannot be determined.
+fn find(core: &Core, partition: &Arc<Partition>, from: Offset) -> Option<i64> {
     let mut from = from;
     for _ in 0..BATCHES_MAX {
         let local = partition.with_leader_log(-1, |log| {
@@ -99,12 +113,12 @@ fn find(
             local => local.ok()?,
         };
         if batch.is_empty() {
-            return Some(NextRecord { written_ms: None, stays_in: None });
+            return Some(NO_RECORD_MS);
         }
         let header = BatchHeader::parse(&beginning(&batch).ok()?).ok()?;
         let has_records = !header.is_control() && !is_aborted(&header, &aborted);
         if has_records && let Some(written_ms) = first_timestamp(header, &batch, from)? {
-            return Some(NextRecord { written_ms: Some(written_ms), stays_in });
+            return Some(written_ms);
         }
         from = header.next_offset();
     }

@@ -160,7 +160,7 @@ impl Telemetry {
     }
 
     /// The clients' metrics in Prometheus' format.
-    pub fn page(&self, now_ms: i64) -> String {
+    pub fn write(&self, page: &mut Exposition, now_ms: i64) {
         let clients = self.state.lock().shown(now_ms);
         let mut families: BTreeMap<&str, Vec<(&Shown, &Series, &Sample)>> = BTreeMap::new();
         for client in &clients {
@@ -168,7 +168,6 @@ impl Telemetry {
                 families.entry(&series.name).or_default().push((client, series, sample));
             }
         }
-        let mut page = Exposition::default();
         for (name, found) in families {
             let Some((.., first)) = found.first() else { continue };
             let mut family = page.family(name, first.kind, "Pushed by clients.");
@@ -180,7 +179,6 @@ impl Telemetry {
                 family.sample(&labels, sample.value);
             }
         }
-        page.into_text()
     }
 }
 

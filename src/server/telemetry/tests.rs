@@ -48,6 +48,14 @@ fn send(telemetry: &Telemetry, push: &Push<'_>, now_ms: i64) -> Result<(), Error
     telemetry.push(&image(), push, &facts(), 1 << 20, now_ms)
 }
 
+impl Telemetry {
+    fn page(&self, now_ms: i64) -> String {
+        let mut page = Exposition::default();
+        self.write(&mut page, now_ms);
+        page.into_text()
+    }
+}
+
 #[test]
 fn pushed_metrics_are_shown_with_their_client_until_it_has_been_silent_for_three_intervals() {
     let telemetry = Telemetry::default();

@@ -35,7 +35,7 @@ fn send_request(address: &str, request: &str) -> String {
 pub fn get(address: &str, path: &str) -> (String, String) {
     let response = send_request(
         address,
-        &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n"),
+        &format!("GET {path} HTTP/1.0\r\nHost: {address}\r\nConnection: close\r\n\r\n"),
     );
     let (head, body) = response.split_once("\r\n\r\n").unwrap();
     (head.split_whitespace().nth(1).unwrap().to_owned(), body.to_owned())
