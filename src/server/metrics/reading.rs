@@ -6,10 +6,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use klamm_config::MemoryLimit;
 use klamm_controller::QuorumDescription;
 use klamm_coordinator::GroupSummary;
 use klamm_coordinator::share::ShareKey;
 use klamm_metadata::Image;
+use klamm_net::memory::PoolUsage;
 use klamm_protocol::Str;
 use klamm_protocol::tier::TierStatus;
 use klamm_replication::{Counts, Partition};
@@ -28,6 +30,7 @@ use crate::inter_broker::end_offsets::Ends;
 use crate::request::connection_counts::Kind;
 use crate::request::request_times::Histogram;
 use crate::share::ShareOffsets;
+use crate::stored_state::StateSizes;
 
 /// What every node reports.
 pub struct NodeReading {
@@ -78,6 +81,10 @@ pub struct BrokerReading {
     /// The transactional id that has been completing for the longest time, and the seconds.
     pub completing: (String, i64),
     pub remote: Arc<RemoteLogs>,
+    pub memory: MemoryLimit,
+    pub pools: Vec<PoolUsage>,
+    pub(super) state: StateSizes,
+    pub fetch_sessions: usize,
     pub connections: Vec<(Kind, usize)>,
     /// Connections by listener, including listeners without any.
     pub listeners: BTreeMap<String, usize>,
@@ -215,6 +222,10 @@ impl BrokerReading {
             isr_expansions: surroundings.isr_changes().expansions(),
             dead_letters_dropped: broker.shares.dead_letters_dropped.load(Ordering::Relaxed),
             remote: Arc::clone(&broker.core.remote),
+            memory: config.memory,
+            pools: broker.pools.usage().into(),
+            state: StateSizes::measure(broker),
+            fetch_sessions: broker.sessions.len(),
             connections,
             listeners,
             request_times: broker.request_times.as_ref().map(|times| times.by_api()).unwrap_or_default(),

@@ -394,6 +394,25 @@ static ROWS: &[Row] = &[
         }
     }),
 
+    // Memory
+    broker(gauge("klamm_memory_limit_bytes", "The node's memory limit, in bytes."), |it, out| out.add([], it.memory.bytes())),
+    broker(metric("klamm_memory_pool_capacity_bytes", Kind::Gauge, &["pool"], "Size of the pool, in bytes."),
+        |it, out| it.pools.iter().for_each(|pool| out.add([pool.name], pool.capacity))),
+    broker(metric("klamm_memory_pool_used_bytes", Kind::Gauge, &["pool"], "Memory that connections hold in the pool, in bytes."),
+        |it, out| it.pools.iter().for_each(|pool| out.add([pool.name], pool.used))),
+    broker(metric("klamm_memory_pool_waiters", Kind::Gauge, &["pool"], "Connections that wait for room in the pool."),
+        |it, out| it.pools.iter().for_each(|pool| out.add([pool.name], pool.waiters))),
+    broker(metric("klamm_memory_pool_closed_connections_total", Kind::Counter, &["pool"],
+        "Connections that were closed because they were stuck with memory of the pool, or did not fit into it."),
+        |it, out| it.pools.iter().for_each(|pool| out.add([pool.name], pool.closed))),
+    broker(metric("klamm_memory_state_bytes", Kind::Gauge, &["kind"],
+        "Estimated memory of stored state, with the groups and transactional IDs that failovers can bring, in bytes."),
+        |it, out| it.state.kinds().iter().for_each(|kind| out.add([kind.label], kind.bytes))),
+    broker(gauge("klamm_memory_state_limit_bytes", "The share of the memory limit for stored state, in bytes."),
+        |it, out| out.add([], it.memory.state_bytes())),
+    broker(gauge("kafka_server_fetchsessioncache_numincrementalfetchsessions", "Fetch sessions of consumers and followers."),
+        |it, out| out.add([], it.fetch_sessions)),
+
     // The machine
     node(metric("klamm_log_dir_total_bytes", Kind::Gauge, &["dir"], "Size of the log directory's file system, in bytes."), |it, out| {
         it.directories.iter().for_each(|(dir, room)| out.add([dir], room.total_bytes));
