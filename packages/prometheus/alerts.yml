@@ -160,6 +160,14 @@ groups:
         annotations:
           summary: "New connections will soon fail."
           description: "Look for a leaking client in `klamm top`. Raise `LimitNOFILE`."
+      - alert: KlammShortOfMemory
+        expr: klamm_memory_pool_waiters > 0 or sum without (kind) (klamm_memory_state_bytes) / klamm_memory_state_limit_bytes > 0.75
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Clients keep waiting for memory, or stored state nears its share of the limit."
+          description: "The broker's log names the pool, or the largest kind of state and its remedy."
       - alert: KlammTransactionNotCompleting
         expr: klamm_transaction_completing_seconds > 60
         for: 1m

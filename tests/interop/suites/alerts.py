@@ -203,6 +203,13 @@ def load(real: Recording) -> Cases:
                                          ("TooManyOpenFiles", "process_open_fds", 0.7 * limit, 0.9 * limit, 10)):
         yield alert, "until a restart", alone({0: node, 20: node.but(name, bad), 50: DOWN, 51: node}, Firing(alert, PROD, "n1", 20 + wait, 49))
         yield alert, "near the threshold", alone({0: node.but(name, good)})
+    alert, share = "ShortOfMemory", node.total("klamm_memory_state_limit_bytes")
+    # There are four kinds of state.
+    high, lower = (node.but("klamm_memory_state_bytes", part * share) for part in (0.2, 0.18))
+    waiting = node.but('klamm_memory_pool_waiters{pool="responses"}', 3)
+    for name, page in (("clients wait", waiting), ("stored state grows", high)):
+        yield alert, name, alone({0: node, 20: page, 50: node}, Firing(alert, PROD, "n1", 30, 49))
+    yield alert, "a burst, and state near the threshold", alone({0: node, 20: waiting, 25: lower})
 
 
 def counters(real: Recording) -> Cases:
