@@ -26,6 +26,8 @@ const ROUND_BYTES: usize = 16 << 20;
 const WINDOW_BYTES_MIN: usize = 32 << 10;
 const WINDOW_BYTES_MAX: usize = 2 << 20;
 const BUFFERS_PER_WINDOW: usize = 4;
+/// Windows grow as partitions end, and each kept buffer would grow with them.
+const SPARE_BUFFERS_MAX: usize = 32;
 const FIRST_OFFSETS: i64 = 16;
 
 struct Partition {
@@ -35,6 +37,8 @@ struct Partition {
     /// The windows that are read and not yet printed, in the order of the log. There are at most two, and none is empty.
     waiting: VecDeque<VecDeque<Item>>,
     incoming: Option<Incoming>,
+    /// The last window has taken nearly the memory of two, as happens with large batches, so the next is not read ahead.
+    has_overflowed: bool,
 }
 
 enum Item {
@@ -61,6 +65,15 @@ struct Memory {
     window_bytes: usize,
     /// Reused, because the kernel would have to clear the pages of new ones.
     spare: Vec<RecordBuffer>,
+}
+
+impl Memory {
+    fn recycle(&mut self, mut buffer: RecordBuffer) {
+        if self.spare.len() < SPARE_BUFFERS_MAX {
+            buffer.truncate(0);
+            self.spare.push(buffer);
+        }
+    }
 }
 
 /// Prints the selected records of `spans`, or the newest `count` of them. A corrupt batch is reported in its place.
@@ -113,7 +126,7 @@ fn print_waiting(
         }
         if !matches!(items.back(), Some(Item::Records(records)) if records.len() > 0) {
             match items.pop_back() {
-                Some(Item::Records(empty)) => memory.spare.push(empty),
+                Some(Item::Records(empty)) => memory.recycle(empty),
                 Some(Item::Problem(event)) => reader.report(&event),
                 None => {}
             }
@@ -189,7 +202,13 @@ impl Partition {
     fn new(span: &Span) -> Self {
         let latest = span.end.map_or(span.latest, |end| end.min(span.latest));
         let window = Window::after(&Span { latest, ..span.clone() });
-        Self { window, next_size: FIRST_OFFSETS, waiting: VecDeque::new(), incoming: None }
+        Self {
+            window,
+            next_size: FIRST_OFFSETS,
+            waiting: VecDeque::new(),
+            incoming: None,
+            has_overflowed: false,
+        }
     }
 
     fn has_unread(&self) -> bool {
@@ -207,7 +226,8 @@ impl Partition {
     fn begin_window(&mut self, source: &Source) -> Option<Assignment> {
         let assignment = &mut self.window.assignment;
         assignment.start = source.skip_back(&assignment.partition, assignment.start);
-        if self.waiting.len() > 1 || !self.has_unread() {
+        let windows_max = if self.has_overflowed { 1 } else { 2 };
+        if self.waiting.len() >= windows_max || !self.has_unread() {
             return None;
         }
         self.window.move_back(self.next_size);
@@ -223,6 +243,7 @@ impl Partition {
         let fitting = size.saturating_mul(memory.window_bytes as i64)
             / incoming.copied_bytes.max(incoming.read_bytes).max(1) as i64;
         self.next_size = fitting.min(size.saturating_mul(GROWTH)).max(1);
+        self.has_overflowed = incoming.held_bytes > memory.window_bytes * 3 / 2;
         *start = incoming.dropped_end.unwrap_or(*start);
         if incoming.has_failed {
             // The newer records of the window are missing.
@@ -277,12 +298,11 @@ impl Incoming {
         self.copied_bytes += self.last.size();
         while self.held_bytes > 2 * memory.window_bytes
             && let Some(index) = self.items.iter().position(|item| matches!(item, Item::Records(_)))
-            && let Some(Item::Records(mut oldest)) = self.items.remove(index)
+            && let Some(Item::Records(oldest)) = self.items.remove(index)
         {
             self.held_bytes -= oldest.size();
             self.dropped_end = Some(oldest.at(oldest.len() - 1).offset.0 + 1);
-            oldest.truncate(0);
-            memory.spare.push(oldest);
+            memory.recycle(oldest);
         }
         self.items.push_back(Item::Records(std::mem::take(&mut self.last)));
     }
