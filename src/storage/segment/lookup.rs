@@ -1,19 +1,13 @@
 //! Finds a record in a segment by timestamp.
 
-use std::sync::LazyLock;
-
 use klamm_record::{BatchRef, DecompressionLimits, LegacyMessage, Scratch};
 use klamm_types::{FutureRecord, LeaderEpoch, Offset};
-use klamm_workers::DiskMutex;
 
+use super::large_batch::LargeBatchPermit;
 use super::{RollParams, Segment, TimestampOffset};
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
 use crate::scan::{LOOKUP_WINDOW, ScannedBatch};
-
-/// Only one search at a time has a larger batch than this in memory.
-const LARGE_BATCH_BYTES: u64 = 2 << 20;
-static LARGE_BATCH: LazyLock<DiskMutex<()>> = LazyLock::new(DiskMutex::default);
 
 impl Segment {
     /// The first record at or after `from` with a timestamp of at least `timestamp_ms`.
@@ -94,17 +88,14 @@ impl Segment {
         }
         let path = location.file(self.base, Suffix::Log);
         let position = self.confirmed_position(location, from)?;
-        // Declared before the scanner, so that it is released after that one's memory.
-        let mut large_batch = None;
+        let mut permit = LargeBatchPermit::default();
         let mut window = vec![0; LOOKUP_WINDOW];
         let mut scanner = self.scan(location, position, &mut window)?;
         while let Some(scanned) = scanner.next().map_err(|error| error.at(&path))? {
             if scanned.last_offset < from || !may_hold(&scanned) {
                 continue;
             }
-            if scanned.size > LARGE_BATCH_BYTES && large_batch.is_none() {
-                large_batch = Some(LARGE_BATCH.lock());
-            }
+            permit.acquire_for(&scanned);
             let bytes = scanner.bytes(&scanned).map_err(StorageError::io("read", &path))?;
             if let Some(found) = record_in(bytes, &scanned, &matches) {
                 return Ok(Some(found));

@@ -7,6 +7,7 @@
 //! `size` counts complete batches. Any bytes after it in the file are preallocated zeros.
 
 mod cold_search;
+mod large_batch;
 mod lookup;
 mod rebuild;
 mod recent;

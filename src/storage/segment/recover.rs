@@ -9,6 +9,7 @@ use klamm_record::{BATCH_HEADER_SIZE, BatchRef, claimed_offsets};
 use klamm_types::{Offset, suggest};
 
 use super::Segment;
+use super::large_batch::LargeBatchPermit;
 use super::rebuild::IndexMarks;
 use crate::damage::{Damage, DamageKind};
 use crate::error::StorageError;
@@ -387,6 +388,7 @@ impl Segment {
         let read = |error| self.read_error(location, error);
         // Most logs are small, and zeroing a large buffer would cost more than reading them.
         let window = usize::try_from(self.size).unwrap_or(SCAN_WINDOW).clamp(LOOKUP_WINDOW, SCAN_WINDOW);
+        let mut permit = LargeBatchPermit::default();
         let mut window = vec![0; window];
         let mut scanner = self.scan(location, rebuilt.position, &mut window)?;
         loop {
@@ -401,6 +403,7 @@ impl Segment {
             if scanned.base_offset < expected || !self.can_hold(scanned.last_offset) {
                 return Ok(Some(format!("offset {} is below {expected}", scanned.base_offset)));
             }
+            permit.acquire_for(&scanned);
             let bytes = scanner.bytes(&scanned).map_err(read)?;
             let accepted = scanned.check_crc(bytes).and_then(|()| match scanned.header {
                 Some(header) => replay.accept(&BatchRef { header, bytes }),
