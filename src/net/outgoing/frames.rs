@@ -10,6 +10,8 @@ use super::stream::{ReadHalf, WriteHalf};
 
 /// A frame's buffer starts at this size and at most doubles, so a declared size alone allocates nothing.
 pub(super) const READ_STEP_BYTES: usize = 256 << 10;
+/// The memory of a larger frame is freed with it, and not kept for the next.
+const KEPT_BYTES_MAX: usize = 16 << 20;
 /// The most slices one write hands to the system.
 pub(super) const WRITE_SLICES_MAX: usize = 64;
 
@@ -35,7 +37,11 @@ pub(super) async fn read_frame(
     let Some(size) = size else { return Err(FrameError::Size(announced)) };
     fill(socket, buffer, 4 + size, last_bytes, on_progress).await?;
     buffer.advance(4);
-    Ok(buffer.split_to(size).freeze())
+    let frame = buffer.split_to(size).freeze();
+    if size > KEPT_BYTES_MAX {
+        *buffer = BytesMut::from(&buffer[..]);
+    }
+    Ok(frame)
 }
 
 /// Reads until `buffer` holds `needed` bytes. Memory grows with the bytes received, not with the declared size.
