@@ -46,7 +46,8 @@ impl Holders {
     /// Records can be committed only while the ISR has `min_isr` members.
     fn follow(&mut self, partition: &PartitionRegistration, min_isr: usize) {
         if partition.isr.len() >= min_isr {
-            *self = Self::default();
+            // An ISR has no leader if the controller does not know its members' new disks yet.
+            *self = Self { last_leader: self.last_leader, ..Self::default() };
         }
         self.directories.extend(partition.isr.iter().map(|id| (*id, partition.directory_of(*id))));
         self.safe.extend(&partition.isr);
