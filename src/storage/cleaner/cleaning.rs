@@ -544,7 +544,7 @@ impl Cleaning {
         }
         self.done.segments_before += old.len();
         self.done.segments_after += self.outputs.len();
-        log.begin_swap(&old, self.outputs.drain(..).map(|output| output.segment).collect(), self.now_ms)?;
+        log.begin_swap(&old, self.outputs.drain(..).map(|output| output.segment).collect(), self.now_ms);
         self.phase = Phase::Swap;
         Ok(())
     }

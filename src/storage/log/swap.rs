@@ -1,4 +1,4 @@
-//! Swaps cleaned segments into a log, in three steps. The owner syncs the directory between them, without the log's lock.
+//! Swaps cleaned segments into a log, in three steps. The owner syncs the directory before each, without the log's lock.
 //!
 //! | After the step | The new files are | Readers get | Recovery |
 //! |---|---|---|---|
@@ -32,6 +32,7 @@ pub(super) struct Swap {
 
 #[derive(Debug)]
 enum Step {
+    MarkComplete { old: Vec<Offset>, new: Vec<Segment>, due_ms: i64 },
     RemoveOld { old: Vec<Offset>, new: Vec<Segment>, due_ms: i64 },
     RenameNew { bases: Vec<Offset> },
 }
@@ -75,12 +76,14 @@ impl Log {
 
     /// Begins to replace the `old` segments with `new` ones, which are synced and pinned. The caller has checked
     /// [`Self::contains_unchanged`].
-    pub(crate) fn begin_swap(
-        &mut self,
-        old: &[SourceSegment],
-        new: Vec<Segment>,
-        now_ms: i64,
-    ) -> Result<(), StorageError> {
+    pub(crate) fn begin_swap(&mut self, old: &[SourceSegment], new: Vec<Segment>, now_ms: i64) {
+        let old = old.iter().map(|segment| segment.base).collect();
+        let due_ms = now_ms.saturating_add(self.options.file_delete_delay_ms);
+        // Otherwise a power failure could leave some `.swap` files, and no `.cleaned` one to show that others are missing.
+        self.continue_after_sync(Step::MarkComplete { old, new, due_ms });
+    }
+
+    fn rename_to_swap(&self, new: &[Segment]) -> Result<(), StorageError> {
         let cleaned = self.location.cleaned();
         for segment in new.iter().rev() {
             if segment.transactions(&cleaned)?.entries().is_empty() {
@@ -89,9 +92,6 @@ impl Log {
             }
             rename_files(segment, &cleaned, &self.location.swap())?;
         }
-        let old = old.iter().map(|segment| segment.base).collect();
-        let due_ms = now_ms.saturating_add(self.options.file_delete_delay_ms);
-        self.continue_after_sync(Step::RemoveOld { old, new, due_ms });
         Ok(())
     }
 
@@ -109,6 +109,10 @@ impl Log {
         let Some(swap) = self.swap.take() else { return Ok(()) };
         self.sync_dir_up_to(swap.dir_changes)?;
         match swap.next {
+            Step::MarkComplete { old, new, due_ms } => {
+                self.rename_to_swap(&new)?;
+                self.continue_after_sync(Step::RemoveOld { old, new, due_ms });
+            }
             Step::RemoveOld { old, new, due_ms } => self.replace_segments(&old, new, due_ms)?,
             Step::RenameNew { bases } => {
                 for segment in self.segments.iter_mut().filter(|segment| bases.contains(&segment.base)) {

@@ -57,6 +57,7 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
         }
     };
     let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
+    let mut cleaned = Vec::new();
     let mut cleaned_from: Option<Offset> = None;
     let mut names = Vec::with_capacity(entries.len());
     let mut files = Files::default();
@@ -77,7 +78,7 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
             if let Some((base, _)) = parse_file_name(rest) {
                 cleaned_from = Some(cleaned_from.map_or(base, |least| least.min(base)));
             }
-            remove(&name)?;
+            cleaned.push(name);
         } else if let Some((base, _)) = name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name) {
             swaps.entry(base).or_default().push(name);
         } else {
@@ -90,6 +91,11 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
     for name in unfinished.iter().filter_map(|base| swaps.remove(base)).flatten() {
         remove(&name)?;
     }
+    if !unfinished.is_empty() {
+        // After another crash, no such `.swap` file may outlast the `.cleaned` files.
+        location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
+    }
+    cleaned.iter().try_for_each(|name| remove(name))?;
     names.iter().for_each(|name| files.add(name));
     if !swaps.is_empty() {
         swap_in(location, &swaps, &mut files)?;
