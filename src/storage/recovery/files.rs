@@ -247,6 +247,9 @@ fn swap_in(
     swaps: &BTreeMap<Offset, Vec<String>>,
     files: &mut Files,
 ) -> Result<(), StorageError> {
+    let sync_dir = || location.disk.sync_dir(&location.dir).map_err(StorageError::io("sync", &location.dir));
+    // After a kill, the new names may not be durable yet. A power failure could then leave neither segment.
+    sync_dir()?;
     for (base, names) in swaps {
         let log = names.iter().find(|name| parse_swap(name).is_some_and(|(_, suffix)| suffix == Suffix::Log));
         if let Some(log) = log {
@@ -259,6 +262,8 @@ fn swap_in(
                     location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
                 }
             }
+            // Without the `.swap` file, an old segment that came back would stay.
+            sync_dir()?;
         }
         // The log is first, as in the cleaner's own swap: readers tell old indexes from new ones by that.
         for (base, suffix) in BTreeSet::from_iter(names.iter().filter_map(|name| parse_swap(name))) {
