@@ -7,6 +7,7 @@ import json
 import os
 import queue
 import random
+import re
 import shutil
 import signal
 import socket
@@ -38,6 +39,10 @@ class Mismatch(Exception):
     pass
 
 
+class Skipped(Exception):
+    """The case has tested nothing, and counts neither as passed nor as failed."""
+
+
 def expect(what: str, got: Any, expected: Any) -> None:
     if got != expected:
         raise Mismatch(f"{what}\n    expected {shorten(expected)}\n    got      {shorten(got)}")
@@ -54,32 +59,43 @@ def shorten(value: Any, length: int = 1200) -> str:
 
 
 class Book:
-    """Runs cases and counts them. A suite that cannot run is a failed case with its reason."""
+    """Runs cases and counts them. A suite that cannot run is a failed case with its reason. Threads may share it."""
 
     def __init__(self, only: list[str]) -> None:
         self.only = only
         self.passed = 0
         self.failures: list[str] = []
         self.suite = ""
+        self.lock = threading.Lock()
+
+    def selects(self, name: str) -> bool:
+        patterns = [re.escape(word).replace(r"\*", ".*") for word in self.only]
+        return not patterns or any(re.search(pattern, f"{self.suite}: {name}") for pattern in patterns)
 
     def case(self, name: str, call: Callable[..., Any], *args: Any, **named: Any) -> Any:
         full = f"{self.suite}: {name}"
-        if self.only and not any(word in full for word in self.only):
+        if not self.selects(name):
             return None
         began = time.monotonic()
         try:
             result = call(*args, **named)
+        except Skipped as reason:
+            with self.lock:
+                print(f"SKIPPED  {full}: {reason}", flush=True)
+            return None
         except Exception as error:  # noqa: BLE001 a case fails by raising anything
             where = "" if isinstance(error, (Mismatch, DriverError)) else traceback.format_exc(limit=-3)
             self.fail(full, f"{error}\n{where}".rstrip())
             return None
-        self.passed += 1
-        print(f"ok      {full} ({time.monotonic() - began:.1f} s)", flush=True)
+        with self.lock:
+            self.passed += 1
+            print(f"ok      {full} ({time.monotonic() - began:.1f} s)", flush=True)
         return result if result is not None else True
 
     def fail(self, full: str, why: str) -> None:
-        self.failures.append(full)
-        print(f"FAILED  {full}\n    {why}", flush=True)
+        with self.lock:
+            self.failures.append(full)
+            print(f"FAILED  {full}\n    {why}", flush=True)
 
 
 class DriverError(Exception):
