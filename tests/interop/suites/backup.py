@@ -7,7 +7,6 @@ directory. A sampled run takes one source.
 
 import json
 import shutil
-import socket
 import subprocess
 from dataclasses import dataclass
 from pathlib import Path
@@ -15,9 +14,7 @@ from typing import Any
 
 from harness import (
     HERE,
-    KAFKA,
     PEERS_HOME,
-    SMALL_JVM,
     Book,
     KafkaBroker,
     KlammBroker,
@@ -25,12 +22,11 @@ from harness import (
     World,
     expect,
     expect_in,
-    free_ports,
     klamm_out,
-    run_klamm,
     shorten,
     wait_until,
 )
+from old_kafka import OldKafka
 
 SOURCES = ["kafka", "kafka-2.8", "kafka-2.8-without-ids", "klamm"]
 SETTINGS = ["log.cleaner.backoff.ms=200", "log.cleaner.dedupe.buffer.size=2000000", "offsets.topic.num.partitions=2",
@@ -38,47 +34,6 @@ SETTINGS = ["log.cleaner.backoff.ms=200", "log.cleaner.dedupe.buffer.size=200000
 FLAGS = [word for setting in SETTINGS for word in ("--set", setting)]
 TOPICS = ["plain", "compacted", "transactions", "trimmed", "again"]
 PLAIN = [f"plain-{number}" for number in range(200)]
-
-
-class OldKafka:
-    """Kafka 2.8 with its ZooKeeper."""
-
-    def __init__(self, folder: Path, *settings: str) -> None:
-        jars = PEERS_HOME / "kafka-2.8.2-broker"
-        if not (jars / ".complete").exists():
-            subprocess.run([KAFKA, "jars", jars, "org.apache.kafka:kafka_2.13:2.8.2"], check=True, capture_output=True)
-            (jars / ".complete").touch()
-        folder.mkdir()
-        self.folder, self.jars, self.log_dir = folder, jars, folder / "logs"
-        port = free_ports(2)
-        self.bootstrap = f"127.0.0.1:{port}"
-        self.processes: list[subprocess.Popen[bytes]] = []
-        keeper = [f"dataDir={folder}/zookeeper", f"clientPort={port + 1}", "clientPortAddress=127.0.0.1", "admin.enableServer=false"]
-        broker = [f"log.dirs={self.log_dir}", f"listeners=PLAINTEXT://{self.bootstrap}", f"zookeeper.connect=127.0.0.1:{port + 1}",
-                  "zookeeper.connection.timeout.ms=120000", "broker.id=1", "offsets.topic.replication.factor=1",
-                  "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1", *SETTINGS, *settings]
-        for main, lines in (("org.apache.zookeeper.server.ZooKeeperServerMain", keeper), ("kafka.Kafka", broker)):
-            (folder / main).write_text("\n".join(lines))
-            self.launch(main)
-
-    def launch(self, main: str = "kafka.Kafka") -> None:
-        with open(self.folder / f"{main}.out", "ab") as log:
-            java = ["java", *SMALL_JVM, "-cp", f"{self.jars}/*", main, str(self.folder / main)]
-            self.processes.append(subprocess.Popen(java, stdout=log, stderr=log))
-
-    def stop_broker(self) -> None:
-        self.processes[-1].terminate()
-        self.processes[-1].wait(120)
-
-    def answers(self) -> bool:
-        host, port = self.bootstrap.split(":")
-        with socket.socket() as probe:
-            return probe.connect_ex((host, int(port))) == 0 and run_klamm("topics", "list", "-b", self.bootstrap)[0] == 0
-
-    def kill(self) -> None:
-        for process in self.processes:
-            process.kill()
-            process.wait()
 
 
 def start(world: World, source: str) -> Any:

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from harness import CODECS, KAFKA, ROOT, KafkaBroker, KlammBroker, Mismatch, expect, expect_in, free_ports, klamm_out, run_klamm, wait_until
 from harness import klamm as program
-from suites.backup import OldKafka
+from old_kafka import OldKafka
 from suites.clients import fingerprint, record, records_for
 
 CLEAN = ROOT / "testdata/kafka/clean"
