@@ -245,7 +245,7 @@ ALTERATIONS = [
     alteration("transactions terminate", "NAME --execute", [topic, transaction], open_transactions, 0),
     alteration("cluster elect-leaders", "NAME", [topic, second_preferred], leader, 2, Stage.TWO_BROKERS),
     Command("reassign run", reassign, under_way=("AlterPartitionReassignments",), stage=Stage.TWO_BROKERS,
-            waits_at=("ListPartitionReassignments",)),
+            waits_at=("ListPartitionReassignments",), runs_alone=True),
 ]
 
 ADMINS = [*QUERIES, *ALTERATIONS]

@@ -101,7 +101,7 @@ def mirror_into(follows: bool, trial: Trial) -> None:
 def follow(trial: Trial, run: Running, topic: FilledTopic, target: Witness) -> None:
     """A mirror keeps running after it has reported a partition that it cannot copy."""
     def has_all(offsets: dict[int, int]) -> bool:
-        if not trial.must_finish and "error" in run.said:
+        if not trial.must_finish and run.has_reported_error():
             return True
         if target.committed(trial.name, topic.name) != offsets:
             return False

@@ -13,7 +13,7 @@ from proxied.trial import Command, Trial
 
 # Between the first and the last request of a kind, so many get the faults of the connection and one error.
 MIDDLE_REQUESTS_MAX = 5
-ATTEMPTS = 3
+RANDOM_ATTEMPTS = 10
 
 
 def new_trial(stages: Stages, command: Command) -> Trial:
@@ -33,14 +33,14 @@ class Case:
 
     def run(self, stages: Stages) -> None:
         """How many requests a command sends depends on timing, so a later attempt strikes an earlier one."""
-        for attempt in range(ATTEMPTS):
+        numbers = (self.number, max(1, self.number - 1), max(1, self.number // 2), 1)
+        for number in numbers:
             trial = new_trial(stages, self.command)
-            number = self.number if attempt == 0 else max(1, self.number // (2 * attempt))
             trial.proxy.intercept = OneFault(trial, self.kind, number, self.fault)
             trial.play()
             if trial.hits:
                 return
-        raise Skipped(f"the fault has not taken effect in {ATTEMPTS} runs")
+        raise Skipped(f"the fault has not taken effect in {len(numbers)} runs")
 
 
 @dataclass(frozen=True)
@@ -54,7 +54,7 @@ class RandomCase:
         return f"{self.command.name} / any request / {'any' if self.has_final_errors else 'passing'} faults at random / {self.seed}"
 
     def run(self, stages: Stages) -> None:
-        for attempt in range(10):
+        for attempt in range(RANDOM_ATTEMPTS):
             trial = new_trial(stages, self.command)
             trial.proxy.intercept = ManyFaults(trial, f"{self.name} {attempt}", self.has_final_errors)
             trial.play()
@@ -119,4 +119,6 @@ def outage_cases(command: Command, exchanges: Sequence[Exchange]) -> Iterator[Ca
     fault = outage(Demand.FINISH, partial(is_under_way, command))
     for kind, requests in by_kind([exchange for exchange in exchanges if fault.fits(exchange)]).items():
         if kind != "ApiVersions":
-            yield from (Case(command, kind, number, fault) for number in sorted({1, len(requests)}))
+            # The last request of an awaited kind may come after the wait.
+            numbers = {1} if command.waits_at else {1, len(requests)}
+            yield from (Case(command, kind, number, fault) for number in sorted(numbers))

@@ -74,14 +74,21 @@ def await_printed(run: Running, values: Sequence[str]) -> None:
 
 
 def following(words: Sequence[object], trial: Trial) -> None:
+    """Outside a group, a command may report a partition that has failed for good, and follow the others."""
+    def awaited() -> list[str]:
+        if trial.must_finish or not run.has_reported_error():
+            return topic.values()
+        followed = [partition for partition in PARTITIONS if f"{topic.name}-{partition}" not in run.said]
+        return [value for value in topic.values() if value in run.lines or int(value[0]) in followed]
+
     topic = FilledTopic(trial.witness, trial.name, batches=2)
     run = trial.start(*words, topic.name, *SMALL_FETCHES)
-    await_printed(run, topic.values())
+    run.wait_for("printed all records", lambda: set(awaited()) <= set(run.lines))
     topic.append()
-    await_printed(run, topic.values())
+    run.wait_for("printed all records", lambda: set(awaited()) <= set(run.lines))
     run.terminate()
     trial.finish(run)
-    check_delivered(trial, run, run.lines, topic.values())
+    check_delivered(trial, run, run.lines, awaited() if run.has_succeeded else topic.values())
 
 
 def await_heartbeats(trial: Trial, run: Running) -> None:

@@ -54,6 +54,9 @@ class Running:
         is_stopped = self.signal_time < math.inf and self.process.returncode in (130, -signal.SIGTERM)
         return self.process.returncode == self.success_code or is_stopped
 
+    def has_reported_error(self) -> bool:
+        return any(message.startswith("error") for message in self.messages)
+
     def has_ended(self) -> bool:
         return self.process.poll() is not None
 

@@ -37,6 +37,8 @@ class Command:
     # If any are given, that promise holds only for these APIs.
     waits_at: tuple[str, ...] = ()
     needs_klamm: bool = False
+    # It changes what its other trials depend on, so they run one after the other.
+    runs_alone: bool = False
     # The manual promises that it fails within five seconds if its broker is away.
     gives_up_soon: bool = False
 

@@ -46,6 +46,7 @@ class Schedule:
         self.stages = Stages(world)
         self.brief = ThreadPoolExecutor(BRIEF_AT_ONCE)
         self.slow = ThreadPoolExecutor(SLOW_AT_ONCE)
+        self.alone = ThreadPoolExecutor(1)
         # Such a case can take 30 seconds, so a sample has only one, which starts early, and none of those that take longer.
         self.has_lasting_case = False
 
@@ -61,17 +62,18 @@ class Schedule:
             self.book.fail(f"{self.book.suite}: {name}", str(mismatch))
             return
         self.book.case(name, lambda: None)
+        brief, slow = (self.alone, self.alone) if command.runs_alone else (self.brief, self.slow)
         lasting = [case for case in lasting_cases(command, exchanges) if self.world.sample is None or not case.fault.seconds]
-        self.add(self.slow, lasting, 0 if self.has_lasting_case else 1)
+        self.add(slow, lasting, 0 if self.has_lasting_case or command.runs_alone else 1)
         self.has_lasting_case |= bool(lasting)
-        self.add(self.slow, list(outage_cases(command, exchanges)), 1)
-        self.add(self.brief, list(brief_cases(command, exchanges)), 12)
+        self.add(slow, list(outage_cases(command, exchanges)), 1)
+        self.add(brief, list(brief_cases(command, exchanges)), 4 if command.runs_alone else 12)
         if command not in ADMINS:
             seeds = range(RANDOM_SEEDS)
-            self.add(self.brief, [RandomCase(command, seed, is_harsh) for is_harsh in (False, True) for seed in seeds], 1)
+            self.add(brief, [RandomCase(command, seed, is_harsh) for is_harsh in (False, True) for seed in seeds], 1)
 
     def finish(self, cancels: bool) -> None:
-        for pool in (self.brief, self.slow):
+        for pool in (self.brief, self.slow, self.alone):
             pool.shutdown(cancel_futures=cancels)
 
 
