@@ -29,6 +29,8 @@ use super::tokens::Requester;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long to wait for one response; the controller may be unreachable.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a leader's response may follow the news of its successor. A leader that removes itself from the voters sends both at once.
+const LATE_RESPONSE_WAIT: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
 /// How long a requested election waits for reports. It is below the default timeout of the commands.
 const REPORTS_WAIT_MS: i64 = 3_000;
@@ -311,15 +313,20 @@ impl Controller {
         self.submit(request, RequiredAcl::PerResource, decide).await
     }
 
-    /// Forwards a read-only request to the quorum leader. `None` if the leader is this node, unknown or unreachable.
+    /// Forwards a request about the quorum to its leader. `None` if the leader is this node, unknown or unreachable.
     pub async fn pass_on<R: Request + Sync>(&self, request: &R) -> Option<R::Response> {
         let mut changes = self.leader();
         let leader = changes.borrow_and_update().clone();
         let to = self.destination(&leader)?;
         let call = self.channel.call(&to, self.client.as_deref(), R::KEY, request, Connection::decode::<R>);
+        let replaced = async {
+            // It fails only when this node stops.
+            let _ = changes.wait_for(|known| known.epoch != leader.epoch).await;
+            self.channel.clock().wait(LATE_RESPONSE_WAIT).await;
+        };
         tokio::select! {
             response = call => response.ok(),
-            _ = changes.wait_for(|known| known.epoch != leader.epoch) => None,
+            () = replaced => None,
         }
     }
 
