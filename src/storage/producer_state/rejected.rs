@@ -29,7 +29,7 @@ impl RejectedBatches {
         if self.has_earlier_batch(header) {
             return;
         }
-        if self.0.len() >= PRODUCERS_MAX {
+        if self.0.len() >= PRODUCERS_MAX && !self.0.contains_key(&header.producer_id) {
             self.0.pop_first();
         }
         let rejected =
