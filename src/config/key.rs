@@ -8,6 +8,7 @@ use std::fmt;
 
 use super::error::ConfigError;
 use super::java_text;
+use super::memory::MEMORY_LIMIT;
 use super::offset_reset::ShareOffsetReset;
 
 /// Keys that a listener may override while the broker-wide limit also applies.
@@ -243,6 +244,9 @@ impl ConfigKey {
 
     fn check(&self, value: &Value) -> Result<(), String> {
         match (self.valid, value) {
+            (Valid::AtLeast(min), Value::Integer(number)) if *number < min && self.name == MEMORY_LIMIT => {
+                Err(format!("Value must be at least {min} bytes; '--set' also takes a unit, as in 256MiB"))
+            }
             (Valid::AtLeast(min), Value::Integer(number)) if *number < min => {
                 Err(format!("Value must be at least {min}"))
             }
