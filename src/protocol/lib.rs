@@ -10,6 +10,7 @@ mod api_error;
 pub mod codec;
 pub mod errors;
 pub mod frame;
+pub mod gap;
 pub mod in_flight;
 pub mod log_ends;
 pub mod messages;

@@ -141,6 +141,8 @@ pub struct ReadOutcome {
     pub is_remote: bool,
     /// The reader may see records from its offset on, whether or not they are in this outcome.
     pub is_behind: bool,
+    /// The log has no batch among the offsets that the reader may see.
+    pub is_gap: bool,
 }
 
 impl ReadOutcome {

@@ -95,6 +95,7 @@ fn without_records(
         preferred_replica: None,
         is_remote: false,
         is_behind: false,
+        is_gap: false,
     }
 }
 
@@ -119,7 +120,7 @@ pub(crate) fn read_log(
         slice => slice?,
     };
     if slice.region.is_empty() {
-        return Ok(outcome);
+        return Ok(ReadOutcome { is_gap: slice.is_gap, ..outcome });
     }
     if let Some(aborted) = &mut outcome.aborted {
         let found = log.aborted_transactions(spec.from, slice.upper_bound)?;

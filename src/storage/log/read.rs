@@ -24,6 +24,8 @@ pub struct ReadSlice {
     pub upper_bound: Offset,
     /// Bytes within `max_bytes` that were omitted, because they are only the start of a large batch.
     pub left_out: usize,
+    /// The slice is empty because the log has no batch among the requested offsets.
+    pub is_gap: bool,
 }
 
 /// The start of a read. Valid until the log changes.
@@ -42,7 +44,17 @@ impl From<Offset> for ReadStart {
 
 impl ReadSlice {
     fn empty(from: Offset) -> Self {
-        Self { region: Region::empty(), first_batch_offset: None, upper_bound: from, left_out: 0 }
+        Self {
+            region: Region::empty(),
+            first_batch_offset: None,
+            upper_bound: from,
+            left_out: 0,
+            is_gap: false,
+        }
+    }
+
+    fn gap(from: Offset) -> Self {
+        Self { is_gap: true, ..Self::empty(from) }
     }
 }
 
@@ -84,10 +96,16 @@ impl Log {
         let upper = upper.min(self.log_end_offset);
         if let Some((position, len)) = self.recent_range(from, upper).filter(|(_, len)| *len <= max_bytes) {
             let region = self.segments[self.segments.len() - 1].region(&self.location, position, len)?;
-            return Ok(ReadSlice { region, first_batch_offset: Some(from), upper_bound: upper, left_out: 0 });
+            let first_batch_offset = Some(from);
+            return Ok(ReadSlice {
+                region,
+                first_batch_offset,
+                upper_bound: upper,
+                left_out: 0,
+                is_gap: false,
+            });
         }
-        let slice = self.slice(start, upper, max_bytes, at_least_one)?;
-        Ok(slice.unwrap_or_else(|| ReadSlice::empty(from)))
+        Ok(self.slice(start, upper, max_bytes, at_least_one)?)
     }
 
     /// The position and length of `from..upper` in the active segment, if they are known without a lookup.
@@ -105,9 +123,9 @@ impl Log {
         upper: Offset,
         max_bytes: usize,
         at_least_one: bool,
-    ) -> Result<Option<ReadSlice>, StorageError> {
+    ) -> Result<ReadSlice, StorageError> {
         if from >= upper {
-            return Ok(None);
+            return Ok(ReadSlice::empty(from));
         }
         for slot in self.segment_slot(from)..self.segments.len() {
             let segment = &self.segments[slot];
@@ -124,12 +142,15 @@ impl Log {
             if follows_gap(&first) {
                 self.log_gap(slot, from..first.base_offset);
             }
+            if follows_gap(&first) && first.base_offset >= upper {
+                return Ok(ReadSlice::gap(from));
+            }
             if first.last_offset >= upper {
-                return Ok(None);
+                return Ok(ReadSlice::empty(from));
             }
             let read_len = if at_least_one { max_bytes.max(first.size as usize) } else { max_bytes };
             if (read_len as u64) < first.size {
-                return Ok(None);
+                return Ok(ReadSlice::empty(from));
             }
             let limit = if upper >= segment_end {
                 segment.size
@@ -142,15 +163,16 @@ impl Log {
             } else {
                 (allowed, None)
             };
-            return Ok(Some(ReadSlice {
+            return Ok(ReadSlice {
                 region: segment.region(&self.location, first.position, (end - first.position) as usize)?,
                 // An old compressed message has the offset of its last record.
                 first_batch_offset: Some(first.header.map_or(from, |header| header.base_offset)),
                 upper_bound: upper_bound.map_or(segment_end.min(upper), |bound| bound.min(upper)),
                 left_out: (allowed - end) as usize,
-            }));
+                is_gap: false,
+            });
         }
-        Ok(None)
+        Ok(ReadSlice::gap(from))
     }
 
     /// Whether the log is or was compacted.

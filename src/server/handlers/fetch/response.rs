@@ -6,7 +6,7 @@ use klamm_protocol::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, FetchResponse, FetchableTopicResponse, LeaderIdAndEpoch,
     NodeEndpoint, PartitionData,
 };
-use klamm_protocol::{ErrorCode, Records};
+use klamm_protocol::{ErrorCode, Records, gap};
 use klamm_replication::{Outcome, ReadOutcome, TopicKey};
 use klamm_storage::Region;
 
@@ -50,7 +50,11 @@ impl Fetch {
         let mut hints = LeaderHints::default();
         for ((item, read), reported) in items.into_iter().zip(attempt.reads).zip(reported) {
             if reported && let Some(read) = read.transpose() {
+                let is_gap = read.as_ref().is_ok_and(|read| read.is_gap);
                 let mut data = partition_data(item.partition, read, &mut regions);
+                if is_gap && call.version >= gap::FETCH_VERSION_MIN {
+                    data.unknown_tags = gap::tags();
+                }
                 if call.version >= HINTS_FROM && data.error_code != 0 {
                     data.current_leader = hints
                         .look_up_by_id(&broker.core, (item.topic.id, item.partition), data.error_code)
