@@ -15,6 +15,7 @@ pub mod in_flight;
 pub mod log_ends;
 pub mod messages;
 pub mod mirror;
+pub mod phrases;
 pub mod programs;
 mod text;
 pub mod tier;

@@ -20,7 +20,7 @@ impl State {
     pub(crate) fn describe_group(&self, version: i16, group_id: &Str) -> DescribedGroup {
         let why = match self.groups.get(group_id) {
             Some(Group::Classic(group)) => return group.describe(),
-            // Clients, `klamm groups` among them, recognize a group of another type by the words "is not a".
+            // Clients recognize a group of another type by `klamm_protocol::phrases::OTHER_GROUP_TYPE`.
             Some(_) => format!("group {group_id} is not a classic group"),
             None => format!("group {group_id} does not exist"),
         };

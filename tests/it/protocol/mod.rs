@@ -12,5 +12,6 @@ mod limits;
 mod message_tables;
 mod older_clients;
 mod oracle;
+mod phrases;
 mod produces;
 mod quotas;
