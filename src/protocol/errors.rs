@@ -163,6 +163,31 @@ error_codes! {
     136 ControllerIdNotRegistered "CONTROLLER_ID_NOT_REGISTERED" FINAL "No controller of this id is registered.";
 }
 
+/// A set of errors.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ErrorCodes([u64; TABLE.len().div_ceil(64)]);
+
+impl ErrorCodes {
+    pub(crate) fn insert(&mut self, code: ErrorCode) {
+        let (word, bit) = Self::place_of(code);
+        self.0[word] |= bit;
+    }
+
+    pub fn contains(self, code: ErrorCode) -> bool {
+        let (word, bit) = Self::place_of(code);
+        self.0[word] & bit != 0
+    }
+
+    pub fn has_role_error(self) -> bool {
+        self != Self::default() && TABLE.iter().any(|row| self.contains(row.0) && row.0.is_role_error())
+    }
+
+    fn place_of(code: ErrorCode) -> (usize, u64) {
+        let index = (code.code() + 1) as usize;
+        (index / 64, 1 << (index % 64))
+    }
+}
+
 impl ErrorCode {
     pub const fn code(self) -> i16 {
         self as i16
@@ -183,6 +208,10 @@ impl ErrorCode {
     /// Kafka's name: `OFFSET_OUT_OF_RANGE`.
     pub fn name(self) -> &'static str {
         self.row().1
+    }
+
+    pub fn is_unknown_topic(self) -> bool {
+        matches!(self, Self::UnknownTopicOrPartition | Self::UnknownTopicId)
     }
 
     /// Whether a node denies the role that the request assumes. Then either some metadata is stale, or the request has

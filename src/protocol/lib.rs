@@ -26,6 +26,6 @@ pub use codec::{
     AnyMessage, DecodeError, DecodeErrorKind, Decoder, EncodeError, EncodeErrorKind, EncodedPiece, Encoder,
     Message, Records, UnknownTags, decode_whole, encode_to_bytes, schema,
 };
-pub use errors::ErrorCode;
+pub use errors::{ErrorCode, ErrorCodes};
 pub use messages::apis::{self, Api, ApiKey, Request};
 pub use text::Str;

@@ -54,7 +54,7 @@ pub enum ConnectionError {
         by: Arc<str>,
         why: Arc<str>,
     },
-    /// The broker returned an error code while the connection was being set up.
+    /// The broker returned an error code while the connection was being set up, or one that makes it useless.
     #[error("{peer}: {} ({})", .code.message(), .code.name())]
     Rejected { peer: Arc<str>, code: ErrorCode },
 }
@@ -77,8 +77,12 @@ impl ConnectionError {
             | Self::Disconnected { .. }
             | Self::TimedOut { .. }
             | Self::WrongNode { .. } => true,
-            // A controller that has yet to learn its cluster id.
-            Self::Rejected { code: ErrorCode::BrokerNotAvailable, .. } => true,
+            // A node that is starting, a proxy that wants a new connection, or an unexpected failure in a handshake.
+            Self::Rejected {
+                code:
+                    ErrorCode::BrokerNotAvailable | ErrorCode::RebootstrapRequired | ErrorCode::UnknownServerError,
+                ..
+            } => true,
             Self::Rejected { code, .. } => code.is_retriable(),
             _ => false,
         }

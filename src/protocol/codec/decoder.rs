@@ -10,8 +10,8 @@ use thiserror::Error;
 
 use super::Records;
 use super::tags::{Tags, UnknownTags};
-use crate::ErrorCode;
 use crate::text::Str;
+use crate::{ErrorCode, ErrorCodes};
 
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum DecodeErrorKind {
@@ -79,7 +79,7 @@ pub struct Decoder {
     /// The memory left for collections.
     allowance: usize,
     error: Option<(usize, DecodeErrorKind)>,
-    has_role_error: bool,
+    error_codes: ErrorCodes,
 }
 
 impl Decoder {
@@ -92,7 +92,7 @@ impl Decoder {
     /// Decoded collections may use `allowance` bytes of memory.
     pub fn with_allowance(bytes: Bytes, allowance: usize) -> Self {
         let end = bytes.len();
-        Self { bytes, position: 0, end, allowance, error: None, has_role_error: false }
+        Self { bytes, position: 0, end, allowance, error: None, error_codes: ErrorCodes::default() }
     }
 
     /// The memory allowance for a frame of `len` bytes: 64 KiB, plus 32 bytes per byte up to 8 MiB, and 4 per byte
@@ -179,15 +179,15 @@ impl Decoder {
 
     pub(crate) fn error_code(&mut self) -> i16 {
         let code = self.int16();
-        if code != 0 && ErrorCode::from_wire(code).is_role_error() {
-            self.has_role_error = true;
+        if code != 0 {
+            self.error_codes.insert(ErrorCode::from_wire(code));
         }
         code
     }
 
-    /// Whether any error code that was read, at any depth, is a [role error](ErrorCode::is_role_error).
-    pub fn has_role_error(&self) -> bool {
-        self.has_role_error
+    /// The errors that were read, at any depth.
+    pub fn error_codes(&self) -> ErrorCodes {
+        self.error_codes
     }
 
     pub fn uint16(&mut self) -> u16 {

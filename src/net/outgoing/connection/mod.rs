@@ -6,6 +6,7 @@
 //! [`Connection::start`] calls is the order on the wire. Any fault (an oversized frame, a response out of order, a
 //! timeout) breaks the whole connection: every in-flight request fails with the same reason, and none completes twice.
 
+mod pending;
 mod tasks;
 
 use std::collections::VecDeque;
@@ -20,13 +21,17 @@ use bytes::{Buf, Bytes};
 use klamm_protocol::frame::{self, ResponseHeader};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::api_versions_response::ApiVersionsResponse;
-use klamm_protocol::{AnyMessage, ApiKey, Decoder, EncodedPiece, ErrorCode, Message, Request, Str};
+use klamm_protocol::{
+    AnyMessage, ApiKey, Decoder, EncodedPiece, ErrorCode, ErrorCodes, Message, Request, Str,
+};
 use klamm_types::{Boxed, task};
 use parking_lot::Mutex;
 use tokio::net::UnixStream;
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 
+use self::pending::InFlight;
+pub use self::pending::{Pending, Written};
 use super::address::Address;
 use super::error::ConnectionError;
 use super::expected::{RoleErrors, api_versions_request};
@@ -309,7 +314,7 @@ impl Connection {
 
     /// Decodes the frame of a response to [`Connection::call_any`], or one in an Envelope.
     pub fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response, ConnectionError> {
-        self.shared.decode::<R>(frame, version)
+        Ok(self.shared.decode::<R>(frame, version)?.0)
     }
 
     /// For how long nothing has been sent or awaited.
@@ -449,83 +454,6 @@ impl Connection {
     }
 }
 
-/// An in-flight request. Dropping it discards the response.
-pub struct Pending<R: Request> {
-    in_flight: InFlight,
-    request: PhantomData<fn() -> R>,
-}
-
-/// The part of [`Pending`] that does not depend on the request type.
-struct InFlight {
-    api: ApiKey,
-    shared: Arc<Shared>,
-    receiver: oneshot::Receiver<ResponseFrame>,
-    version: i16,
-    timeout: Duration,
-}
-
-impl<R: Request> Pending<R> {
-    /// The version that was sent.
-    pub fn version(&self) -> i16 {
-        self.in_flight.version
-    }
-
-    /// Waits for the response. A timeout breaks the connection, because later responses would queue behind this one.
-    pub async fn response(self) -> Result<R::Response, ConnectionError> {
-        self.response_timed_from(None).await
-    }
-
-    /// Like [`Pending::response`], but the timeout starts only when `start` resolves.
-    pub async fn response_timed_from(
-        self,
-        start: Option<Boxed<'static, ()>>,
-    ) -> Result<R::Response, ConnectionError> {
-        let shared = Arc::clone(&self.in_flight.shared);
-        let version = self.version();
-        let frame = self.in_flight.frame(start).await?;
-        shared.decode::<R>(frame, version)
-    }
-}
-
-impl InFlight {
-    fn frame(self, start: Option<Boxed<'static, ()>>) -> Boxed<'static, ResponseFrame> {
-        Box::pin(async move {
-            let timer = async {
-                if let Some(start) = start {
-                    start.await;
-                }
-                self.shared.time_out(self.timeout).await
-            };
-            tokio::select! {
-                biased;
-                response = self.receiver => response.unwrap_or_else(|_| Err(self.shared.gone())),
-                after = timer => {
-                    let late = ConnectionError::TimedOut {
-                        peer: Arc::clone(&self.shared.peer),
-                        api: self.api,
-                        after,
-                    };
-                    self.shared.break_with(&late);
-                    Err(late)
-                }
-            }
-        })
-    }
-}
-
-/// A request without a response, which may not have been written yet.
-pub struct Written {
-    shared: Arc<Shared>,
-    receiver: oneshot::Receiver<()>,
-}
-
-impl Written {
-    /// Waits until the last byte has been written.
-    pub async fn done(self) -> Result<(), ConnectionError> {
-        self.receiver.await.map_err(|_| self.shared.gone())
-    }
-}
-
 impl Queue {
     /// Returns whether the request was queued. If not, the writer has failed, and `broken` is set or about to be.
     fn send(&mut self, request: Outgoing, waiting: Option<Waiting>) -> bool {
@@ -638,21 +566,25 @@ impl Shared {
         }
     }
 
-    fn decode<R: Request>(&self, frame: Bytes, version: i16) -> Result<R::Response, ConnectionError> {
+    fn decode<R: Request>(
+        &self,
+        frame: Bytes,
+        version: i16,
+    ) -> Result<(R::Response, ErrorCodes), ConnectionError> {
         let error =
             |source| ConnectionError::Decode { peer: Arc::clone(&self.peer), api: R::KEY, version, source };
         let mut decoder = Decoder::new(frame);
         ResponseHeader::decode(&mut decoder, R::KEY, version).map_err(error)?;
         let response = R::Response::decode(&mut decoder, version).map_err(error)?;
-        self.record_role_error(&decoder);
-        Ok(response)
+        self.record_role_error(decoder.error_codes());
+        Ok((response, decoder.error_codes()))
     }
 
-    fn record_role_error(&self, decoder: &Decoder) {
+    fn record_role_error(&self, codes: ErrorCodes) {
         if self.options.expected.is_some() {
             let mut queue = self.queue.lock();
             let now = queue.used_at;
-            queue.role_errors.record(decoder.has_role_error(), now);
+            queue.role_errors.record(codes.has_role_error(), now);
         }
     }
 
