@@ -5,8 +5,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
 use klamm_net::outgoing::{Dial, Dialed};
 use klamm_protocol::frame::{self, RequestHeader};
 use klamm_protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
@@ -14,9 +15,12 @@ use klamm_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use klamm_protocol::{ApiKey, Decoder, Message, Request};
-use klamm_types::Boxed;
+use klamm_types::{Boxed, Clock, SystemClock};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
+
+/// A client on the same thread has sent what it can before a timer fires.
+const IDLE: Duration = Duration::from_millis(1);
 
 pub struct MockRequest {
     /// The index of the connection, starting at 0.
@@ -106,6 +110,8 @@ pub enum MockResponse {
     Bytes(Bytes),
     Nothing,
     Close,
+    /// Handles the requests that are in flight without responding to them, and then closes.
+    CloseWhenIdle,
 }
 
 type Script = dyn Fn(MockRequest) -> MockResponse + Send + Sync;
@@ -165,23 +171,38 @@ impl Dial for MockBroker {
 }
 
 async fn serve(connection: usize, mut stream: impl AsyncRead + AsyncWrite + Unpin, script: Arc<Script>) {
-    while let Ok(size) = stream.read_u32().await {
-        let mut body = vec![0; size as usize];
-        if stream.read_exact(&mut body).await.is_err() {
-            return;
-        }
-        let mut body = Decoder::new(body.into());
-        let header = RequestHeader::decode(&mut body).unwrap();
-        match script(MockRequest { connection, header, body }) {
+    while let Ok(request) = read_request(connection, &mut stream).await {
+        match script(request) {
             MockResponse::Bytes(mut bytes) => {
-                while bytes.has_remaining() {
-                    if stream.write_buf(&mut bytes).await.is_err() {
-                        return;
-                    }
+                if stream.write_all_buf(&mut bytes).await.is_err() {
+                    return;
                 }
             }
             MockResponse::Nothing => {}
             MockResponse::Close => return,
+            MockResponse::CloseWhenIdle => return drain(connection, stream, &*script).await,
         }
     }
+}
+
+async fn drain(connection: usize, mut stream: impl AsyncRead + Unpin, script: &Script) {
+    let clock: Arc<dyn Clock> = SystemClock::new();
+    loop {
+        let request = tokio::select! {
+            biased;
+            Ok(request) = read_request(connection, &mut stream) => request,
+            () = clock.wait(IDLE) => return,
+        };
+        if matches!(script(request), MockResponse::Close) {
+            return;
+        }
+    }
+}
+
+async fn read_request(connection: usize, stream: &mut (impl AsyncRead + Unpin)) -> io::Result<MockRequest> {
+    let mut body = vec![0; stream.read_u32().await? as usize];
+    stream.read_exact(&mut body).await?;
+    let mut body = Decoder::new(body.into());
+    let header = RequestHeader::decode(&mut body).unwrap();
+    Ok(MockRequest { connection, header, body })
 }
