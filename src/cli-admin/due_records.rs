@@ -8,7 +8,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::admin::{
     ConfigChange, ConfigOperation, ConfigResource, Configs, EARLIEST, LATEST, ReplicaSize,
 };
-use klamm_client::{Cluster, IsolationLevel, TopicMetadata, Topics};
+use klamm_client::{Cluster, IsolationLevel, TopicMetadata, Topics, optional};
 use klamm_config::{
     BrokerConfig, CLEANUP_POLICY, ConfigSource, REMOTE_STORAGE_ENABLE, RecordedDefaults, TopicConfig,
 };
@@ -86,7 +86,7 @@ impl DueRecords {
                     configs.check("its settings")?;
                     if let Some(broker) = broker.filter(|it| !brokers.contains_key(it)) {
                         let resource = ConfigResource::broker(broker).only(&BROKER_KEYS);
-                        brokers.insert(broker, cluster.configs_of(Some(broker), resource).await.ok());
+                        brokers.insert(broker, optional(cluster.configs_of(Some(broker), resource).await)?);
                     }
                     let layers = Layers::new(configs, broker.and_then(|it| brokers.get(&it)?.as_ref()));
                     let rules = new_rules(

@@ -16,7 +16,7 @@ use klamm_cli_base::times::{parse_local, parse_utc};
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_client::admin::{ConfigResource, EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
 use klamm_client::mirror::Mirrors;
-use klamm_client::{BrokerError, ClientError, Cluster, IsolationLevel, UncheckedOffset};
+use klamm_client::{BrokerError, ClientError, Cluster, IsolationLevel, UncheckedOffset, optional};
 use klamm_directory::Directory;
 use klamm_directory::erase::has_trimmed_records;
 use klamm_protocol::ErrorCode;
@@ -398,7 +398,7 @@ async fn report_refusals(
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let topics: BTreeSet<&str> = plan.trims.iter().map(|trim| trim.partition.topic.as_str()).collect();
-    let protected = protected_topics(cluster, &Vec::from_iter(topics)).await;
+    let protected = protected_topics(cluster, &Vec::from_iter(topics)).await?;
     let mut failed = plan.failed;
     for trim in &plan.trims {
         let code = if trim.partition.topic.is_internal() {
@@ -418,13 +418,13 @@ async fn report_refusals(
 }
 
 /// Those of `topics` that are known to be read-only or only compacted. A user who may trim need not be allowed to ask.
-async fn protected_topics(cluster: &Cluster, topics: &[&str]) -> BTreeSet<String> {
+async fn protected_topics(cluster: &Cluster, topics: &[&str]) -> Result<BTreeSet<String>, ClientError> {
     let resources: Vec<_> = topics.iter().map(|name| ConfigResource::topic(name)).collect();
-    let configs = cluster.describe_configs(None, &resources).await.unwrap_or_default();
+    let configs = optional(cluster.describe_configs(None, &resources).await)?.unwrap_or_default();
     let compacted = configs.into_iter().filter(|it| it.cleanup_policy().is_some_and(|policy| !policy.delete));
-    let mirrors = Mirrors::new(cluster.clone()).describe(Some(topics)).await.unwrap_or_default();
+    let mirrors = optional(Mirrors::new(cluster.clone()).describe(Some(topics)).await)?.unwrap_or_default();
     let read_only = mirrors.into_iter().filter(|it| it.state.is_read_only());
-    compacted.map(|it| it.name).chain(read_only.map(|it| it.name)).collect()
+    Ok(compacted.map(|it| it.name).chain(read_only.map(|it| it.name)).collect())
 }
 
 async fn plan(

@@ -14,7 +14,7 @@ use klamm_directory::{require_log_directory, writing};
 use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::durations::parse_duration;
 use crate::embedded::{Embedded, Purpose};
-use crate::exit::{Exit, bad_file, block_on, has_failed, usage};
+use crate::exit::{Exit, bad_file, block_on, has_failed, is_signalled, usage};
 use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
 use crate::output::{Output, warn_directly};
@@ -58,11 +58,12 @@ pub struct Timeout {
 }
 
 impl Timeout {
-    /// For a command that reads records and ends by itself. By default it outlasts a leader's failover, so only an
-    /// explicit timeout limits the wait for an unresponsive broker.
+    /// Limits the wait for a broker that does not respond or deliver, if the user gave `--timeout`. Otherwise a read that ends by
+    /// itself outlasts a failover.
     pub fn limit_reading(self, options: &mut ClientOptions) {
         if self.is_given {
             options.unresponsive_timeout = Some(self.time.max(UNRESPONSIVE_TIMEOUT_MIN));
+            options.read_timeout = options.unresponsive_timeout;
         }
     }
 }
@@ -171,6 +172,7 @@ impl ClientProperties {
         let mut config = ClientConfig::default();
         config.client.bootstrap_timeout = timeout;
         config.client.warn = |message| warn_directly(message);
+        config.client.is_stopping = is_signalled;
         fn pairs(all: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
             all.iter().map(|(key, value)| (key.as_str(), value.as_str()))
         }

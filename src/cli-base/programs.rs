@@ -72,7 +72,7 @@ pub fn of_nodes<'a>(
     Box::pin(async move {
         let mut running = JoinSet::new();
         for (&id, controller) in nodes {
-            let cluster = cluster.clone();
+            let cluster = cluster.briefly();
             let controller = controller.clone();
             running.spawn(async move {
                 tokio::select! {
@@ -116,7 +116,7 @@ pub async fn check_topic_keys(cluster: &Cluster, settings: &[(&str, &str)]) -> a
 async fn other_nodes(cluster: &Cluster, found: &BTreeMap<i32, Program>) -> Option<Vec<i32>> {
     let brokers = &cluster.latest().brokers;
     let mut running = brokers.keys().filter(|id| found.get(&id.0).and_then(Program::version).is_some());
-    cluster.nodes_of_other_programs(*running.next()?).await.ok()?
+    cluster.briefly().nodes_of_other_programs(*running.next()?).await.ok()?
 }
 
 async fn program_of(cluster: &Cluster, id: i32, controller: Option<String>) -> Option<Program> {

@@ -128,7 +128,8 @@ async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], errors: &mut V
 /// The ELR stays empty if the brokers do not report it.
 async fn add_eligible_leaders(cluster: &Cluster, topics: &mut [TopicView]) {
     let names: Vec<&str> = topics.iter().map(|topic| topic.topic.as_str()).collect();
-    for (partition, replicas) in cluster.eligible_leaders(&names).await.unwrap_or_default() {
+    let eligible = cluster.or_warn("the eligible leader replicas", cluster.eligible_leaders(&names).await);
+    for (partition, replicas) in eligible.unwrap_or_default() {
         if let Some(view) = find(topics, &partition) {
             view.elr = replicas;
         }

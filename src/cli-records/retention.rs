@@ -59,11 +59,12 @@ impl Retentions {
 
 impl Retention {
     async fn of(cluster: &Cluster, topic: &str) -> Self {
-        match cluster.configs_of(None, ConfigResource::topic(topic)).await {
-            Ok(settings) if settings.is("message.timestamp.type", "LogAppendTime") => Self::default(),
-            Ok(settings) => Self { ms: retention_ms(&settings), is_known: true },
+        let settings = cluster.briefly().configs_of(None, ConfigResource::topic(topic)).await;
+        match cluster.or_warn("the topic's retention", settings) {
+            Some(settings) if settings.is("message.timestamp.type", "LogAppendTime") => Self::default(),
+            Some(settings) => Self { ms: retention_ms(&settings), is_known: true },
             // The WRITE permission does not imply DESCRIBE_CONFIGS.
-            Err(_) => Self { ms: Some(KAFKA_RETENTION_MS), is_known: false },
+            None => Self { ms: Some(KAFKA_RETENTION_MS), is_known: false },
         }
     }
 

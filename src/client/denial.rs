@@ -1,21 +1,12 @@
 //! Messages for authorization failures: which principal lacks which permission, and the command that grants it.
 
-use klamm_protocol::ErrorCode;
 use klamm_types::{Suggestion, suggest};
 
+pub use crate::error::is_denial;
 use crate::options::ClientOptions;
 
 /// The principal name of clients that use neither SASL nor a client certificate.
 const ANONYMOUS: &str = "ANONYMOUS";
-
-/// Whether `code` is an authorization failure on a topic, a group or a transactional id.
-pub fn is_denial(code: Option<ErrorCode>) -> bool {
-    use ErrorCode::{GroupAuthorizationFailed, TopicAuthorizationFailed, TransactionalIdAuthorizationFailed};
-    matches!(
-        code,
-        Some(TopicAuthorizationFailed | GroupAuthorizationFailed | TransactionalIdAuthorizationFailed)
-    )
-}
 
 /// Describes a missing permission. `right` and `resource` use the syntax of `klamm acls allow`: `read`, `topic:orders`.
 pub fn not_authorized_message(options: &ClientOptions, right: &str, resource: &str) -> String {

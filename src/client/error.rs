@@ -35,6 +35,12 @@ pub enum ClientError {
         /// True with `-d`, where no broker restart will bring it back.
         is_permanent: bool,
     },
+    /// UNKNOWN_SERVER_ERROR for a read. Brokers also give it when they are overloaded, and Kafka's consumer asks again.
+    #[error("{about}: the broker has failed to read the log, and has logged why (UNKNOWN_SERVER_ERROR)")]
+    ReadFailed { about: String },
+    /// The broker has the records, but sends empty responses.
+    #[error("{partition}: the broker did not deliver the records at offset {offset} within {}", print_duration(*.after))]
+    Undelivered { partition: String, offset: i64, after: Duration, is_remote: bool },
     /// A response had a Kafka error code.
     #[error(transparent)]
     Broker(#[from] BrokerError),
@@ -64,12 +70,6 @@ impl fmt::Display for BrokerError {
 }
 
 impl BrokerError {
-    /// The error of a partition in a Fetch or ListOffsets response, which has no message.
-    pub fn of_read(code: ErrorCode, about: String) -> Self {
-        let unreadable = "the broker cannot read the records from its disk or its tier, and has logged why";
-        Self { code, about, message: (code == ErrorCode::KafkaStorageError).then(|| unreadable.to_owned()) }
-    }
-
     /// `Ok` for code 0, otherwise the error.
     pub fn check(code: i16, about: impl FnOnce() -> String, message: Option<&str>) -> Result<(), Self> {
         match ErrorCode::from_wire(code) {
@@ -79,7 +79,37 @@ impl BrokerError {
     }
 }
 
+/// `None` if the client lacks the permission for a request, or the broker the feature. For what a command can do without.
+pub fn optional<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match result {
+        Err(error) if error.is_refusal() => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 impl ClientError {
+    /// The error of a partition in a response to Fetch, ListOffsets or OffsetForLeaderEpoch, which has no message.
+    pub fn of_read(code: ErrorCode, about: String) -> Self {
+        let message = match code {
+            ErrorCode::UnknownServerError => return Self::ReadFailed { about },
+            ErrorCode::KafkaStorageError => Some(
+                "the broker cannot read the records from its disk or its tier, and has logged why".to_owned(),
+            ),
+            _ => None,
+        };
+        BrokerError { code, about, message }.into()
+    }
+
+    /// For a request to the broker that has a role, such as a leader: one that has left the cluster will be replaced.
+    pub fn of_role(self) -> Self {
+        match self {
+            Self::NoSuchBroker(broker) => {
+                Self::of_read(ErrorCode::NotLeaderOrFollower, format!("broker {broker}"))
+            }
+            error => error,
+        }
+    }
+
     /// Names another resource in a broker's error.
     pub fn about(self, about: impl fmt::Display) -> Self {
         match self {
@@ -92,7 +122,8 @@ impl ClientError {
     pub fn naming(&self, partition: &TopicPartition) -> String {
         match self {
             Self::Broker(error) if error.about == partition.to_string() => error.to_string(),
-            Self::Offline { .. } => self.to_string(),
+            Self::ReadFailed { about } if *about == partition.to_string() => self.to_string(),
+            Self::Offline { .. } | Self::Undelivered { .. } => self.to_string(),
             error => format!("{partition}: {error}"),
         }
     }
@@ -100,7 +131,8 @@ impl ClientError {
     /// Whether a retry may succeed.
     pub fn is_retriable(&self) -> bool {
         match self {
-            Self::NoBroker { .. } => true,
+            Self::NoBroker { .. } | Self::ReadFailed { .. } => true,
+            Self::Undelivered { is_remote, .. } => *is_remote,
             Self::Connection(error) => error.is_retriable(),
             Self::Broker(error) => error.code.is_retriable(),
             Self::Offline { is_permanent, .. } => !is_permanent,
@@ -119,9 +151,30 @@ impl ClientError {
         matches!(self, Self::Connection(error) if !error.is_retriable())
     }
 
-    /// Whether the broker is too old for the request.
+    /// Whether the broker lacks the API, or a field of the request.
+    pub fn is_too_old(&self) -> bool {
+        self.is_unsupported() || matches!(self, Self::Connection(ConnectionError::Encode { .. }))
+    }
+
+    /// Whether the broker lacks the API.
     pub fn is_unsupported(&self) -> bool {
         matches!(self, Self::Connection(ConnectionError::UnsupportedVersion { .. }))
+    }
+
+    /// Whether the cluster never serves the request for this client: it denies it, or lacks the API, its version or its feature.
+    pub fn is_refusal(&self) -> bool {
+        self.is_too_old()
+            || is_denial(self.code())
+            || matches!(
+                self.code(),
+                Some(
+                    ErrorCode::ClusterAuthorizationFailed
+                        | ErrorCode::UnsupportedVersion
+                        | ErrorCode::InvalidRequest
+                        | ErrorCode::PolicyViolation
+                        | ErrorCode::SecurityDisabled
+                )
+            )
     }
 
     /// Whether the broker has certainly not processed the request.
@@ -129,7 +182,7 @@ impl ClientError {
         match self {
             Self::NoBroker { .. } | Self::NoSuchBroker(_) | Self::Offline { .. } => true,
             Self::Connection(error) => error.is_before_sending(),
-            Self::Broker(_) => false,
+            Self::Broker(_) | Self::ReadFailed { .. } | Self::Undelivered { .. } => false,
         }
     }
 
@@ -139,7 +192,17 @@ impl ClientError {
             Self::Broker(error) => Some(error.code),
             Self::Connection(error) => error.code(),
             Self::Offline { .. } => Some(ErrorCode::LeaderNotAvailable),
+            Self::ReadFailed { .. } => Some(ErrorCode::UnknownServerError),
             _ => None,
         }
     }
+}
+
+/// Whether `code` is an authorization failure on a topic, a group or a transactional id.
+pub fn is_denial(code: Option<ErrorCode>) -> bool {
+    use ErrorCode::{GroupAuthorizationFailed, TopicAuthorizationFailed, TransactionalIdAuthorizationFailed};
+    matches!(
+        code,
+        Some(TopicAuthorizationFailed | GroupAuthorizationFailed | TransactionalIdAuthorizationFailed)
+    )
 }

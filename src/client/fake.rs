@@ -4,6 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use klamm_config::{CLEANUP_POLICY, ConfigSource};
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_response::{
+    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult,
+};
 use klamm_test_support::mock_broker;
 pub(crate) use klamm_test_support::mock_broker::{MockRequest, MockResponse};
 use klamm_types::{Boxed, Clock, SystemClock};
@@ -17,6 +22,32 @@ impl Fake {
         script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 'static,
     ) -> Bootstrap {
         Bootstrap::Dial(mock_broker::MockBroker::dialer(script))
+    }
+}
+
+/// What a broker says about the cleanup policy of topic `t`.
+#[derive(Clone, Copy)]
+pub(crate) enum CleanupPolicy {
+    Is(&'static str, ConfigSource),
+    Denied,
+}
+
+impl CleanupPolicy {
+    pub(crate) const COMPACT: Self = Self::Is("compact", ConfigSource::DynamicTopicConfig);
+
+    pub(crate) fn respond(self, request: &MockRequest) -> MockResponse {
+        let mut result =
+            DescribeConfigsResult { resource_type: 2, resource_name: "t".into(), ..Default::default() };
+        match self {
+            Self::Is(value, source) => result.configs.push(DescribeConfigsResourceResult {
+                name: CLEANUP_POLICY.into(),
+                value: Some(value.into()),
+                config_source: source.id(),
+                ..Default::default()
+            }),
+            Self::Denied => result.error_code = ErrorCode::TopicAuthorizationFailed.code(),
+        }
+        request.respond(&DescribeConfigsResponse { results: vec![result], ..Default::default() })
     }
 }
 

@@ -9,7 +9,7 @@ use klamm_net::outgoing::{Connection, ConnectionError, Pending};
 use klamm_protocol::messages::fetch_request::{FetchPartition, FetchRequest, FetchTopic};
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
 use klamm_protocol::mirror::mark;
-use klamm_protocol::{ApiKey, ErrorCode};
+use klamm_protocol::{ApiKey, ErrorCode, gap};
 use klamm_types::{BrokerId, TopicPartition, Uuid};
 
 use crate::cluster::{Channel, Cluster};
@@ -19,7 +19,7 @@ use crate::error::{BrokerError, ClientError};
 /// The first version that followers serve.
 const FOLLOWERS_FROM: i16 = 11;
 /// The first version in which the leader reports where a reader's log diverges from its own.
-const DIVERGENCE_FROM: i16 = 12;
+pub(crate) const DIVERGENCE_FROM: i16 = 12;
 /// The last version that identifies topics by name.
 const NAMES_UP_TO: i16 = 12;
 
@@ -81,6 +81,8 @@ pub struct RawBatches {
     /// -1 from old brokers.
     pub log_start_offset: i64,
     pub high_watermark: i64,
+    /// See [`klamm_protocol::gap`].
+    pub is_gap: bool,
 }
 
 impl RawBatches {
@@ -95,6 +97,7 @@ impl RawBatches {
                     .unwrap_or_default(),
                 log_start_offset: data.log_start_offset,
                 high_watermark: data.high_watermark,
+                is_gap: gap::is_in(&data.unknown_tags),
             }),
             code => Err(code),
         }
@@ -170,9 +173,12 @@ impl Cluster {
         let connection = self.connection(broker, Channel::Fetch).await?;
         let pending = start(&connection, positions, options, self.options().request_timeout)?;
         let has_ids = pending.version() > NAMES_UP_TO;
-        let response = self.response(&connection, pending).await?;
-        BrokerError::check(response.error_code, || format!("broker {broker}"), None)?;
-        Ok(results(&response, positions, has_ids))
+        let response = self.watch(&connection, ApiKey::Fetch, options.wait, pending.response()).await?;
+        self.options().report_throttling(broker, response.throttle_time_ms);
+        match ErrorCode::from_wire(response.error_code) {
+            ErrorCode::None => Ok(results(&response, positions, has_ids)),
+            code => Err(ClientError::of_read(code, format!("broker {broker}"))),
+        }
     }
 
     /// The batches at `position` in the replica of `broker`, which may be a follower. Does not wait for records or
@@ -194,6 +200,6 @@ impl Cluster {
         let mut results =
             self.fetch(broker, &[position], options).await.map_err(|error| error.about(about()))?;
         let result = results.pop().flatten().transpose();
-        Ok(result.map_err(|code| BrokerError { code, about: about(), message: None })?)
+        result.map_err(|code| ClientError::of_read(code, about()))
     }
 }

@@ -22,9 +22,8 @@ mod cluster;
 mod config;
 mod connection_check;
 mod consumer;
-mod controller;
-mod coordinator;
 pub mod denial;
+mod empty_fetch;
 mod error;
 #[cfg(test)]
 mod fake;
@@ -50,6 +49,7 @@ pub mod transaction_versions;
 pub use address::Bootstrap;
 pub use admin::{ShareOffset, ShareOffsets};
 pub use assignor::Assignor;
+pub use cluster::coordinator::{Coordinator, group_coordinator_at};
 pub use cluster::identity::check_broker;
 pub use cluster::{Channel, Cluster};
 pub use config::{
@@ -61,9 +61,8 @@ pub use consumer::{
     Assignment, ConsumeError, Consumer, ConsumerEvent, Fetched, Loss, Prefilter, ReadState, Required,
     TransactionWait, up_convert,
 };
-pub use controller::ControllerResponse;
-pub use coordinator::{Coordinator, group_coordinator_at};
-pub use error::{BrokerError, ClientError};
+pub use empty_fetch::{EmptyFetch, EmptyFetches};
+pub use error::{BrokerError, ClientError, optional};
 pub use klamm_net::http::{HttpError, HttpRequest, HttpResponse, Url};
 pub use klamm_net::outgoing::{
     Address, ApiVersions, Connection, ConnectionError, Dial, Dialed, Entered, Entry, Login, Pending,
@@ -77,12 +76,13 @@ pub use membership::{
 };
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 pub use options::ClientOptions;
+pub use options::waits::WaitReports;
 pub use partitioner::{Partitioner, murmur2};
 pub use produce_batch::ProducedBatch;
 pub use producer::{
-    AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, InvalidRecords, InvalidTimestamp,
-    NewRecord, Producer, ProducerNotice, Tags, TopicHandle, TransactionError, WaitCause, WaitPolicy,
-    init_producer_id, is_about_missing_key, is_about_timestamp,
+    AppendError, Delivered, Delivery, DeliveryCause, DeliveryError, DuplicateCause, InvalidRecords,
+    InvalidTimestamp, NewRecord, Producer, ProducerNotice, Tags, TopicHandle, TransactionError, WaitCause,
+    WaitPolicy, init_producer_id, is_about_missing_key, is_about_timestamp, producer_expiration,
 };
 pub use retry::Retry;
 pub use share::{AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent};

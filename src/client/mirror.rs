@@ -10,7 +10,6 @@ use klamm_net::frames::SLOWEST_BYTES_PER_SECOND;
 use klamm_protocol::messages::alter_mirror_topic_request::{
     AlterMirrorPartition, AlterMirrorTopicRequest, MirrorTopicConfig,
 };
-use klamm_protocol::messages::alter_mirror_topic_response::AlterMirrorTopicResponse;
 use klamm_protocol::messages::describe_mirror_topics_request::DescribeMirrorTopicsRequest;
 use klamm_protocol::messages::describe_mirror_topics_response::{
     DescribeMirrorTopicsResponse, DescribedMirrorPartition, DescribedMirrorTopic,
@@ -26,7 +25,6 @@ use klamm_record::batches;
 use klamm_types::{BrokerId, LeaderEpoch, Offset, ProducerId, TopicName, TopicPartition, Uuid};
 
 use crate::cluster::{Channel, Cluster};
-use crate::controller::ControllerResponse;
 use crate::error::{BrokerError, ClientError};
 
 /// The topic that a copy was made from.
@@ -184,8 +182,7 @@ impl Mirrors {
 
     /// Why the cluster cannot take verbatim writes; `None` if it can. Changes nothing.
     pub async fn unsupported_reason(&self) -> Result<Option<String>, ClientError> {
-        let connection = self.cluster.any_connection().await?;
-        if connection.versions().range(ApiKey::WriteMirrorRecords).is_none() {
+        if self.cluster.lacks(ApiKey::WriteMirrorRecords).await? {
             return Ok(Some(
                 "the broker is not klamm, or a version of klamm without mirror topics".to_owned(),
             ));
@@ -283,14 +280,15 @@ impl Mirrors {
     pub async fn cut(&self, partition: &TopicPartition, id: Uuid, offset: Offset) -> Result<(), ClientError> {
         let name = partition.topic.as_str();
         let index = partition.partition;
-        let attempt = || async {
-            let topic = self.describe_one(name, id).await?;
+        let attempt = |cluster| async move {
+            let once = Self::new(cluster);
+            let topic = once.describe_one(name, id).await?;
             let known = usize::try_from(index).ok().and_then(|index| topic.partitions.get(index));
             let current_leader_epoch = known.map_or(-1, |known| known.leader_epoch.0);
             let cut =
                 AlterMirrorPartition { index, current_leader_epoch, offset: offset.0, ..Default::default() };
             let request = request(MirrorAction::Cut, name, id);
-            self.alter(AlterMirrorTopicRequest { partitions: vec![cut], ..request }).await
+            once.alter(AlterMirrorTopicRequest { partitions: vec![cut], ..request }).await
         };
         self.cluster.retrying(attempt).await?;
         self.until_applied(name, id, Some(index)).await
@@ -300,7 +298,9 @@ impl Mirrors {
     /// forgets the source's producers. Every partition needs a leader. Repeating it completes an interrupted promotion.
     pub async fn promote(&self, name: &TopicName, id: Uuid) -> Result<Promoted, ClientError> {
         self.alter(request(MirrorAction::Stop, name.as_str(), id)).await?;
-        self.cluster.retrying(|| self.finish_promotion(name, id)).await?;
+        self.cluster
+            .retrying(|cluster| async move { Self::new(cluster).finish_promotion(name, id).await })
+            .await?;
         // Producers do not retry, so every leader must know before they are started.
         let topic = self.describe_one(name.as_str(), id).await?;
         let mut aborted = Vec::new();
@@ -365,38 +365,27 @@ impl Mirrors {
     async fn described(&self, names: Option<&[&str]>) -> Result<DescribeMirrorTopicsResponse, ClientError> {
         let names = names.map(|names| names.iter().map(|name| (*name).into()).collect());
         let request = DescribeMirrorTopicsRequest { names, ..Default::default() };
-        let attempt = || async {
-            let response = self.cluster.controller(&request).await?;
-            BrokerError::check(response.error_code, String::new, response.error_message.as_deref())?;
-            Ok(response)
-        };
-        self.cluster.retrying(attempt).await
+        let response = self.cluster.controller(&request).await?;
+        BrokerError::check(response.error_code, String::new, response.error_message.as_deref())?;
+        Ok(response)
     }
 
     async fn alter(&self, request: AlterMirrorTopicRequest) -> Result<Uuid, ClientError> {
-        let attempt = || async {
-            let response = self.cluster.controller(&request).await?;
-            let about = || format!("topic {}", request.name.as_str());
-            match BrokerError::check(response.error_code, about, response.error_message.as_deref()) {
-                Err(error) if error.code == ErrorCode::RequestTimedOut => Err(error.into()),
-                checked => Ok(checked.map(|()| response.topic_id)),
-            }
-        };
-        let outcome = self.cluster.retrying(attempt).await?;
+        let response = self.cluster.controller(&request).await?;
         self.cluster.forget_topic(&request.name);
-        Ok(outcome?)
+        let about = || format!("topic {}", request.name.as_str());
+        BrokerError::check(response.error_code, about, response.error_message.as_deref())?;
+        Ok(response.topic_id)
     }
 
     /// Repeats the writes that may still succeed.
     async fn write_all(&self, mut writes: Vec<Fenced>, aborts: bool) -> Vec<Outcome> {
-        let clock = self.cluster.clock();
-        let options = self.cluster.options();
-        let start = clock.elapsed();
-        let mut failures = 0;
+        let mut retry = self.cluster.retry();
         let mut outcomes = BTreeMap::new();
         let mut open: Vec<usize> = (0..writes.len()).collect();
         while !open.is_empty() {
             let mut stale = BTreeSet::new();
+            let mut retried = None;
             for (at, result) in self.write_once(&writes, &std::mem::take(&mut open), aborts).await {
                 let (write, _) = &mut writes[at];
                 let end = result.as_ref().map_or(Offset::UNKNOWN, |result| Offset(result.log_end_offset));
@@ -406,19 +395,17 @@ impl Mirrors {
                     {
                         open.push(at);
                     }
-                    Err(error)
-                        if may_pass(&error) && clock.elapsed() < start + options.timeout_after(&error) =>
-                    {
+                    Err(error) if may_pass(&error) && retry.allows(&error) => {
                         stale.insert(write.partition.topic.clone());
+                        retried = Some(error);
                         open.push(at);
                     }
                     outcome => drop(outcomes.insert(at, outcome)),
                 }
             }
-            if !stale.is_empty() {
+            if let Some(error) = retried {
                 stale.iter().for_each(|topic| self.cluster.forget_topic(topic.as_str()));
-                failures += 1;
-                self.cluster.pause(failures).await;
+                retry.pause(&error).await;
             }
         }
         outcomes.into_values().collect()
@@ -429,7 +416,7 @@ impl Mirrors {
         let mut outcomes = Vec::with_capacity(open.len());
         let mut by_leader: BTreeMap<BrokerId, Vec<usize>> = BTreeMap::new();
         for &at in open {
-            match self.cluster.leader_now(&writes[at].0.partition).await {
+            match self.cluster.once().leader_now(&writes[at].0.partition).await {
                 Ok((leader, _)) => by_leader.entry(leader).or_default().push(at),
                 Err(error) => outcomes.push((at, Err(error))),
             }
@@ -450,12 +437,20 @@ impl Mirrors {
             };
             let pending = self.cluster.connection(leader, Channel::Produce).await.and_then(|connection| {
                 let version = connection.version_of::<WriteMirrorRecordsRequest>(i16::MAX)?;
-                Ok(connection.start(&request, version, allowed)?)
+                Ok((connection.start(&request, version, allowed)?, connection))
             });
+            let pending = pending.map_err(ClientError::of_role);
             sent.push((positions, pending));
         }
         for (positions, pending) in sent {
-            let response = async { Ok::<_, ClientError>(pending?.response().await?) }.await;
+            let response = async {
+                let (pending, connection) = pending?;
+                let api = ApiKey::WriteMirrorRecords;
+                Ok::<_, ClientError>(
+                    self.cluster.reporting_silence(&connection, api, sending, pending.response()).await?,
+                )
+            };
+            let response = response.await;
             let mut results = response.map(|response| response.partitions.into_iter());
             let missing = || MirrorPartitionResult {
                 error_code: ErrorCode::UnknownServerError.code(),
@@ -470,9 +465,9 @@ impl Mirrors {
     }
 }
 
-/// Whether repeating a write may succeed. Corrupt batches stay corrupt, and the caller decides whether to wait for space.
+/// Corrupt batches stay corrupt, and the caller decides whether to wait for space.
 fn may_pass(error: &ClientError) -> bool {
-    error.is_transient() && error.code() != Some(ErrorCode::CorruptMessage) && !error.is_disk_full()
+    error.code() != Some(ErrorCode::CorruptMessage) && !error.is_disk_full()
 }
 
 fn checked(result: MirrorPartitionResult, partition: &TopicPartition) -> Outcome {
@@ -540,16 +535,4 @@ fn topic_of(topic: DescribedMirrorTopic) -> Result<MirrorTopic, ClientError> {
         },
         partitions: topic.partitions.into_iter().map(partition_of).collect(),
     })
-}
-
-impl ControllerResponse for AlterMirrorTopicResponse {
-    fn code(&self) -> i16 {
-        self.error_code
-    }
-}
-
-impl ControllerResponse for DescribeMirrorTopicsResponse {
-    fn code(&self) -> i16 {
-        self.error_code
-    }
 }

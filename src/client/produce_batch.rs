@@ -1,9 +1,10 @@
 //! Produces a batch that the caller has built, with its own producer ID and sequence number.
 
+use std::time::Duration;
+
 use bytes::Bytes;
-use klamm_protocol::ErrorCode;
-use klamm_protocol::Records;
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
+use klamm_protocol::{ApiKey, ErrorCode, Records};
 use klamm_types::TopicPartition;
 
 use crate::cluster::{Channel, Cluster};
@@ -41,9 +42,10 @@ impl Cluster {
             ..Default::default()
         };
         let (leader, _) = self.leader_now(partition).await?;
-        let connection = self.connection(leader, Channel::Produce).await?;
+        let connection = self.connection(leader, Channel::Produce).await.map_err(ClientError::of_role)?;
         let version = connection.version_of::<ProduceRequest>(NAMES_UP_TO)?;
-        let response = connection.start(&request, version, timeout)?.response().await?;
+        let response = connection.start(&request, version, timeout)?.response();
+        let response = self.reporting_silence(&connection, ApiKey::Produce, Duration::ZERO, response).await?;
         let Some(result) = response.responses.into_iter().flat_map(|topic| topic.partition_responses).next()
         else {
             return Err(BrokerError {

@@ -221,11 +221,11 @@ pub fn evidence_of(value: &[u8]) -> Evidence {
 /// Creates the topic, with as many replicas as the cluster's internal topics have.
 pub async fn create_topic(cluster: &Cluster) -> Result<(), ClientError> {
     let topic = InternalTopic::Positions;
-    let configs = cluster.broker_configs().await;
+    let configs = cluster.broker_configs().await?;
     let mut configured = configs.values_from(ConfigSource::StaticBrokerConfig);
     let of_offsets = configured.find(|(key, _)| Some(*key) == topic.replication_key());
     let of_offsets = of_offsets.and_then(|(_, value)| value.parse().ok());
-    let replicas = topic.replicas(of_offsets, cluster.broker_count().await);
+    let replicas = topic.replicas(of_offsets, cluster.broker_count().await?);
     let by_default = configs.value("default.replication.factor").and_then(|value| value.parse::<i16>().ok());
     let new_topic = |configs, replication_factor| NewTopic {
         name: POSITIONS_TOPIC.to_owned(),

@@ -94,7 +94,7 @@ async fn abort_abandoned(cluster: &Cluster, dir: &Path) -> Result<(), ClientErro
         return Ok(());
     }
     let filter = TransactionFilter { states: vec!["Ongoing".to_owned()], ..TransactionFilter::default() };
-    for listed in cluster.retrying(|| cluster.list_transactions(broker, &filter)).await? {
+    for listed in cluster.list_transactions(broker, &filter).await? {
         let id = listed.transactional_id.as_str();
         if is_shipper(id) && !RunningWriter::exists(dir, id) {
             cluster.fence_producer(id, TIMEOUT_MS).await?;

@@ -90,7 +90,7 @@ async fn create(cluster: &Cluster, topic: &str) -> Result<(), RegistryError> {
     let new = NewTopic {
         name: topic.to_owned(),
         partitions: Some(1),
-        replication_factor: Some(InternalTopic::Schemas.replicas(None, cluster.broker_count().await)),
+        replication_factor: Some(InternalTopic::Schemas.replicas(None, cluster.broker_count().await?)),
         configs: InternalTopic::Schemas.fixed_settings(),
         ..NewTopic::default()
     };
@@ -103,6 +103,6 @@ async fn create(cluster: &Cluster, topic: &str) -> Result<(), RegistryError> {
     }
     cluster.forget_topic(topic);
     // Brokers learn of it after the controller has responded.
-    cluster.retrying(|| cluster.topic(topic, false)).await?;
+    cluster.retrying(|cluster| async move { cluster.topic(topic, false).await }).await?;
     Ok(())
 }

@@ -6,8 +6,8 @@ use anyhow::{Context as _, anyhow};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::output::Output;
-use klamm_client::admin::{ACLS_PER_REQUEST, AclBinding, ConfigResource};
-use klamm_client::{BrokerError, ClientError, Cluster, Topics};
+use klamm_client::admin::{ACLS_PER_REQUEST, AclBinding};
+use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_config::STANDARD_AUTHORIZER;
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::{AclFilter, Authorizer};
@@ -55,10 +55,7 @@ pub(super) async fn with_authorizer(
 async fn authorizer(cluster: &Cluster) -> Option<Authorizer> {
     const SUPER_USERS: &str = "super.users";
     const OPEN: &str = "allow.everyone.if.no.acl.found";
-    let metadata = cluster.metadata(Topics::None).await.ok()?;
-    let broker = *metadata.brokers.keys().next()?;
-    let resource = ConfigResource::broker(broker).only(&[SUPER_USERS, OPEN]);
-    let configs = cluster.configs_of(Some(broker), resource).await.ok()?;
+    let configs = cluster.or_warn("the authorizer's settings", cluster.broker_configs().await)?;
     // A broker that discloses one of these also discloses the other, if it is set.
     let super_users = configs.value(SUPER_USERS);
     let open = configs.value(OPEN);

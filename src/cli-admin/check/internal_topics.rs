@@ -1,7 +1,7 @@
 //! Finds internal topics that can lose their state. Clients work until they do, so that is no failed step.
 
 use klamm_client::admin::ConfigResource;
-use klamm_client::{Address, Bootstrap, ClientError, ClientOptions, Cluster, ClusterMetadata};
+use klamm_client::{Address, Bootstrap, ClientError, ClientOptions, Cluster, ClusterMetadata, optional};
 use klamm_config::{InternalTopic, InternalTopicState, RETENTION_KEYS};
 use klamm_types::BrokerId;
 
@@ -21,9 +21,9 @@ pub(super) async fn warnings(
         return Ok(warnings);
     }
     let cluster = Cluster::connect(Bootstrap::Addresses(vec![address]), options.clone()).await?;
-    let brokers = cluster.broker_count().await;
+    let brokers = cluster.broker_count().await?;
     let of_broker = match broker {
-        Some(id) => cluster.configs_of(broker, ConfigResource::broker(id)).await.ok(),
+        Some(id) => optional(cluster.configs_of(broker, ConfigResource::broker(id)).await)?,
         None => None,
     };
     for (internal, replicas) in existing {

@@ -139,7 +139,7 @@ pub(super) async fn group(
     let outcome = loop {
         match describe_group(home, name, reached, options).await {
             // A broken connection is not opened again.
-            Err(error) if error.code().is_some() && retry.allows(&error) => retry.pause().await,
+            Err(error) if error.code().is_some() && retry.allows(&error) => retry.pause(&error).await,
             outcome => break outcome,
         }
     };

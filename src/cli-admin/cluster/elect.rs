@@ -69,7 +69,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         if args.unclean {
             // The election works without it.
-            let previews = cluster.describe_log_ends().await.unwrap_or_default();
+            let previews = cluster
+                .or_warn("the ends of the replicas", cluster.describe_log_ends().await)
+                .unwrap_or_default();
             for partition in &selected {
                 if let Some(preview) = previews.get(partition) {
                     warn_of_unknown_log(partition, preview, output);

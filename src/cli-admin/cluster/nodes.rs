@@ -7,7 +7,7 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::programs::{self, Program};
 use klamm_client::admin::{Quorum, QuorumMember, RegisteredBroker, concurrently};
-use klamm_client::{Cluster, ClusterMetadata, Retry, Topics};
+use klamm_client::{Cluster, ClusterMetadata, Topics};
 use klamm_types::{BrokerId, suggest};
 use serde_json::json;
 
@@ -89,10 +89,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let cluster = args.connection.current_cluster(args.fail_if_fenced, output).await?;
         let (cluster_id, registered) = cluster.registered_brokers().await?;
         let metadata = cluster.metadata(Topics::All).await?;
-        let quorum = match Retry::within(cluster.options(), args.connection.timeout.time)
-            .run(|| cluster.quorum_now())
-            .await
-        {
+        let quorum = match cluster.retrying_for(args.connection.timeout.time).quorum().await {
             Ok(quorum) => Some(quorum),
             Err(error) => {
                 output.warn(format_args!("cannot describe the quorum: {error}"));
@@ -142,7 +139,7 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 /// A message for each broker that does not respond. The controller fences it only when its session ends.
 async fn silent(cluster: &Cluster, brokers: impl Iterator<Item = &RegisteredBroker>) -> Vec<String> {
     let found = concurrently(brokers.map(|broker| broker.id), |id| {
-        let cluster = cluster.clone();
+        let cluster = cluster.briefly();
         async move {
             let error = cluster.api_versions(BrokerId(id)).await.err()?;
             Some(format!("broker {id} does not respond, although it is not fenced yet: {error}"))

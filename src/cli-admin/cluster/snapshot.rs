@@ -130,7 +130,7 @@ impl Snapshot {
         let mut pending = JoinSet::new();
         for &id in &self.brokers {
             if metadata.brokers.contains_key(&BrokerId(id)) {
-                let cluster = cluster.clone();
+                let cluster = cluster.briefly();
                 pending.spawn(async move { (id, view_of(&cluster, BrokerId(id)).await) });
             } else {
                 let remedy = format!(

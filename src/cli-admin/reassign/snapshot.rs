@@ -40,7 +40,7 @@ impl Sizes {
         let topics = Arc::new(topics);
         let mut pending = tokio::task::JoinSet::new();
         for broker in brokers {
-            let cluster = cluster.clone();
+            let cluster = cluster.briefly();
             let topics = Arc::clone(&topics);
             pending.spawn(async move {
                 let clock = Arc::clone(&cluster.options().clock);

@@ -189,7 +189,8 @@ pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> 
 /// `topics` must be complete. What the user may not read or describe stays unknown.
 pub(super) async fn of_cluster(cluster: &Cluster, topics: &[TopicView]) -> Vec<Overview> {
     let resources: Vec<_> = topics.iter().map(|topic| ConfigResource::topic(&topic.topic)).collect();
-    let described = cluster.describe_configs(None, &resources).await.unwrap_or_default();
+    let described = cluster.describe_configs(None, &resources).await;
+    let described = cluster.or_warn("the topics' settings", described).unwrap_or_default();
     let described: BTreeMap<&str, _> =
         described.iter().map(|configs| (configs.name.as_str(), configs)).collect();
     let all: Vec<Vec<Position>> = topics.iter().map(positions).collect();

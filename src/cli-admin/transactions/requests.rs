@@ -54,7 +54,7 @@ pub async fn list(
     let mut listed = Vec::new();
     let mut errors = Vec::new();
     for &broker in cluster.latest().brokers.keys() {
-        match cluster.retrying(|| cluster.list_transactions(broker, filter)).await {
+        match cluster.list_transactions(broker, filter).await {
             Err(error) => errors.push(error),
             Ok(states) => listed.extend(states.iter().map(|state| TransactionListing {
                 id: state.transactional_id.to_string(),

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use klamm_client::admin::concurrently;
 use klamm_client::{ClientError, Cluster, ConnectionError, Group, read_assignment, read_subscribed_topics};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::consumer_group_describe_response as consumer;
 use klamm_protocol::messages::describe_groups_response as classic;
 use klamm_protocol::messages::share_group_describe_response as share;
+use klamm_protocol::{ErrorCode, phrases};
 use klamm_types::{Boxed, BrokerId, Order as _};
 
 use super::streams;
@@ -20,7 +20,7 @@ pub async fn list(cluster: &Cluster) -> (Vec<GroupListing>, Vec<ClientError>) {
     let brokers: Vec<BrokerId> = cluster.latest().brokers.keys().copied().collect();
     let pending = concurrently(brokers.clone(), |broker| {
         let cluster = cluster.clone();
-        async move { cluster.retrying(|| cluster.list_groups(broker, &[])).await }
+        async move { cluster.list_groups(broker, &[]).await }
     });
     for (broker, response) in brokers.into_iter().zip(pending.await) {
         match response {
@@ -178,7 +178,7 @@ async fn describe_classic(group: &Group) -> Result<Option<GroupView>, ClientErro
 
 /// A share or streams group exists under this id. Kafka and klamm indicate that only in the error message.
 fn is_of_foreign_type(message: Option<&str>) -> bool {
-    message.is_some_and(|message| message.contains("is not a") || message.contains("of another kind"))
+    message.is_some_and(|message| phrases::has_any(message, &phrases::OTHER_GROUP_TYPE))
 }
 
 fn classic_member(protocol_type: &str, member: &classic::DescribedGroupMember) -> MemberView {

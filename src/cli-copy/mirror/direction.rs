@@ -3,7 +3,7 @@
 
 use anyhow::bail;
 use klamm_client::mirror::{MirrorState, Mirrors};
-use klamm_client::{Cluster, Topics};
+use klamm_client::{Cluster, Topics, optional};
 use klamm_copier::Selection;
 use klamm_copier::mirror_target::describe;
 use klamm_types::{SCHEMAS_TOPIC, TopicName};
@@ -23,7 +23,8 @@ pub(super) async fn check(
     let names: Vec<TopicName> = names.filter(|name| selection.includes(name)).collect();
     let in_target = describe(&Mirrors::new(target.clone()), names.iter()).await?;
     // Apache Kafka has no mirrors.
-    let in_source = describe(&Mirrors::new(source.clone()), names.iter()).await.unwrap_or_default();
+    let in_source =
+        optional(describe(&Mirrors::new(source.clone()), names.iter()).await)?.unwrap_or_default();
     let target_id = target.latest().cluster_id.clone().unwrap_or_default();
     let source_id = source.latest().cluster_id.clone().unwrap_or_default();
     let has_mirrors =

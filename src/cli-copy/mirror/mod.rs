@@ -180,7 +180,8 @@ fn is_mirror_of(topic: &MirrorTopic, cluster_id: &str) -> bool {
 async fn mirrors_in_source(target: &Cluster, source: &Cluster) -> BTreeSet<String> {
     let target_id = target.latest().cluster_id.clone().unwrap_or_default();
     // Apache Kafka has no mirrors, and the client may lack the right to describe them.
-    let all = Mirrors::new(source.clone()).describe(None).await.unwrap_or_default();
+    let all = source.or_warn("the source's mirror topics", Mirrors::new(source.clone()).describe(None).await);
+    let all = all.unwrap_or_default();
     all.into_iter().filter(|it| is_mirror_of(it, &target_id)).map(|it| it.name).collect()
 }
 

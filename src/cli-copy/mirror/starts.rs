@@ -5,7 +5,7 @@
 use std::ops::Range;
 
 use klamm_client::admin::ConfigResource;
-use klamm_client::{ClientError, Cluster, IsolationLevel};
+use klamm_client::{ClientError, Cluster, IsolationLevel, optional};
 use klamm_copier::cluster_target::settings::{self, Described};
 use klamm_types::TopicPartition;
 
@@ -63,7 +63,7 @@ async fn has_expired(
     if let Some(bytes) = limit(&in_source, "retention.bytes")
         && limit(&settings::describe(target, &resource).await?, "retention.bytes") == Some(bytes)
         // Deleting by size leaves at least the limit, unless the cleaner shrinks the rest.
-        && size_of(target, partition).await.is_none_or(|size| size >= bytes || (size > 0 && policy.compact))
+        && size_of(target, partition).await?.is_none_or(|size| size >= bytes || (size > 0 && policy.compact))
     {
         return Ok(true);
     }
@@ -76,9 +76,9 @@ async fn has_expired(
 }
 
 /// The bytes of the leader's log. `None` if the client may not describe the cluster.
-async fn size_of(cluster: &Cluster, partition: &TopicPartition) -> Option<i64> {
-    let (leader, _) = cluster.leader(partition).await.ok()?;
+async fn size_of(cluster: &Cluster, partition: &TopicPartition) -> Result<Option<i64>, ClientError> {
+    let (leader, _) = cluster.leader(partition).await?;
     let requested = [(partition.topic.to_string(), vec![partition.partition])].into();
-    let directories = cluster.log_dirs(leader, Some(&requested)).await.ok()?;
-    directories.iter().flat_map(|directory| &directory.replicas).map(|replica| replica.size_bytes).max()
+    let directories = optional(cluster.log_dirs(leader, Some(&requested)).await)?.unwrap_or_default();
+    Ok(directories.iter().flat_map(|directory| &directory.replicas).map(|replica| replica.size_bytes).max())
 }

@@ -67,7 +67,10 @@ async fn offsets_in(cluster: &Cluster) -> Vec<(String, BTreeMap<TopicPartition, 
     let found = concurrently(listed, |listed| {
         let handle = klamm_client::Group::new(cluster, &listed.group);
         let kind = if listed.kind == "share" { GroupKind::Share } else { GroupKind::Consumer };
-        async move { (listed.group, present_offsets(&handle, kind).await.unwrap_or_default()) }
+        async move {
+            let offsets = present_offsets(&handle, kind).await;
+            (listed.group, handle.cluster().or_warn("a group's offsets", offsets).unwrap_or_default())
+        }
     });
     found.await
 }

@@ -310,7 +310,7 @@ impl Plan {
 
     /// `--config` comes first, then what an existing topic has, and then the backup with the defaults of its source.
     async fn choose_settings(&mut self) -> anyhow::Result<()> {
-        let overridden = settings::overridden_defaults(&settings::topic_defaults(&self.cluster).await);
+        let overridden = settings::overridden_defaults(&settings::topic_defaults(&self.cluster).await?);
         let now_ms = self.cluster.clock().now_ms();
         let is_same_cluster = self.is_same_cluster();
         for step in self.steps.iter_mut().filter(|step| step.action.writes_records()) {

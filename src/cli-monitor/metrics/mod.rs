@@ -132,7 +132,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         None => block_on(0, async {
             let cluster = Cluster::connect(bootstrap, options).await?;
-            let snapshot = Snapshot::of(&cluster, &args.chosen).await?;
+            let snapshot = Snapshot::of(&cluster.briefly(), &args.chosen).await?;
             if let Some(warning) = args.chosen.missing_in(&snapshot.cluster) {
                 output.warn(warning);
             }

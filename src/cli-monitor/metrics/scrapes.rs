@@ -60,7 +60,7 @@ impl Scrapes {
 
     async fn snapshot(&self) -> Result<Snapshot, ClientError> {
         let connect = || Cluster::connect(self.bootstrap.clone(), self.options.clone());
-        Snapshot::of(self.cluster.get_or_try_init(connect).await?, &self.chosen).await
+        Snapshot::of(&self.cluster.get_or_try_init(connect).await?.briefly(), &self.chosen).await
     }
 
     fn log(&self, troubles: &BTreeSet<String>) {

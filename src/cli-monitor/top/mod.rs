@@ -78,9 +78,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             options.liveness_timeout = BROKER_TIMEOUT;
             // Every round tries every broker again.
             options.unresponsive_timeout = None;
+            options.warn = |_| {};
             options.limit(args.connection.timeout.time);
         });
-        let poller = Poller::new(cluster.await?, args.interval);
+        let poller = Poller::new(cluster.await?.once(), args.interval);
         let is_printed = args.json || args.count.is_some() || !output.is_terminal();
         let shown = async {
             if is_printed { print(args, &poller, output).await } else { screen::show(&poller).await }

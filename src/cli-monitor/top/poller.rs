@@ -178,7 +178,7 @@ impl Poller {
     /// Uses DescribeQuorum, because the controller id in Metadata is an arbitrary broker that forwards requests.
     async fn poll_controller(&self) {
         let quorum = tokio::select! {
-            quorum = self.cluster.quorum_now() => quorum,
+            quorum = self.cluster.quorum() => quorum,
             () = self.clock.wait(FIRST_ROUND) => return,
         };
         if let Ok(quorum) = allowed(quorum) {

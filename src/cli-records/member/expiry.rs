@@ -90,12 +90,12 @@ pub(crate) async fn first_times(
 async fn expired_until_ms(group: &Group) -> i64 {
     let cluster = group.cluster();
     let configured = async {
-        let broker = group.coordinator().await.ok()?;
-        let resource = ConfigResource::broker(broker).only(&[RETENTION]);
-        let configs = cluster.describe_configs(Some(broker), &[resource]).await.ok()?;
-        configs.first()?.value(RETENTION)?.parse::<i64>().ok()
+        let broker = group.coordinator().await?;
+        cluster.configs_of(Some(broker), ConfigResource::broker(broker).only(&[RETENTION])).await
     };
-    let minutes = configured.await.unwrap_or(DEFAULT_RETENTION_MINUTES);
+    let configs = cluster.or_warn(RETENTION, configured.await).unwrap_or_default();
+    let minutes =
+        configs.value(RETENTION).and_then(|it| it.parse().ok()).unwrap_or(DEFAULT_RETENTION_MINUTES);
     cluster.clock().now_ms().saturating_sub(minutes.saturating_mul(60_000))
 }
 

@@ -20,6 +20,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::topics::single_replica_warning;
 use klamm_client::{ClientConfig, Cluster, Membership, Producer, ProducerOptions, TopicHandle};
+use klamm_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequest;
 use klamm_record::Codec;
 use klamm_types::{TopicName, random};
 use partitions::BatchPolicy;
@@ -162,6 +163,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 .await?;
         let outcome = async {
             session.check_topics(&subscription).await?;
+            require_fencing(&session.cluster).await?;
             let cluster = session.cluster.clone();
             let group = session.group.clone();
             let (producer, destination) =
@@ -202,6 +204,17 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     runtime.shutdown_timeout(Duration::ZERO);
     let exit = outcome?;
     Ok(if interrupt.is_set() { interrupt.exit() } else { exit })
+}
+
+/// Without the member's generation in TxnOffsetCommit, two members could commit the same batch (KIP-447).
+async fn require_fencing(cluster: &Cluster) -> anyhow::Result<()> {
+    const FENCING_FROM: i16 = 3;
+    cluster.require_transactions().await?;
+    anyhow::ensure!(
+        cluster.version_of::<TxnOffsetCommitRequest>().await? >= Some(FENCING_FROM),
+        "the cluster cannot fence a group member's transactions: pipe requires klamm, or Apache Kafka 2.5 or later"
+    );
+    Ok(())
 }
 
 async fn open_destination(

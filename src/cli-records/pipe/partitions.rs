@@ -110,6 +110,16 @@ impl Partitions {
         self.of.values().all(|state| state.has_ended && state.fetched.is_empty())
     }
 
+    /// Whether all records that were read are processed.
+    pub(super) fn are_processed(&self) -> bool {
+        self.of.values().all(|state| state.fetched.is_empty())
+    }
+
+    /// Waits for no more records to fill a batch.
+    pub(super) fn end_all(&mut self) {
+        self.of.values_mut().for_each(|state| state.has_ended = true);
+    }
+
     pub(super) fn assignments(&self) -> Vec<Assignment> {
         let open = self.of.iter().filter(|(_, state)| !state.has_ended);
         open.map(|(partition, state)| Assignment {

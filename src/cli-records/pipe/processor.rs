@@ -115,6 +115,8 @@ pub(super) struct State {
     retentions: Retentions,
     /// A further limit on a batch, after a transaction has timed out.
     records_max: Option<u64>,
+    /// A partition has failed, and no more records are read.
+    is_leaving: bool,
     is_over: bool,
 }
 
@@ -191,14 +193,17 @@ impl Processor<'_> {
     }
 
     /// With `-e`, whether all assigned partitions are finished or, if there are none, whether the other members have
-    /// finished. Without `-e`, whether all assigned partitions have failed.
+    /// finished. Without `-e`, whether a partition has failed, and no record is left to process.
     async fn is_done(&mut self) -> anyhow::Result<bool> {
         let state = &mut self.state;
+        if !self.plan.ends {
+            return Ok(state.is_leaving && state.assigned.are_processed());
+        }
         if !state.has_assignment || !state.initializing.is_empty() || !state.assigned.are_done() {
             return Ok(false);
         }
-        if !state.assigned.is_empty() || !self.plan.ends {
-            return Ok(!state.assigned.is_empty());
+        if !state.assigned.is_empty() {
+            return Ok(true);
         }
         let isolation = self.config.consumer.isolation;
         let ends = match state.others_end.take() {
@@ -207,7 +212,7 @@ impl Processor<'_> {
         };
         let is_done = offsets::has_reached(&self.group, &ends, isolation).await?;
         state.others_end = Some(ends);
-        Ok(is_done && !self.membership.expects_partitions().await)
+        Ok(is_done && !self.membership.expects_partitions().await?)
     }
 
     async fn next(&mut self, wake_at: Option<Duration>) -> Next {
@@ -300,7 +305,7 @@ impl Processor<'_> {
         // Drop the old consumer first: it holds connections that the new one needs.
         self.state.consumer = None;
         let assignments = self.state.assigned.assignments();
-        if !assignments.is_empty() {
+        if !assignments.is_empty() && !self.state.is_leaving {
             self.state.consumer = Some(Consumer::start(&self.cluster, &self.config.consumer, assignments));
         }
     }
@@ -315,6 +320,12 @@ impl Processor<'_> {
                 kept.map_err(|(offset, error)| {
                     anyhow::anyhow!("{about}: the batch at offset {offset} is corrupt: {error}")
                 })?;
+            }
+            // The member leaves once it has processed what it has read, so that another can take the partition.
+            ConsumerEvent::Failed(..) if !self.plan.ends => {
+                assigned.end_all();
+                self.state.is_leaving = true;
+                self.restart();
             }
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
                 assigned.ended(&partition);

@@ -72,9 +72,15 @@ pub(super) fn is_transient(error: &DeliveryError) -> bool {
                 | UnknownProducerId
         )
     };
-    !error.is_fatal()
-        && (matches!(error.cause, DeliveryCause::TimedOut { .. } | DeliveryCause::TransactionAborted)
-            || error.code().is_some_and(is_of_transaction))
+    match &error.cause {
+        DeliveryCause::TimedOut { .. } | DeliveryCause::TransactionAborted | DeliveryCause::Overtaken => true,
+        DeliveryCause::Client(error)
+            if error.is_transient() && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
+        {
+            true
+        }
+        _ => !error.is_fatal() && error.code().is_some_and(is_of_transaction),
+    }
 }
 
 impl From<ClientError> for SendError {

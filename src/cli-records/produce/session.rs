@@ -159,7 +159,7 @@ async fn is_broker_full(cluster: &Cluster) -> bool {
         _ => false,
     };
     let Some(broker) = cluster.latest().brokers.keys().next().copied() else { return false };
-    let dirs = cluster.log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
+    let dirs = cluster.briefly().log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
     !dirs.is_empty() && dirs.iter().all(is_full)
 }
 

@@ -125,7 +125,8 @@ async fn in_cluster(
             () = sender.closed() => return,
         }
         pause = interval;
-        let Ok(metadata) = cluster.metadata(which).await else { continue };
+        // The consumer reports an outage.
+        let Ok(metadata) = cluster.once().metadata(which).await else { continue };
         let mut listing = Listing::new();
         for topic in metadata.topics.values().filter(|topic| topic.error == ErrorCode::None) {
             let Ok(name) = TopicName::new(&topic.name) else { continue };

@@ -17,22 +17,15 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// The partitions not known to be finished, each with its lag excluding delayed records, if the cluster reports it.
 pub(super) type Unfinished = Vec<(TopicPartition, Option<i64>)>;
 
-/// Queries the offsets after a pause, retrying for up to `default.api.timeout.ms`.
+/// Queries the offsets after a pause.
 pub(super) async fn unfinished_partitions(
     group: Group,
     ends: BTreeMap<TopicPartition, i64>,
 ) -> Result<Unfinished, ClientError> {
-    let clock = group.cluster().clock();
-    let options = group.cluster().options();
-    let deadline = clock.elapsed() + options.api_timeout;
-    let (in_flight, offsets) = loop {
-        clock.wait(PAUSE).await;
-        let in_flight = group.in_flight().await.unwrap_or_default();
-        match group.share_offsets().await {
-            Err(error) if error.is_transient() && clock.elapsed() < deadline => {}
-            offsets => break (in_flight, offsets?),
-        }
-    };
+    group.cluster().clock().wait(PAUSE).await;
+    // Without it, delayed records only count as unfinished until the next query.
+    let in_flight = group.through(group.cluster().briefly()).in_flight().await.unwrap_or_default();
+    let offsets = group.share_offsets().await?;
     let mut open = Unfinished::new();
     for (partition, end) in ends {
         let offset = match offsets.get(&partition) {

@@ -11,8 +11,9 @@ use klamm_cli_base::partitions::partition_hint;
 use klamm_cli_base::topics::single_replica_warning;
 use klamm_cli_base::transactions::hidden;
 use klamm_client::admin::{ConfigResource, Configs};
-use klamm_client::{Cluster, Group, IsolationLevel};
+use klamm_client::{ClientError, Cluster, Group, IsolationLevel, optional};
 use klamm_config::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
+use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
 use klamm_types::{TopicName, TopicPartition, suggest};
 
@@ -41,11 +42,11 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     let cluster = group.cluster();
     let name = group.id();
     let topic = &args.topic;
-    match cluster.any_connection().await?.version_of::<ShareFetchRequest>(i16::MAX) {
-        Ok(1) => output
+    match cluster.version_of::<ShareFetchRequest>().await? {
+        Some(1) => output
             .warn("this broker cannot renew acquisition locks: a record that is not processed in time is redelivered"),
-        Ok(_) => {}
-        Err(_) => bail!("the cluster does not support share groups: they require klamm, or Apache Kafka 4.2 or later"),
+        Some(_) => {}
+        None => bail!("the cluster does not support share groups: they require klamm, or Apache Kafka 4.2 or later"),
     }
     if !has_topic(cluster, topic).await? {
         let hint = partition_hint(topic);
@@ -60,11 +61,11 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
         bail!("group {name} is a consumer group, and jobs need a share group: choose another name");
     }
     // The READ permission on a group does not imply DESCRIBE_CONFIGS.
-    let settings = cluster.configs_of(None, ConfigResource::group(name)).await.ok();
+    let settings = optional(cluster.configs_of(None, ConfigResource::group(name)).await)?;
     if let Some(letters) = &args.dead_letters {
         set_dead_letters(group, letters, settings.as_ref(), output).await.context("'--dead-letters'")?;
     }
-    if may_skip(group, topic, settings.as_ref(), kind.is_none()).await {
+    if may_skip(group, topic, settings.as_ref(), kind.is_none()).await? {
         output.warn(format_args!(
             "group {name} will skip the records already in topic {topic}, unless its {OFFSET_RESET} says \
              otherwise; to process them, run {}",
@@ -99,16 +100,33 @@ async fn warn_of_hidden(group: &Group, partitions: &[TopicPartition], output: &m
 
 /// Configures a new group to start at the earliest offset. Returns true if the group may start at the latest offset
 /// without the user having chosen that.
-async fn may_skip(group: &Group, topic: &str, settings: Option<&Configs>, is_new: bool) -> bool {
+async fn may_skip(
+    group: &Group,
+    topic: &str,
+    settings: Option<&Configs>,
+    is_new: bool,
+) -> anyhow::Result<bool> {
     if let Some(settings) = settings {
         let unset: Vec<_> = NEW_GROUP_CONFIGS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
-        let is_done = is_new && set_for_group(group.cluster(), group.id(), &unset).await.is_ok();
+        let is_done = is_new && set_if_allowed(group, &unset).await?;
         if is_done || settings.is_set(OFFSET_RESET) {
-            return false;
+            return Ok(false);
         }
     }
-    let offsets = group.share_offsets().await.unwrap_or_default();
-    !offsets.keys().any(|partition| partition.topic.as_str() == topic)
+    let offsets = match optional(group.share_offsets().await) {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => None,
+        offsets => offsets?,
+    };
+    Ok(!offsets.unwrap_or_default().keys().any(|partition| partition.topic.as_str() == topic))
+}
+
+/// Returns false if the cluster refuses the settings.
+async fn set_if_allowed(group: &Group, settings: &[(&str, &str)]) -> anyhow::Result<bool> {
+    match set_for_group(group.cluster(), group.id(), settings).await {
+        Ok(()) => Ok(true),
+        Err(error) if error.downcast_ref().is_some_and(|it: &ClientError| !it.is_refusal()) => Err(error),
+        Err(_) => Ok(false),
+    }
 }
 
 async fn set_dead_letters(
@@ -123,7 +141,7 @@ async fn set_dead_letters(
             "the cluster does not support dead-letter queues: they require klamm, or Apache Kafka 4.4 or later"
         );
     }
-    if let Some(prefix) = cluster.broker_configs().await.value(NAME_PREFIX)
+    if let Some(prefix) = cluster.broker_configs().await?.value(NAME_PREFIX)
         && !topic.starts_with(prefix)
     {
         bail!("the topic name must begin with the brokers' {NAME_PREFIX}, such as {prefix}{topic}");

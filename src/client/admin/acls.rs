@@ -100,7 +100,7 @@ impl Cluster {
             ..Default::default()
         });
         let request = CreateAclsRequest { creations: creations.collect(), ..Default::default() };
-        let results = self.controller(&request).await?.results;
+        let results = self.change(&request).await?.response.results;
         Ok(results.iter().map(|result| check(result.error_code, result.error_message.as_deref())).collect())
     }
 
@@ -120,7 +120,7 @@ impl Cluster {
             ..Default::default()
         });
         let request = DeleteAclsRequest { filters: filters.collect(), ..Default::default() };
-        let results = self.controller(&request).await?.filter_results;
+        let results = self.change(&request).await?.response.filter_results;
         let results = results.iter().map(|result| {
             check(result.error_code, result.error_message.as_deref())?;
             result

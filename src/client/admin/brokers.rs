@@ -9,12 +9,12 @@ use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_cluster_response::DescribeClusterResponse;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
-use klamm_protocol::programs;
+use klamm_protocol::{ErrorCode, programs};
 use klamm_types::BrokerId;
 
 use super::TIMEOUT_MS;
 use crate::cluster::Cluster;
-use crate::error::{BrokerError, ClientError};
+use crate::error::{BrokerError, ClientError, optional};
 use crate::metadata::{ClusterMetadata, Topics};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,15 +44,16 @@ pub enum UpgradeType {
 
 impl Cluster {
     /// Includes those that are down, if the cluster tells of them.
-    pub async fn broker_count(&self) -> usize {
-        let registered = self.describe_cluster().await.map_or(0, |response| response.brokers.len());
-        registered.max(self.latest().brokers.len())
+    pub async fn broker_count(&self) -> Result<usize, ClientError> {
+        let registered =
+            optional(self.describe_cluster().await)?.map_or(0, |response| response.brokers.len());
+        Ok(registered.max(self.latest().brokers.len()))
     }
 
     /// Returns the cluster id and the brokers by id, including those that are down. Clusters before Kafka 2.8 have no
-    /// DescribeCluster, so their live brokers are taken from the metadata. Retries failed requests.
+    /// DescribeCluster, so their live brokers are taken from the metadata.
     pub async fn registered_brokers(&self) -> Result<(String, BTreeMap<i32, RegisteredBroker>), ClientError> {
-        let response = match self.retrying(|| self.describe_cluster()).await {
+        let response = match self.describe_cluster().await {
             Err(ClientError::Connection(ConnectionError::UnsupportedVersion { .. })) => {
                 let metadata = self.metadata(Topics::None).await?;
                 let brokers = metadata.brokers.iter().map(|(id, broker)| {
@@ -102,13 +103,9 @@ impl Cluster {
     }
 
     pub async fn unregister_broker(&self, id: BrokerId) -> Result<(), ClientError> {
-        let response =
-            self.controller(&UnregisterBrokerRequest { broker_id: id.0, ..Default::default() }).await?;
-        Ok(BrokerError::check(
-            response.error_code,
-            || format!("broker {id}"),
-            response.error_message.as_deref(),
-        )?)
+        let changed = self.change(&UnregisterBrokerRequest { broker_id: id.0, ..Default::default() }).await?;
+        let code = changed.code(changed.response.error_code, ErrorCode::BrokerIdNotRegistered);
+        Ok(BrokerError::check(code, || format!("broker {id}"), changed.response.error_message.as_deref())?)
     }
 
     /// The metadata of all topics as `broker` sees it. The cache is not updated.
@@ -147,7 +144,7 @@ impl Cluster {
             validate_only,
             ..Default::default()
         };
-        let response = self.controller(&request).await?;
+        let response = self.change(&request).await?.response;
         let names = || updates.iter().map(|update| update.feature).collect::<Vec<_>>().join(", ");
         BrokerError::check(response.error_code, names, response.error_message.as_deref())?;
         for result in &response.results {

@@ -11,11 +11,11 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
-use klamm_protocol::{ErrorCode, Str};
+use klamm_protocol::{ApiKey, ErrorCode, Str};
 use klamm_types::BrokerId;
 
-use crate::cluster::{Channel, Cluster};
-use crate::error::{BrokerError, ClientError};
+use crate::cluster::{Cluster, Destination};
+use crate::error::{BrokerError, ClientError, optional};
 
 /// Kafka's resource types.
 const TOPIC: i8 = 2;
@@ -196,26 +196,15 @@ impl Cluster {
     ) -> Result<Vec<Configs>, ClientError> {
         let mut described = Vec::new();
         for resources in resources.chunks(RESOURCES_PER_REQUEST) {
-            let connection = match broker {
-                Some(broker) => self.connection(broker, Channel::Requests).await?,
-                None => self.any_connection().await?,
-            };
-            let version = connection.version_of::<DescribeConfigsRequest>(i16::MAX)?;
-            let resources = resources.iter().map(|resource| DescribeConfigsResource {
-                resource_type: resource.resource_type,
-                resource_name: resource.name.clone(),
-                configuration_keys: resource.keys.clone(),
-                ..Default::default()
-            });
-            let request = DescribeConfigsRequest {
-                resources: resources.collect(),
+            let request = |version| DescribeConfigsRequest {
+                resources: resources.iter().map(described_resource).collect(),
                 include_synonyms: true,
                 include_documentation: documentation && version >= DOCUMENTATION_FROM,
                 ..Default::default()
             };
-            described.extend(
-                self.call(&connection, &request, version).await?.results.into_iter().map(Configs::of),
-            );
+            let to = broker.map_or(Destination::Any, Destination::Broker);
+            let response = self.request::<DescribeConfigsRequest, _>(to, i16::MAX, request).await.outcome?;
+            described.extend(response.results.into_iter().map(Configs::of));
         }
         Ok(described)
     }
@@ -234,21 +223,28 @@ impl Cluster {
 
     /// The groups that have settings, whether or not they have members or offsets. Needs Kafka 4.1.
     pub async fn configured_groups(&self) -> Result<Vec<String>, ClientError> {
-        let connection = self.any_connection().await?;
-        let version = connection.version_of::<ListConfigResourcesRequest>(i16::MAX).unwrap_or(0);
-        if version < RESOURCE_TYPES_FROM {
+        if self.version_of::<ListConfigResourcesRequest>().await? < Some(RESOURCE_TYPES_FROM) {
             return Ok(Vec::new());
         }
         let request = ListConfigResourcesRequest { resource_types: vec![GROUP], ..Default::default() };
-        let response = self.call(&connection, &request, version).await?;
+        let response = self.any(&request).await?;
         BrokerError::check(response.error_code, String::new, None)?;
         Ok(response.config_resources.iter().map(|resource| resource.resource_name.to_string()).collect())
     }
 
-    /// The configuration of one of the brokers; empty if it cannot be described.
-    pub async fn broker_configs(&self) -> Configs {
-        let Some(id) = self.latest().brokers.keys().next().copied() else { return Configs::default() };
-        self.configs_of(Some(id), ConfigResource::broker(id)).await.unwrap_or_default()
+    /// The configuration of one of the brokers that respond; empty if it may not be described.
+    pub async fn broker_configs(&self) -> Result<Configs, ClientError> {
+        let attempt = |cluster: Self| async move {
+            let mut outcome = Ok(Configs::default());
+            for &id in cluster.latest().brokers.keys() {
+                outcome = cluster.configs_of(Some(id), ConfigResource::broker(id)).await;
+                if !outcome.as_ref().is_err_and(ClientError::is_transient) {
+                    break;
+                }
+            }
+            outcome
+        };
+        Ok(optional(self.retrying(attempt).await)?.unwrap_or_default())
     }
 
     /// Makes all changes of a resource or none, and fails with the error of the first rejected resource. The request goes
@@ -272,11 +268,12 @@ impl Cluster {
             validate_only,
             ..Default::default()
         };
-        let response = match broker {
-            _ if request.resources.is_empty() => return Ok(()),
-            Some(broker) => self.send(broker, &request).await?,
-            None => self.controller(&request).await?,
-        };
+        if request.resources.is_empty() {
+            return Ok(());
+        }
+        let to = broker.map_or(Destination::Controller, Destination::Broker);
+        let attempts = self.request::<IncrementalAlterConfigsRequest, _>(to, i16::MAX, |_| &request).await;
+        let response = self.changed(ApiKey::IncrementalAlterConfigs, attempts)?.response;
         for result in &response.responses {
             let about = || ConfigResource::new(result.resource_type, &result.resource_name).to_string();
             BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
@@ -290,13 +287,22 @@ impl Cluster {
         let deadline = self.clock().elapsed() + self.options().liveness_timeout;
         for &broker in self.latest().brokers.keys() {
             while self.clock().elapsed() < deadline {
-                match self.configs_of(Some(broker), resource.clone()).await {
+                match self.briefly().configs_of(Some(broker), resource.clone()).await {
                     Ok(configs) if is_changed(&configs) => break,
                     Err(error) if error.code() != Some(ErrorCode::UnknownTopicOrPartition) => break,
                     _ => self.clock().wait(POLL_INTERVAL).await,
                 }
             }
         }
+    }
+}
+
+fn described_resource(resource: &ConfigResource) -> DescribeConfigsResource {
+    DescribeConfigsResource {
+        resource_type: resource.resource_type,
+        resource_name: resource.name.clone(),
+        configuration_keys: resource.keys.clone(),
+        ..Default::default()
     }
 }
 

@@ -12,7 +12,7 @@ use klamm_protocol::{ApiKey, ErrorCode, Str};
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::ShareOffsets;
-use crate::cluster::{Channel, Cluster};
+use crate::cluster::{Channel, Cluster, is_busy};
 use crate::error::{BrokerError, ClientError};
 use crate::membership::group::{
     CommittedOffsets, FETCH_SEVERAL_FROM, NAMES_UP_TO, OffsetQuery, committed_of,
@@ -67,7 +67,7 @@ impl Cluster {
         broker: BrokerId,
         is_selected: impl Fn(&str) -> bool,
     ) -> Result<CoordinatedGroups, ClientError> {
-        let listed = self.retrying(|| self.list_groups(broker, &[])).await?;
+        let listed = self.list_groups(broker, &[]).await?;
         let mut by_kind = BTreeMap::<String, Vec<Str>>::new();
         let mut found = BTreeMap::new();
         for group in listed.into_iter().filter(|group| is_selected(&group.name)) {
@@ -123,7 +123,26 @@ impl Cluster {
         &self,
         coordinator: BrokerId,
         names: &[Str],
-    ) -> Result<Vec<(String, Result<CommittedOffsets, BrokerError>)>, ClientError> {
+    ) -> Result<OffsetsByGroup, ClientError> {
+        let mut retry = self.retry();
+        loop {
+            let outcome = self.fetch_committed_in(coordinator, names).await;
+            let error = match &outcome {
+                Ok(found) => found.iter().find_map(|(_, offsets)| busy_error(offsets)),
+                Err(error) => Some(error.clone()),
+            };
+            match error {
+                Some(error) if retry.continues_after(&error).await => {}
+                _ => return outcome,
+            }
+        }
+    }
+
+    async fn fetch_committed_in(
+        &self,
+        coordinator: BrokerId,
+        names: &[Str],
+    ) -> Result<OffsetsByGroup, ClientError> {
         let connection = self.connection(coordinator, Channel::Requests).await?;
         let version = connection.version_of::<OffsetFetchRequest>(NAMES_UP_TO)?;
         let at_once = if version < FETCH_SEVERAL_FROM { 1 } else { GROUPS_MAX };
@@ -146,6 +165,14 @@ impl Cluster {
         }
         Ok(found)
     }
+}
+
+type OffsetsByGroup = Vec<(String, Result<CommittedOffsets, BrokerError>)>;
+
+/// The error of a group that may pass at the same broker.
+fn busy_error(offsets: &Result<CommittedOffsets, BrokerError>) -> Option<ClientError> {
+    let error = offsets.as_ref().err()?;
+    is_busy(error.code).then(|| error.clone().into())
 }
 
 /// Splits a multi-group response into one response for each group.

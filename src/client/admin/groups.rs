@@ -23,7 +23,7 @@ use klamm_protocol::messages::{
 use klamm_types::{BrokerId, TopicPartition, Uuid};
 
 use super::{by_topic, named};
-use crate::cluster::Cluster;
+use crate::cluster::{Changed, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::membership::Group;
 
@@ -45,7 +45,7 @@ impl ListedGroup {
 }
 
 impl Cluster {
-    /// The groups that `broker` coordinates, in any of `states` or in all. Fails while it is loading them.
+    /// The groups that `broker` coordinates, in any of `states` or in all.
     pub async fn list_groups(
         &self,
         broker: BrokerId,
@@ -115,8 +115,9 @@ impl Group {
     pub async fn delete(&self) -> Result<(), ClientError> {
         let request = |_| DeleteGroupsRequest { groups_names: vec![self.id().into()], ..Default::default() };
         let code = |response: &DeleteGroupsResponse| response.results.first().map_or(0, |one| one.error_code);
-        let response = self.call(request, i16::MAX, code).await?;
-        Ok(BrokerError::check(code(&response), || self.about(), None)?)
+        let changed = self.change(request, code).await?;
+        let code = changed.code(code(&changed.response), ErrorCode::GroupIdNotFound);
+        Ok(BrokerError::check(code, || self.about(), None)?)
     }
 
     /// Deletes committed offsets, and returns each partition's error code.
@@ -124,12 +125,16 @@ impl Group {
         &self,
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
-        let partitions = partitions
+        let entries = partitions
             .iter()
             .map(|one| (one, OffsetDeleteRequestPartition { partition_index: one.partition }));
-        let topics = by_topic(partitions, |name, partitions| OffsetDeleteRequestTopic { name, partitions });
+        let topics = by_topic(entries, |name, partitions| OffsetDeleteRequestTopic { name, partitions });
         let request = |_| OffsetDeleteRequest { group_id: self.id().into(), topics: topics.clone() };
-        let response = self.call(request, i16::MAX, |response| response.error_code).await?;
+        let Changed { response, is_repeated } = self.change(request, |response| response.error_code).await?;
+        // An empty group ends with its last offset.
+        if is_repeated && response.error_code == ErrorCode::GroupIdNotFound.code() {
+            return Ok(partitions.iter().map(|partition| (partition.clone(), ErrorCode::None)).collect());
+        }
         BrokerError::check(response.error_code, || self.about(), None)?;
         let mut codes = BTreeMap::new();
         for topic in &response.topics {

@@ -1,10 +1,9 @@
 //! The admin client: one typed function for each request, as a method of [`crate::Cluster`] or [`crate::Group`], with a
 //! file for each subject.
 //!
-//! Each function knows where its request goes. Requests for the controller, a coordinator or the partitions' leaders are
-//! retried while that role moves. Those for a specific broker or for any broker are sent once, unless their description
-//! says otherwise; [`crate::Cluster::retrying`] repeats them. Where a response has a result for each item, so has the
-//! function.
+//! Each function knows where its request goes, and is retried for as long as its handle allows. A change is repeated only because
+//! that is harmless, and an error that merely results from the earlier attempt counts as success. Where a response has a result for
+//! each item, so has the function.
 
 mod acls;
 mod brokers;

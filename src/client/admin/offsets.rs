@@ -16,9 +16,9 @@ use klamm_protocol::messages::offset_for_leader_epoch_request::{
 use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_types::{BrokerId, LeaderEpoch, Offset, TopicPartition};
 
-use super::leaders::{ByPartition, missing_from_response, result_of};
+use super::leaders::{ByPartition, missing_from_response, result_of, result_of_read};
 use super::{TIMEOUT_MS, by_topic, known};
-use crate::cluster::{Channel, Cluster};
+use crate::cluster::{Channel, Cluster, Destination};
 use crate::config::IsolationLevel::{self, ReadUncommitted};
 use crate::error::{BrokerError, ClientError};
 
@@ -68,14 +68,17 @@ pub struct EpochEnd {
 
 impl Cluster {
     /// Looks up `timestamp` (a time, [`EARLIEST`], [`LATEST`] or [`MAX_TIMESTAMP`]) at each partition's leader. Waits for
-    /// a missing leader as long as [`crate::ClientOptions::timeout_after`] allows.
+    /// a missing leader for at most [`crate::ClientOptions::leader_timeout`].
     pub async fn offsets_at(
         &self,
         partitions: &[TopicPartition],
         timestamp: i64,
         isolation: IsolationLevel,
     ) -> Offsets {
-        self.offsets_within(partitions, timestamp, isolation, self.options().api_timeout).await
+        let send = move |cluster: Self, leader, partitions: Vec<TopicPartition>| async move {
+            cluster.list_offsets(leader, &partitions, timestamp, isolation).await
+        };
+        self.at_leaders(partitions.to_vec(), send).await
     }
 
     /// Like [`Cluster::offsets_at`], but waits at most `timeout` for moving or missing leaders.
@@ -86,15 +89,12 @@ impl Cluster {
         isolation: IsolationLevel,
         timeout: Duration,
     ) -> Offsets {
-        let send = move |cluster: Self, leader, partitions: Vec<TopicPartition>| async move {
-            cluster.list_offsets(leader, &partitions, timestamp, isolation).await
-        };
-        self.at_leaders(partitions.to_vec(), timeout, send).await
+        self.retrying_for(timeout).offsets_at(partitions, timestamp, isolation).await
     }
 
     /// The first offset that each partition's leader has lost, unless that loss is accepted. The error of a broker that cannot
     /// tell is UNSUPPORTED_VERSION.
-    pub async fn first_lost_offsets(&self, partitions: &[TopicPartition], timeout: Duration) -> Offsets {
+    pub async fn first_lost_offsets(&self, partitions: &[TopicPartition]) -> Offsets {
         let send = move |cluster: Self, leader, partitions: Vec<TopicPartition>| async move {
             let connection = cluster.connection(leader, Channel::Requests).await?;
             // Older versions of Kafka would treat the timestamp as a time before 1970.
@@ -104,7 +104,7 @@ impl Cluster {
             }
             cluster.list_offsets(leader, &partitions, FIRST_LOST, ReadUncommitted).await
         };
-        self.at_leaders(partitions.to_vec(), timeout, send).await
+        self.at_leaders(partitions.to_vec(), send).await
     }
 
     /// The log start offsets and the high watermarks. A partition whose first lookup fails is not waited for again.
@@ -138,30 +138,33 @@ impl Cluster {
         Ok(offsets_of(&self.send(leader, &request).await?))
     }
 
-    /// Looks up `timestamp` at the leader of one partition. Only the search for the leader is retried.
+    /// Looks up `timestamp` at the leader of one partition.
     pub(crate) async fn offset_at(
         &self,
         partition: &TopicPartition,
         timestamp: i64,
     ) -> Result<i64, ClientError> {
-        let (leader, _) = self.leader(partition).await?;
-        let partitions = std::slice::from_ref(partition);
-        let found =
-            self.list_offsets(leader, partitions, timestamp, ReadUncommitted).await?.remove(partition);
+        let found = self
+            .offsets_at(std::slice::from_ref(partition), timestamp, ReadUncommitted)
+            .await
+            .remove(partition);
         let found = found.unwrap_or_else(|| Err(missing_from_response(partition)))?;
         Ok(found.offset.map_or(-1, |offset| offset.0))
     }
 
     /// Whether an offset is below the leader's local log start offset.
     pub async fn is_remote(&self, partition: &TopicPartition, offset: i64) -> Result<bool, ClientError> {
-        let (leader, _) = self.leader(partition).await?;
-        if self.list_offsets_version(leader).await? < EARLIEST_LOCAL_FROM {
-            return Ok(false);
-        }
-        Ok(self.offset_at(partition, EARLIEST_LOCAL).await? > offset)
+        let attempt = |cluster: Self| async move {
+            let (leader, _) = cluster.leader_now(partition).await?;
+            if cluster.list_offsets_version(leader).await? < EARLIEST_LOCAL_FROM {
+                return Ok(false);
+            }
+            Ok(cluster.offset_at(partition, EARLIEST_LOCAL).await? > offset)
+        };
+        self.retrying(attempt).await
     }
 
-    /// The local log start offsets of the replicas on `broker`, which may be followers. Retries failed requests.
+    /// The local log start offsets of the replicas on `broker`, which may be followers.
     pub async fn local_start_offsets(
         &self,
         broker: BrokerId,
@@ -169,13 +172,14 @@ impl Cluster {
     ) -> Result<BTreeMap<TopicPartition, Result<i64, ErrorCode>>, ClientError> {
         let mut starts = BTreeMap::new();
         for partitions in partitions.chunks(REPLICAS_PER_REQUEST) {
-            let attempt = || async {
-                let has_tiers = self.list_offsets_version(broker).await? >= EARLIEST_LOCAL_FROM;
-                let timestamp = if has_tiers { EARLIEST_LOCAL } else { EARLIEST };
+            let request = |version| {
+                let timestamp = if version >= EARLIEST_LOCAL_FROM { EARLIEST_LOCAL } else { EARLIEST };
                 let request = list_offsets_request(partitions, timestamp, ReadUncommitted);
-                self.send(broker, &ListOffsetsRequest { replica_id: DEBUGGING_REPLICA_ID, ..request }).await
+                ListOffsetsRequest { replica_id: DEBUGGING_REPLICA_ID, ..request }
             };
-            let mut found = offsets_of(&self.retrying(attempt).await?);
+            let response =
+                self.request::<ListOffsetsRequest, _>(Destination::Broker(broker), i16::MAX, request);
+            let mut found = offsets_of(&response.await.outcome?);
             for partition in partitions {
                 let start = match found.remove(partition) {
                     Some(Ok(found)) => Ok(found.offset.map_or(-1, |offset| offset.0)),
@@ -219,7 +223,7 @@ impl Cluster {
         for topic in self.send(leader, &request).await?.topics {
             for found in topic.partitions {
                 let end = EpochEnd { epoch: found.leader_epoch, end_offset: found.end_offset };
-                ends.extend(result_of(&topic.topic, found.partition, found.error_code, end));
+                ends.extend(result_of_read(&topic.topic, found.partition, found.error_code, end));
             }
         }
         Ok(ends)
@@ -231,14 +235,7 @@ impl Cluster {
         let send = move |cluster: Self, leader, partitions: Vec<TopicPartition>| {
             let request = delete_records_request(&partitions, &before);
             async move {
-                let response = cluster.send(leader, &request).await.map_err(|error| match error {
-                    // The leader has left the cluster since it was looked up.
-                    ClientError::NoSuchBroker(_) => {
-                        let about = format!("broker {leader}");
-                        BrokerError { code: ErrorCode::NotLeaderOrFollower, about, message: None }.into()
-                    }
-                    error => error,
-                })?;
+                let response = cluster.send(leader, &request).await?;
                 let mut starts = ByPartition::new();
                 for topic in response.topics {
                     for one in topic.partitions {
@@ -253,7 +250,7 @@ impl Cluster {
                 Ok(starts)
             }
         };
-        self.at_leaders(partitions, self.options().api_timeout, send).await
+        self.at_leaders(partitions, send).await
     }
 }
 
@@ -286,12 +283,7 @@ fn offsets_of(response: &ListOffsetsResponse) -> Offsets {
                 timestamp_ms: known(one.timestamp),
                 leader_epoch: known(one.leader_epoch).map(LeaderEpoch),
             };
-            let explained = |error| match error {
-                ClientError::Broker(error) => BrokerError::of_read(error.code, error.about).into(),
-                error => error,
-            };
-            let result = result_of(&topic.name, one.partition_index, one.error_code, found);
-            offsets.extend(result.map(|(partition, found)| (partition, found.map_err(explained))));
+            offsets.extend(result_of_read(&topic.name, one.partition_index, one.error_code, found));
         }
     }
     offsets

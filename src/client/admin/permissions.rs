@@ -9,7 +9,7 @@ use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::metadata_response::MetadataResponse;
 use klamm_security::authorization::Operation;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Destination};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::{TopicMetadata, Topics};
 
@@ -50,7 +50,7 @@ pub struct AuthorizedTopic {
 
 impl Cluster {
     pub async fn cluster_operations(&self) -> Result<AuthorizedOperations, ClientError> {
-        let connection = self.any_connection().await?;
+        let connection = self.await_any_connection().await?;
         let version = connection.version_of::<MetadataRequest>(*WITH_CLUSTER_OPERATIONS.end()).ok();
         let Some(version) = version.filter(|version| WITH_CLUSTER_OPERATIONS.contains(version)) else {
             return Ok(AuthorizedOperations::UNKNOWN);
@@ -60,15 +60,14 @@ impl Cluster {
             include_cluster_authorized_operations: true,
             ..Default::default()
         };
-        Ok(AuthorizedOperations(
-            self.call(&connection, &request, version).await?.cluster_authorized_operations,
-        ))
+        let response = self.request::<MetadataRequest, _>(Destination::Any, version, |_| &request).await;
+        Ok(AuthorizedOperations(response.outcome?.cluster_authorized_operations))
     }
 
-    /// The metadata of topics, including their errors, with the operations on each. Retries failed requests.
+    /// The metadata of topics, including their errors, with the operations on each.
     pub async fn describe_topics(&self, names: &[&str]) -> Result<Vec<AuthorizedTopic>, ClientError> {
-        let request = topics_request(&self.any_connection().await?, names)?;
-        Ok(topics_of(&self.retrying(|| self.any(&request)).await?))
+        let request = topics_request(&self.await_any_connection().await?, names)?;
+        Ok(topics_of(&self.any_metadata(&request).await?))
     }
 }
 

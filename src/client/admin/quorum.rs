@@ -83,7 +83,7 @@ impl Quorum {
 impl Cluster {
     /// Retries while the quorum has no leader.
     pub async fn quorum(&self) -> Result<Quorum, ClientError> {
-        self.retrying(|| self.quorum_now()).await
+        self.retrying(|cluster| async move { cluster.quorum_now().await }).await
     }
 
     /// Fails unless a majority of the voters follows a leader now. Otherwise a broker's metadata may be of any age. Passes
@@ -91,7 +91,7 @@ impl Cluster {
     pub async fn check_quorum(&self) -> Result<(), ClientError> {
         // The wait for a broker that does not respond begins now, and so adds nothing to the wait for the quorum.
         for id in self.latest().brokers.keys().copied() {
-            let cluster = self.clone();
+            let cluster = self.once();
             task::spawn(async move { drop(cluster.api_versions(id).await) });
         }
         let timeout = self.options().api_timeout;
@@ -131,8 +131,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Like [`Cluster::quorum`], without retrying.
-    pub async fn quorum_now(&self) -> Result<Quorum, ClientError> {
+    async fn quorum_now(&self) -> Result<Quorum, ClientError> {
         let partitions = vec![PartitionData::default()];
         let topics = vec![TopicData { topic_name: METADATA_TOPIC.into(), partitions, ..Default::default() }];
         let response = self.any(&DescribeQuorumRequest { topics, ..Default::default() }).await?;
@@ -187,12 +186,9 @@ impl Cluster {
             listeners: listeners.collect(),
             ..Default::default()
         };
-        let response = self.controller(&request).await?;
-        Ok(BrokerError::check(
-            response.error_code,
-            || format!("voter {id}"),
-            response.error_message.as_deref(),
-        )?)
+        let changed = self.change(&request).await?;
+        let code = changed.code(changed.response.error_code, ErrorCode::DuplicateVoter);
+        Ok(BrokerError::check(code, || format!("voter {id}"), changed.response.error_message.as_deref())?)
     }
 
     pub async fn remove_voter(&self, id: i32, directory: Uuid) -> Result<(), ClientError> {
@@ -203,11 +199,8 @@ impl Cluster {
             voter_directory_id: directory,
             ..Default::default()
         };
-        let response = self.controller(&request).await?;
-        Ok(BrokerError::check(
-            response.error_code,
-            || format!("voter {id}"),
-            response.error_message.as_deref(),
-        )?)
+        let changed = self.change(&request).await?;
+        let code = changed.code(changed.response.error_code, ErrorCode::VoterNotFound);
+        Ok(BrokerError::check(code, || format!("voter {id}"), changed.response.error_message.as_deref())?)
     }
 }

@@ -72,7 +72,7 @@ impl Cluster {
         });
         let entry = EntryData { entity: parts.collect(), ops: ops.collect(), ..Default::default() };
         let request = AlterClientQuotasRequest { entries: vec![entry], validate_only, ..Default::default() };
-        for entry in &self.controller(&request).await?.entries {
+        for entry in &self.change(&request).await?.response.entries {
             BrokerError::check(entry.error_code, || entity.to_string(), entry.error_message.as_deref())?;
         }
         Ok(())

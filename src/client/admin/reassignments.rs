@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use klamm_protocol::ErrorCode;
 use klamm_protocol::log_ends::{LogEnd, ReplicaLog};
 use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
@@ -54,14 +55,14 @@ impl Cluster {
     pub async fn list_reassignments(&self) -> Result<BTreeMap<TopicPartition, Reassignment>, ClientError> {
         let request =
             ListPartitionReassignmentsRequest { timeout_ms: TIMEOUT_MS, topics: None, ..Default::default() };
-        let attempt = || async {
-            let response = self.controller(&request).await?;
-            let message = response.error_message.as_deref();
-            BrokerError::check(response.error_code, || "reassignments".to_owned(), message)?;
-            Ok(response)
-        };
+        let response = self.controller(&request).await?;
+        BrokerError::check(
+            response.error_code,
+            || "reassignments".to_owned(),
+            response.error_message.as_deref(),
+        )?;
         let mut found = BTreeMap::new();
-        for topic in self.retrying(attempt).await?.topics {
+        for topic in response.topics {
             for one in topic.partitions {
                 let reassignment = Reassignment {
                     replicas: one.replicas,
@@ -102,18 +103,19 @@ impl Cluster {
         if request.topics.is_empty() {
             return Ok(rejected);
         }
-        // The request is idempotent, so it is safe to retry.
-        let attempt = || async {
-            let response = self.controller(&request).await?;
-            let message = response.error_message.as_deref();
-            BrokerError::check(response.error_code, || "the reassignment".to_owned(), message)?;
-            Ok(response)
-        };
-        for topic in self.retrying(attempt).await?.responses {
+        let changed = self.change(&request).await?;
+        let response = &changed.response;
+        BrokerError::check(
+            response.error_code,
+            || "the reassignment".to_owned(),
+            response.error_message.as_deref(),
+        )?;
+        for topic in &response.responses {
             for result in &topic.partitions {
                 let Some(partition) = named(&topic.name, result.partition_index) else { continue };
                 let message = result.error_message.as_deref();
-                if let Err(error) = BrokerError::check(result.error_code, || partition.to_string(), message) {
+                let code = changed.code(result.error_code, ErrorCode::NoReassignmentInProgress);
+                if let Err(error) = BrokerError::check(code, || partition.to_string(), message) {
                     rejected.insert(partition, error);
                 }
             }
@@ -161,14 +163,16 @@ impl Cluster {
             timeout_ms: TIMEOUT_MS,
             ..Default::default()
         };
-        let response = self.controller(&request).await?;
+        let changed = self.change(&request).await?;
+        let response = &changed.response;
         BrokerError::check(response.error_code, || "the election".to_owned(), None)?;
         let mut results = Vec::new();
         for topic in &response.replica_election_results {
             for result in &topic.partition_result {
                 let Some(partition) = named(&topic.topic, result.partition_id) else { continue };
                 let message = result.error_message.as_deref();
-                let checked = BrokerError::check(result.error_code, || partition.to_string(), message);
+                let code = changed.code(result.error_code, ErrorCode::ElectionNotNeeded);
+                let checked = BrokerError::check(code, || partition.to_string(), message);
                 results.push((partition, checked));
             }
         }

@@ -66,7 +66,7 @@ impl Group {
             topics: starts.chunk_by(|(a, _), (b, _)| a.topic == b.topic).map(topic).collect(),
             unknown_tags: mark(is_mirrored),
         };
-        let response = self.call(request, i16::MAX, |response| response.error_code).await?;
+        let response = self.change(request, |response| response.error_code).await?.response;
         BrokerError::check(response.error_code, || self.about(), response.error_message.as_deref())?;
         let mut outcomes = BTreeMap::new();
         for topic in &response.responses {
@@ -88,7 +88,7 @@ impl Group {
             }],
             ..Default::default()
         };
-        let response = self.call(request, i16::MAX, |response| response.error_code).await?;
+        let response = self.change(request, |response| response.error_code).await?.response;
         BrokerError::check(response.error_code, || self.about(), response.error_message.as_deref())?;
         Ok(ErrorCode::from_wire(response.responses.first().map_or(0, |topic| topic.error_code)))
     }

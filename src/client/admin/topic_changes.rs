@@ -9,12 +9,11 @@ use klamm_protocol::messages::delete_topics_request::DeleteTopicsRequest;
 use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::duration_of_ms;
 
-use crate::cluster::Cluster;
-use crate::controller::ControllerResponse;
+use crate::cluster::{Changed, Cluster, Destination};
 use crate::error::ClientError;
 
 /// A request that changes topics and has a separate result for each.
-pub(super) trait TopicChange: Request<Response: ControllerResponse> {
+pub(super) trait TopicChange: Request {
     /// Restricts the request to these topics.
     fn retain_topics(&mut self, names: &[Str]);
 
@@ -74,14 +73,15 @@ impl Cluster {
     pub(super) async fn change_topics<R: TopicChange>(
         &self,
         request: impl Fn(i16) -> R,
-    ) -> Result<R::Response, ClientError> {
+    ) -> Result<Changed<R::Response>, ClientError> {
         let deadline = self.clock().elapsed() + self.options().api_timeout;
-        let mut response = self.controller_versioned(&request).await?;
+        let first = self.request::<R, R>(Destination::Controller, i16::MAX, &request).await;
+        let Changed { mut response, mut is_repeated } = self.changed(R::KEY, first)?;
         loop {
             let names = R::throttled(&response);
             let throttle_time = R::throttle_time(&response).max(self.options().backoff.first);
             if names.is_empty() || self.clock().elapsed() + throttle_time >= deadline {
-                return Ok(response);
+                return Ok(Changed { response, is_repeated });
             }
             self.clock().wait(throttle_time).await;
             let rest = |version| {
@@ -89,7 +89,10 @@ impl Cluster {
                 rest.retain_topics(&names);
                 rest
             };
-            R::update(&mut response, self.controller_versioned(rest).await?);
+            let later =
+                self.changed(R::KEY, self.request::<R, R>(Destination::Controller, i16::MAX, rest).await)?;
+            is_repeated |= later.is_repeated;
+            R::update(&mut response, later.response);
         }
     }
 }
@@ -133,7 +136,7 @@ mod tests {
         let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
         let topic = |name: &str| CreatableTopic { name: name.into(), ..Default::default() };
         let request = CreateTopicsRequest { topics: ["a", "b", "c"].map(topic).into(), ..Default::default() };
-        let response = cluster.change_topics(|_| request.clone()).await.unwrap();
+        let response = cluster.change_topics(|_| request.clone()).await.unwrap().response;
         let codes = response.topics.iter().map(|topic| (topic.name.to_string(), topic.error_code)).collect();
         let requested = requested.lock().clone();
         (codes, requested)

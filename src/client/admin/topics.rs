@@ -6,9 +6,11 @@ use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsRequest, CreatePartitionsTopic,
 };
+use klamm_protocol::messages::create_partitions_response::CreatePartitionsTopicResult;
 use klamm_protocol::messages::create_topics_request::{
     CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig, CreateTopicsRequest,
 };
+use klamm_protocol::messages::create_topics_response::CreateTopicsResponse;
 use klamm_protocol::messages::delete_topics_request::{DeleteTopicState, DeleteTopicsRequest};
 use klamm_protocol::messages::describe_topic_partitions_request::{
     Cursor, DescribeTopicPartitionsRequest, TopicRequest,
@@ -16,8 +18,9 @@ use klamm_protocol::messages::describe_topic_partitions_request::{
 use klamm_types::{TopicPartition, Uuid};
 
 use super::{TIMEOUT_MS, known, named};
-use crate::cluster::Cluster;
+use crate::cluster::{Changed, Cluster};
 use crate::error::{BrokerError, ClientError};
+use crate::metadata::Topics;
 
 /// The first DeleteTopics version that uses `topics` instead of `topic_names`.
 const DELETE_BY_STATE_FROM: i16 = 6;
@@ -52,13 +55,25 @@ impl Cluster {
         topics: &[NewTopic],
         validate_only: bool,
     ) -> Result<TopicResults<CreatedTopic>, ClientError> {
-        let request = |_| CreateTopicsRequest {
-            topics: topics.iter().map(creatable).collect(),
-            timeout_ms: TIMEOUT_MS,
-            validate_only,
-            ..Default::default()
-        };
-        let results = self.change_topics(request).await?.topics.into_iter().map(|topic| {
+        // Only this tells a topic that an earlier attempt has created from one that was there.
+        let names: Vec<&str> = topics.iter().map(|topic| topic.name.as_str()).collect();
+        let before = self.metadata(Topics::Named { names: &names, create: false }).await?;
+        let Changed { mut response, is_repeated } = self.send_creation(topics, validate_only).await?;
+        let is_in_doubt = is_repeated && !validate_only;
+        for topic in &mut response.topics {
+            if !is_in_doubt || topic.error_code != ErrorCode::TopicAlreadyExists.code() {
+                continue;
+            }
+            match before.topics.get(&*topic.name).map(|found| found.error) {
+                Some(ErrorCode::None) => {}
+                Some(ErrorCode::UnknownTopicOrPartition) => topic.error_code = 0,
+                _ => {
+                    topic.error_message =
+                        Some("it exists; an earlier attempt of this command may have created it".into());
+                }
+            }
+        }
+        let results = response.topics.into_iter().map(|topic| {
             let created = CreatedTopic {
                 id: Some(topic.topic_id).filter(|id| !id.is_zero()),
                 partitions: known(topic.num_partitions),
@@ -69,12 +84,28 @@ impl Cluster {
         Ok(results.collect())
     }
 
-    /// Creates a topic unless it exists: another process may be faster, and a request is resent if its response is lost.
+    /// Creates a topic unless it exists: another process may be faster.
     pub async fn create_topic(&self, topic: NewTopic, validate_only: bool) -> Result<(), ClientError> {
-        match self.create_topics(&[topic], validate_only).await?.pop() {
-            Some((_, Err(error))) if error.code != ErrorCode::TopicAlreadyExists => Err(error.into()),
-            _ => Ok(()),
+        for topic in self.send_creation(&[topic], validate_only).await?.response.topics {
+            if topic.error_code != ErrorCode::TopicAlreadyExists.code() {
+                result_of(&topic.name, topic.error_code, topic.error_message.as_deref(), ()).1?;
+            }
         }
+        Ok(())
+    }
+
+    async fn send_creation(
+        &self,
+        topics: &[NewTopic],
+        validate_only: bool,
+    ) -> Result<Changed<CreateTopicsResponse>, ClientError> {
+        let request = |_| CreateTopicsRequest {
+            topics: topics.iter().map(creatable).collect(),
+            timeout_ms: TIMEOUT_MS,
+            validate_only,
+            ..Default::default()
+        };
+        self.change_topics(request).await
     }
 
     /// Raises the number of partitions to `count`. `assignment` has the brokers of each new partition.
@@ -101,15 +132,31 @@ impl Cluster {
             validate_only,
             ..Default::default()
         };
-        let results = self.change_topics(request).await?.results.into_iter();
+        let Changed { mut response, is_repeated } = self.change_topics(request).await?;
+        let is_needless =
+            |it: &CreatePartitionsTopicResult| it.error_code == ErrorCode::InvalidPartitions.code();
+        if is_repeated && response.results.iter().any(is_needless) {
+            let now = self.metadata(Topics::Named { names, create: false }).await?;
+            for result in response.results.iter_mut().filter(|it| is_needless(it)) {
+                if now
+                    .topics
+                    .get(&*result.name)
+                    .is_some_and(|it| usize::try_from(count) == Ok(it.partitions.len()))
+                {
+                    result.error_code = 0;
+                }
+            }
+        }
+        let results = response.results.into_iter();
         Ok(results.map(|it| result_of(&it.name, it.error_code, it.error_message.as_deref(), ())).collect())
     }
 
     pub async fn delete_topics(&self, names: &[&str]) -> Result<TopicResults<()>, ClientError> {
-        let results = self.change_topics(|version| delete_request(names, version)).await?.responses;
-        let results = results.iter().map(|result| {
+        let changed = self.change_topics(|version| delete_request(names, version)).await?;
+        let results = changed.response.responses.iter().map(|result| {
             let name = result.name.as_deref().unwrap_or_default();
-            result_of(name, result.error_code, result.error_message.as_deref(), ())
+            let code = changed.code(result.error_code, ErrorCode::UnknownTopicOrPartition);
+            result_of(name, code, result.error_message.as_deref(), ())
         });
         Ok(results.collect())
     }

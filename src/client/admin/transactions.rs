@@ -16,9 +16,9 @@ use klamm_protocol::messages::write_txn_markers_request::{
 };
 use klamm_types::{BrokerId, TopicPartition};
 
-use super::{by_topic, named};
+use super::{ByPartition, by_topic, named};
 use crate::cluster::Cluster;
-use crate::coordinator::Coordinator;
+use crate::cluster::coordinator::Coordinator;
 use crate::error::{BrokerError, ClientError};
 
 const PARTITIONS_PER_REQUEST: usize = 500;
@@ -40,7 +40,7 @@ pub struct ActiveProducers {
 }
 
 impl Cluster {
-    /// The matching transactional ids that `broker` coordinates. Fails while it is loading them.
+    /// The matching transactional ids that `broker` coordinates.
     pub async fn list_transactions(
         &self,
         broker: BrokerId,
@@ -83,40 +83,47 @@ impl Cluster {
         partitions: &[TopicPartition],
         broker: Option<BrokerId>,
     ) -> Result<ActiveProducers, ClientError> {
-        let mut by_broker: BTreeMap<BrokerId, Vec<(&TopicPartition, i32)>> = BTreeMap::new();
+        let found = match broker {
+            Some(broker) => self.producers_at(broker, partitions).await?,
+            None => {
+                let send = |cluster: Self, leader, partitions: Vec<TopicPartition>| async move {
+                    cluster.producers_at(leader, &partitions).await
+                };
+                self.at_leaders(partitions.to_vec(), send).await
+            }
+        };
         let mut active = ActiveProducers::default();
-        for partition in partitions {
-            let broker = match broker {
-                Some(broker) => Ok(broker),
-                None => self.leader(partition).await.map(|(leader, _)| leader),
-            };
-            match broker {
-                Ok(broker) => by_broker.entry(broker).or_default().push((partition, partition.partition)),
+        for (partition, producers) in found {
+            match producers {
+                Ok(producers) => drop(active.by_partition.insert(partition, producers)),
+                Err(error) if error.is_unsupported() => return Err(error),
                 Err(error) => active.errors.push(error),
             }
         }
+        Ok(active)
+    }
+
+    async fn producers_at(
+        &self,
+        broker: BrokerId,
+        partitions: &[TopicPartition],
+    ) -> Result<ByPartition<Vec<ProducerState>>, ClientError> {
         let topic = |name, partition_indexes| TopicRequest { name, partition_indexes, ..Default::default() };
-        for (broker, partitions) in by_broker {
-            for partitions in partitions.chunks(PARTITIONS_PER_REQUEST) {
-                let topics = by_topic(partitions.iter().copied(), topic);
-                let response =
-                    self.send(broker, &DescribeProducersRequest { topics, ..Default::default() }).await?;
-                for topic in response.topics {
-                    for one in topic.partitions {
-                        let Some(partition) = named(&topic.name, one.partition_index) else { continue };
-                        match BrokerError::check(
-                            one.error_code,
-                            || partition.to_string(),
-                            one.error_message.as_deref(),
-                        ) {
-                            Ok(()) => drop(active.by_partition.insert(partition, one.active_producers)),
-                            Err(error) => active.errors.push(error.into()),
-                        }
-                    }
+        let mut found = ByPartition::new();
+        for partitions in partitions.chunks(PARTITIONS_PER_REQUEST) {
+            let topics = by_topic(partitions.iter().map(|it| (it, it.partition)), topic);
+            let response =
+                self.send(broker, &DescribeProducersRequest { topics, ..Default::default() }).await?;
+            for topic in response.topics {
+                for one in topic.partitions {
+                    let Some(partition) = named(&topic.name, one.partition_index) else { continue };
+                    let message = one.error_message.as_deref();
+                    let checked = BrokerError::check(one.error_code, || partition.to_string(), message);
+                    found.insert(partition, checked.map(|()| one.active_producers).map_err(Into::into));
                 }
             }
         }
-        Ok(active)
+        Ok(found)
     }
 
     /// Sends InitProducerId as a new producer would, which bumps the epoch. It succeeds once the open transaction is
@@ -157,10 +164,17 @@ impl Cluster {
             ..Default::default()
         };
         let request = WriteTxnMarkersRequest { markers: vec![marker], ..Default::default() };
-        let response = self.retrying(|| self.to_leader(partition, &request)).await?;
-        let topics = response.markers.iter().flat_map(|marker| &marker.topics);
-        let result = topics.flat_map(|topic| &topic.partitions).next();
-        let code = result.map_or(ErrorCode::UnknownServerError.code(), |result| result.error_code);
-        Ok(BrokerError::check(code, || partition.to_string(), None)?)
+        let request = &request;
+        let attempt = |cluster: Self| async move {
+            let (leader, _) = cluster.leader_now(partition).await?;
+            // The next attempt looks the leader up again.
+            cluster.forget_topic(partition.topic.as_str());
+            let response = cluster.send(leader, request).await?;
+            let topics = response.markers.iter().flat_map(|marker| &marker.topics);
+            let result = topics.flat_map(|topic| &topic.partitions).next();
+            let code = result.map_or(ErrorCode::UnknownServerError.code(), |result| result.error_code);
+            Ok(BrokerError::check(code, || partition.to_string(), None)?)
+        };
+        self.retrying(attempt).await
     }
 }

@@ -71,9 +71,11 @@ impl Cluster {
     }
 
     async fn alter_credentials(&self, request: AlterUserScramCredentialsRequest) -> Result<(), ClientError> {
-        for result in &self.controller(&request).await?.results {
+        let changed = self.change(&request).await?;
+        for result in &changed.response.results {
             let about = || format!("user {}", result.user);
-            BrokerError::check(result.error_code, about, result.error_message.as_deref())?;
+            let code = changed.code(result.error_code, ErrorCode::ResourceNotFound);
+            BrokerError::check(code, about, result.error_message.as_deref())?;
         }
         Ok(())
     }

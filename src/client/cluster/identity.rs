@@ -62,7 +62,7 @@ impl Cluster {
                 opened => return opened,
             }
         }
-        self.metadata(Topics::None).await?;
+        self.once().metadata(Topics::None).await?;
         self.open_checked(&self.latest(), broker).await
     }
 
@@ -215,7 +215,12 @@ mod tests {
             (ApiKey::ApiVersions, _) => request.respond_api_versions(),
             (_, connection) => {
                 let id = if matches!(connection, 0 | 2) { "ours" } else { "theirs" };
-                request.respond(&MetadataResponse { cluster_id: Some(id.into()), ..Default::default() })
+                let brokers = vec![MetadataResponseBroker::default()];
+                request.respond(&MetadataResponse {
+                    brokers,
+                    cluster_id: Some(id.into()),
+                    ..Default::default()
+                })
             }
         });
         // Only the resolver knows that this is the loopback.

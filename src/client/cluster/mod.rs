@@ -1,27 +1,32 @@
 //! A client's view of a cluster: bootstrap, cached metadata, and one connection for each broker and channel.
 //!
-//! A request goes to any broker, a specific broker, the controller or a partition leader. A request that was certainly
-//! not sent is retried elsewhere; if it may have been processed, the caller decides. Every wait has a deadline.
+//! A request goes to any broker, a specific broker, the controller, a coordinator or a partition's leader. It is repeated after
+//! a failure that may pass, for as long as the handle allows. Every wait has a deadline.
 
+pub(crate) mod coordinator;
 pub(crate) mod identity;
+mod lookup;
+mod request;
 mod staleness;
 
 use std::collections::HashMap;
+use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_net::outgoing::{
     Address, Connection, ConnectionError, ConnectionOptions, ExpectedNode, Pending, Target,
 };
-use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::{ApiKey, ErrorCode, Request};
-use klamm_types::{Boxed, BrokerId, Clock, LeaderEpoch, Order as _, TopicPartition};
+use klamm_types::{Boxed, BrokerId, Clock, Order as _, print_duration};
 use parking_lot::Mutex;
 
+pub(crate) use self::request::{Attempts, Changed, Destination, is_busy};
 use crate::address::Bootstrap;
 use crate::error::{BrokerError, ClientError};
-use crate::metadata::{ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
+use crate::metadata::{ClusterMetadata, TopicMetadata, Topics};
 use crate::options::ClientOptions;
+use crate::options::waits::REPORT_SILENCE_AFTER;
 use crate::outages::{Outage, Outages};
 use crate::retry::Retry;
 
@@ -29,9 +34,10 @@ use crate::retry::Retry;
 const FENCED: &str = "the broker is unresponsive and the controller has fenced it";
 /// How far the last bootstrap attempt may exceed the timeout.
 const LAST_ATTEMPT: Duration = Duration::from_millis(250);
-/// How many times in a row a request is resent to the next process that holds a log directory. The limit is needed
-/// because the request itself may be what closes the connection.
+/// How many times in a row a connection is opened to the next process that holds a log directory.
 const TAKEOVERS_MAX: u32 = 20;
+/// See [`Cluster::briefly`].
+const BRIEF_TIMEOUT: Duration = Duration::from_secs(1);
 /// A broker is probed early, so that it has most of the timeout to respond.
 const PROBES_PER_TIMEOUT: u32 = 4;
 
@@ -54,6 +60,8 @@ pub enum Channel {
 #[derive(Clone)]
 pub struct Cluster {
     inner: Arc<Inner>,
+    /// How long a call through this handle is retried.
+    timeout: Duration,
 }
 
 type Slot = Arc<tokio::sync::Mutex<Option<Connection>>>;
@@ -100,12 +108,64 @@ impl Cluster {
             compared_at: Mutex::default(),
             replaced_since: Mutex::default(),
         };
-        let cluster = Self { inner: Arc::new(inner) };
+        let cluster = Self::of(Arc::new(inner));
         let began = cluster.clock().elapsed();
         cluster.metadata(Topics::None).await?;
         *cluster.inner.bootstrap_time.lock() = cluster.clock().elapsed() - began;
         cluster.watch_for_stale_brokers();
         Ok(cluster)
+    }
+
+    fn of(inner: Arc<Inner>) -> Self {
+        Self { timeout: inner.options.api_timeout, inner }
+    }
+
+    /// A handle whose calls are retried for `timeout`, in place of [`ClientOptions::api_timeout`].
+    #[must_use]
+    pub fn retrying_for(&self, timeout: Duration) -> Self {
+        Self { inner: Arc::clone(&self.inner), timeout }
+    }
+
+    /// A handle for a caller that has a loop of its own.
+    #[must_use]
+    pub fn once(&self) -> Self {
+        self.retrying_for(Duration::ZERO)
+    }
+
+    /// A handle that outlasts a broken connection, but not a restart. It is for a caller that reports which brokers are down.
+    #[must_use]
+    pub fn briefly(&self) -> Self {
+        self.retrying_for(self.timeout.min(BRIEF_TIMEOUT))
+    }
+
+    /// Begins a call that is retried for as long as this handle allows.
+    pub fn retry(&self) -> Retry<'_> {
+        Retry::within(self.options(), self.timeout).outlasting_outages(self.outlasts_outages())
+    }
+
+    /// Whether a call goes on after [`ClientError::NoBroker`]. The start of a command has its own timeout, and a log directory
+    /// its own watchdog.
+    pub(crate) fn outlasts_outages(&self) -> bool {
+        matches!(self.inner.bootstrap, Bootstrap::Addresses(_))
+            && self.options().unresponsive_timeout.is_none()
+            && !self.latest().brokers.is_empty()
+    }
+
+    /// Repeats a call of several steps. The handle that `attempt` gets retries nothing, so that the call has one deadline.
+    pub async fn retrying<T, Fut>(&self, attempt: impl Fn(Self) -> Fut) -> Result<T, ClientError>
+    where
+        Fut: Future<Output = Result<T, ClientError>>,
+    {
+        let mut retry = self.retry();
+        loop {
+            let error = match attempt(self.once()).await {
+                Ok(done) => return Ok(done),
+                Err(error) => error,
+            };
+            if !retry.continues_after(&error).await {
+                return Err(error);
+            }
+        }
     }
 
     /// How long it took to find a broker; zero after the first call.
@@ -124,160 +184,6 @@ impl Cluster {
     /// The brokers and the controller from the latest Metadata response.
     pub fn latest(&self) -> Arc<ClusterMetadata> {
         Arc::clone(&self.inner.latest.lock())
-    }
-
-    /// Requests metadata from any broker. Per-topic errors are in [`TopicMetadata::error`].
-    pub fn metadata<'a>(
-        &'a self,
-        topics: Topics<'a>,
-    ) -> Boxed<'a, Result<Arc<ClusterMetadata>, ClientError>> {
-        Box::pin(async move {
-            let request = topics.to_request();
-            let response = self.retrying(|| async {
-                let mut response = self.any(&request).await;
-                if let Ok(first) = &response
-                    && self.leave_if_stale(first).await
-                {
-                    response = self.any(&request).await;
-                }
-                let is_disconnected =
-                    matches!(response, Err(ClientError::Connection(ConnectionError::Disconnected { .. })));
-                // A broker that disconnects before its first Metadata response may require SASL.
-                if is_disconnected && self.latest().brokers.is_empty() {
-                    return self.authentication_required().await.map_or(response, Err);
-                }
-                response
-            });
-            let response = response.await?;
-            BrokerError::check(response.error_code, || "metadata".to_owned(), None)?;
-            let metadata = Arc::new(ClusterMetadata::new(&response));
-            let now = self.clock().elapsed();
-            let mut known = self.inner.topics.lock();
-            for (name, topic) in &metadata.topics {
-                known.insert(name.clone(), (Arc::clone(topic), now));
-            }
-            drop(known);
-            *self.inner.latest.lock() = Arc::clone(&metadata);
-            Ok(metadata)
-        })
-    }
-
-    /// An error that explains the disconnect, if the listener requires SASL and no credentials are configured.
-    async fn authentication_required(&self) -> Option<ClientError> {
-        let options = self.inner.options.connection_options();
-        if options.login.is_some() {
-            return None;
-        }
-        let connection = self.any_connection().await.ok()?;
-        let response = connection.call(&SaslHandshakeRequest::default()).await.ok()?;
-        if ErrorCode::from_wire(response.error_code) != ErrorCode::UnsupportedSaslMechanism {
-            return None;
-        }
-        let mechanisms: Vec<&str> = response.mechanisms.iter().map(|name| &**name).collect();
-        let protocol = if options.tls.is_some() { "SASL_SSL" } else { "SASL_PLAINTEXT" };
-        let why = format!(
-            "the listener requires SASL and accepts {}; set security.protocol={protocol}, sasl.mechanism, \
-             sasl.username and sasl.password",
-            mechanisms.join(", ")
-        );
-        let peer = connection.peer().into();
-        Some(ConnectionError::Login { peer, by: "without credentials".into(), why: why.into() }.into())
-    }
-
-    /// The metadata of an existing topic, from the cache if it is fresh. With `create`, the broker may auto-create the
-    /// topic, and the call waits for it for up to the bootstrap timeout.
-    pub fn topic<'a>(
-        &'a self,
-        name: &'a str,
-        create: bool,
-    ) -> Boxed<'a, Result<Arc<TopicMetadata>, ClientError>> {
-        Box::pin(async move {
-            let known = self.inner.topics.lock().get(name).cloned();
-            if let Some((topic, fetched)) = known {
-                let age = self.clock().elapsed().saturating_sub(fetched);
-                if topic.error == ErrorCode::None && age < self.inner.options.metadata_age_max {
-                    return Ok(topic);
-                }
-            }
-            let deadline = self.clock().elapsed() + self.inner.options.bootstrap_timeout;
-            let mut failures = 0;
-            loop {
-                let metadata = self.metadata(Topics::Named { names: &[name], create }).await?;
-                let topic = metadata.topics.get(name).cloned();
-                let code = topic.as_ref().map_or(ErrorCode::UnknownTopicOrPartition, |topic| topic.error);
-                let may_come = match code {
-                    ErrorCode::None => match topic {
-                        Some(topic) => return Ok(topic),
-                        None => false,
-                    },
-                    ErrorCode::UnknownTopicOrPartition => create,
-                    code => code.is_retriable(),
-                };
-                if !may_come || self.clock().elapsed() >= deadline {
-                    return Err(BrokerError { code, about: format!("topic {name}"), message: None }.into());
-                }
-                failures += 1;
-                self.pause(failures).await;
-            }
-        })
-    }
-
-    /// Invalidates a topic's cached metadata, for example after a leader change.
-    pub fn forget_topic(&self, name: &str) {
-        self.inner.topics.lock().remove(name);
-    }
-
-    /// A partition's leader and leader epoch, retrying while it has none. Fails with UNKNOWN_TOPIC_OR_PARTITION or
-    /// LEADER_NOT_AVAILABLE if that persists.
-    pub async fn leader(&self, partition: &TopicPartition) -> Result<(BrokerId, LeaderEpoch), ClientError> {
-        self.retrying(|| self.leader_now(partition)).await
-    }
-
-    /// A partition's leader and leader epoch, without retrying.
-    pub async fn leader_now(
-        &self,
-        partition: &TopicPartition,
-    ) -> Result<(BrokerId, LeaderEpoch), ClientError> {
-        let topic = self.topic(partition.topic.as_str(), false).await?;
-        let found = topic.partition(partition.partition);
-        let latest = self.latest();
-        // Ignore a cached leader that has since left the cluster.
-        let is_there = |leader: &BrokerId| latest.brokers.contains_key(leader);
-        if let Some((leader, found)) = found.and_then(|p| Some((p.leader.filter(is_there)?, p))) {
-            return Ok((leader, found.leader_epoch));
-        }
-        self.forget_topic(partition.topic.as_str());
-        let code = ErrorCode::UnknownTopicOrPartition;
-        Err(match found {
-            Some(found) => self.leaderless_error(&topic.name, found),
-            None => BrokerError { code, about: partition.to_string(), message: None }.into(),
-        })
-    }
-
-    /// The error for a partition of `topic` that has no leader.
-    pub(crate) fn leaderless_error(&self, topic: &str, partition: &PartitionMetadata) -> ClientError {
-        let name = format!("{topic}-{}", partition.partition);
-        let latest = self.latest();
-        let are_all_offline = partition.replicas.iter().all(|replica| partition.offline.contains(replica));
-        // Replicas on a broker that is down are also listed as offline.
-        match partition.offline.iter().find(|broker| latest.brokers.contains_key(broker)) {
-            Some(&broker) if are_all_offline => {
-                let is_permanent = matches!(self.inner.bootstrap, Bootstrap::Dial(_));
-                ClientError::Offline { partition: name, broker, is_permanent }
-            }
-            _ => BrokerError { code: ErrorCode::LeaderNotAvailable, about: name, message: None }.into(),
-        }
-    }
-
-    /// Sends `request` to any broker. If other brokers could serve it, the timeout is only [`ClientOptions::liveness_timeout`].
-    pub async fn any<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
-        self.across_takeovers(|| async {
-            let connection = self.any_connection().await?;
-            let version = connection.version_of::<R>(i16::MAX)?;
-            let pending = connection.start(request, version, self.any_broker_timeout(R::KEY))?;
-            Ok(self.response(&connection, pending).await?)
-        })
-        .await
     }
 
     /// Retries `attempt` when its connection closes because another process takes over the log directory. That is
@@ -309,36 +215,28 @@ impl Cluster {
         }
     }
 
-    pub(crate) async fn call<R: Request>(
-        &self,
-        connection: &Connection,
-        request: &R,
-        version: i16,
-    ) -> Result<R::Response, ConnectionError> {
-        self.response(connection, connection.start(request, version, self.options().request_timeout)?).await
-    }
-
     /// Awaits a response, unless the broker becomes unresponsive first.
     pub(crate) async fn response<R: Request>(
         &self,
         connection: &Connection,
         pending: Pending<R>,
     ) -> Result<R::Response, ConnectionError> {
-        self.long_poll(connection, pending, Duration::ZERO).await
+        self.watch(connection, R::KEY, Duration::ZERO, pending.response()).await
     }
 
     /// Like [`Self::response`], for a request that a healthy broker may hold for `wait`.
-    pub(crate) async fn long_poll<R: Request>(
+    pub(crate) async fn watch<T>(
         &self,
         connection: &Connection,
-        pending: Pending<R>,
+        api: ApiKey,
         wait: Duration,
-    ) -> Result<R::Response, ConnectionError> {
+        response: impl Future<Output = Result<T, ConnectionError>>,
+    ) -> Result<T, ConnectionError> {
         let start = self.clock().elapsed();
         let response = tokio::select! {
             biased;
-            response = pending.response() => response,
-            error = self.until_unresponsive(connection, R::KEY, wait) => Err(error),
+            response = self.reporting_silence(connection, api, wait, response) => response,
+            error = self.until_unresponsive(connection, api, wait) => Err(error),
         };
         match &response {
             Ok(_) => self.record_success(connection.peer()),
@@ -348,6 +246,50 @@ impl Cluster {
             Err(_) => {}
         }
         response
+    }
+
+    /// Awaits `response`, and tells the user if nothing of it arrives for long after `wait`.
+    pub(crate) async fn reporting_silence<T>(
+        &self,
+        connection: &Connection,
+        api: ApiKey,
+        wait: Duration,
+        response: impl Future<Output = T>,
+    ) -> T {
+        tokio::select! {
+            biased;
+            response = response => response,
+            never = self.report_silence(connection, api, wait) => match never {},
+        }
+    }
+
+    fn report_silence<'a>(
+        &'a self,
+        connection: &'a Connection,
+        api: ApiKey,
+        wait: Duration,
+    ) -> Boxed<'a, Infallible> {
+        Box::pin(async move {
+            // The holder of a log directory has a watchdog, which says more.
+            if matches!(self.inner.bootstrap, Bootstrap::Dial(_)) {
+                return std::future::pending().await;
+            }
+            self.clock().wait(wait.saturating_add(REPORT_SILENCE_AFTER)).await;
+            while self.clock().elapsed() < connection.progress_at() + REPORT_SILENCE_AFTER {
+                self.clock().wait_until(connection.progress_at() + REPORT_SILENCE_AFTER).await;
+            }
+            let awaited = match api {
+                ApiKey::JoinGroup | ApiKey::SyncGroup => "the other members of the group",
+                _ => "it",
+            };
+            self.options().report_wait(format_args!(
+                "{} has not responded to {} for {}; waiting for {awaited}",
+                connection.peer(),
+                api.name(),
+                print_duration(REPORT_SILENCE_AFTER)
+            ));
+            std::future::pending().await
+        })
     }
 
     /// Resolves, and closes `connection`, once its broker has responded to nothing for
@@ -441,6 +383,7 @@ impl Cluster {
         pending: impl Future<Output = Result<T, ConnectionError>>,
     ) -> Result<T, ConnectionError> {
         let mut pending = std::pin::pin!(pending);
+        let once = self.once();
         loop {
             tokio::select! {
                 biased;
@@ -450,7 +393,7 @@ impl Cluster {
             tokio::select! {
                 biased;
                 response = &mut pending => return response,
-                latest = self.metadata(Topics::None), if self.has_other_brokers() => {
+                latest = once.metadata(Topics::None), if self.has_other_brokers() => {
                     if latest.is_ok_and(|latest| !latest.brokers.contains_key(&broker)) {
                         connection.close(FENCED);
                         self.disconnect(broker);
@@ -481,17 +424,19 @@ impl Cluster {
         self.latest().brokers.len().max(configured) > 1
     }
 
-    pub async fn send<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
-        self.across_takeovers(|| async {
-            let connection = self.connection(broker, Channel::Requests).await?;
-            Ok(self.call(&connection, request, connection.version_of::<R>(i16::MAX)?).await?)
-        })
-        .await
-    }
-
     /// Whether the brokers lack `api`, as those of managed clusters may.
     pub async fn lacks(&self, api: ApiKey) -> Result<bool, ClientError> {
-        Ok(self.any_connection().await?.versions().range(api).is_none())
+        Ok(self.await_any_connection().await?.versions().range(api).is_none())
+    }
+
+    /// The highest version of `R` that both klamm and any broker support; `None` if there is none.
+    pub async fn version_of<R: Request>(&self) -> Result<Option<i16>, ClientError> {
+        Ok(self.await_any_connection().await?.version_of::<R>(i16::MAX).ok())
+    }
+
+    /// Like [`Self::any_connection`], but outlasts an outage as a request does.
+    pub async fn await_any_connection(&self) -> Result<Connection, ClientError> {
+        self.retrying(|cluster| async move { cluster.any_connection().await }).await
     }
 
     pub async fn require_transactions(&self) -> Result<(), ClientError> {
@@ -500,15 +445,6 @@ impl Cluster {
         }
         let message = Some("the cluster has no transactions, which this command needs".to_owned());
         Err(BrokerError { code: ErrorCode::UnsupportedVersion, about: String::new(), message }.into())
-    }
-
-    pub async fn to_leader<R: Request>(
-        &self,
-        partition: &TopicPartition,
-        request: &R,
-    ) -> Result<R::Response, ClientError> {
-        let (leader, _) = self.leader(partition).await?;
-        self.send(leader, request).await
     }
 
     /// The connection to `broker` for one kind of traffic, opened if there is no usable one.
@@ -529,15 +465,6 @@ impl Cluster {
             *slot = Some(connection.clone());
             Ok(connection)
         })
-    }
-
-    /// Retries `attempt` after retriable errors, until [`ClientOptions::timeout_after`] has elapsed.
-    pub async fn retrying<T, F, Fut>(&self, attempt: F) -> Result<T, ClientError>
-    where
-        F: Fn() -> Fut,
-        Fut: Future<Output = Result<T, ClientError>>,
-    {
-        Retry::new(self.options()).run(attempt).await
     }
 
     /// Backs off after `failures` consecutive failures.
@@ -574,6 +501,7 @@ impl Cluster {
             let start = self.start_of_search()?;
             let deadline = start + self.inner.options.bootstrap_timeout;
             let mut failures = 0;
+            let mut is_reported = false;
             loop {
                 let mut why = "no address is known".to_owned();
                 let mut last_error = None;
@@ -616,6 +544,9 @@ impl Cluster {
                     let bootstrap = self.inner.bootstrap.to_string();
                     let after = now.saturating_sub(start);
                     return Err(ClientError::NoBroker { bootstrap, why, after });
+                }
+                if now >= start + REPORT_SILENCE_AFTER && !std::mem::replace(&mut is_reported, true) {
+                    self.options().report_wait(format_args!("{why}; retrying"));
                 }
                 self.clock().wait(pause.min(deadline.saturating_sub(now))).await;
             }

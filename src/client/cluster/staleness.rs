@@ -32,7 +32,7 @@ impl Cluster {
         task::spawn(async move {
             loop {
                 clock.wait(interval).await;
-                let Some(cluster) = inner.upgrade().map(|inner| Self { inner }) else { return };
+                let Some(cluster) = inner.upgrade().map(Self::of) else { return };
                 if !cluster.has_other_brokers() {
                     continue;
                 }

@@ -6,19 +6,24 @@ use klamm_protocol::ApiKey;
 use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
 use klamm_protocol::messages::produce_request::ProduceRequest;
 use klamm_test_support::mock_broker::listen;
-use klamm_types::{ManualClock, TopicName};
+use klamm_types::{ManualClock, TopicName, TopicPartition};
 
 use super::*;
 use crate::admin::LATEST;
 use crate::fake::{Fake, MockResponse};
 use crate::{Group, IsolationLevel};
 
+fn controlled_by_7() -> MetadataResponse {
+    let brokers = vec![MetadataResponseBroker { node_id: 7, ..Default::default() }];
+    MetadataResponse { brokers, controller_id: 7, ..Default::default() }
+}
+
 #[tokio::test]
 async fn a_disconnect_fails_pending_requests_and_the_next_one_reconnects() {
     let bootstrap = Fake::bootstrap(|request| match request.key() {
         ApiKey::Metadata if request.connection == 0 => MockResponse::Close,
         ApiKey::ApiVersions => request.respond_api_versions(),
-        _ => request.respond(&MetadataResponse { controller_id: 7, ..Default::default() }),
+        _ => request.respond(&controlled_by_7()),
     });
     let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
     assert_eq!(cluster.latest().controller, Some(BrokerId(7)));
@@ -32,7 +37,7 @@ async fn a_broker_that_is_stopped_leaves_time_for_the_next_one() {
     listen(&stopped, |_| MockResponse::Nothing);
     listen(&alive, |request| match request.key() {
         ApiKey::ApiVersions => request.respond_api_versions(),
-        _ => request.respond(&MetadataResponse { controller_id: 7, ..Default::default() }),
+        _ => request.respond(&controlled_by_7()),
     });
     let bootstrap = Bootstrap::Addresses(vec![Address::Unix(stopped), Address::Unix(alive)]);
     let options = ClientOptions { bootstrap_timeout: Duration::from_millis(600), ..ClientOptions::default() };
@@ -139,7 +144,7 @@ async fn error_by_route(cluster: &Cluster, route: usize) -> ClientError {
     let partition = TopicPartition::new(TopicName::new("t").unwrap(), 0);
     match route {
         0 => cluster.quorum().await.unwrap_err(),
-        1 => cluster.retrying(|| cluster.list_groups(BrokerId(1), &[])).await.unwrap_err(),
+        1 => cluster.list_groups(BrokerId(1), &[]).await.unwrap_err(),
         2 => cluster.list_reassignments().await.unwrap_err(),
         3 => Group::new(cluster, "g").delete().await.unwrap_err(),
         _ => {
@@ -171,7 +176,7 @@ async fn all_retries_and_calls_share_one_timeout_for_a_broker_that_stops_respond
 #[tokio::test]
 async fn a_slow_request_to_a_responsive_broker_gets_the_request_timeout() {
     let broker = StoppableBroker::connect().await;
-    let (outcome, took) = broker.timed(broker.cluster.list_groups(BrokerId(1), &[])).await;
+    let (outcome, took) = broker.timed(broker.cluster.once().list_groups(BrokerId(1), &[])).await;
     assert!(matches!(outcome, Err(ClientError::Connection(ConnectionError::TimedOut { .. }))), "{outcome:?}");
     assert_eq!(took.as_secs(), broker.cluster.options().request_timeout.as_secs());
 }

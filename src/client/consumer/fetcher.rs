@@ -6,23 +6,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_net::outgoing::{Connection, Pending};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
+use klamm_protocol::{ApiKey, ErrorCode, gap};
 use klamm_record::BatchError;
-use klamm_types::BrokerId;
+use klamm_types::{BrokerId, duration_of_ms};
 use tokio::sync::mpsc;
 
-use super::empty_fetch::{self, EmptyFetch};
 use super::fetched::Fetched;
 use super::legacy;
 use super::partition_state::{PartitionState, TopicMatch};
-use super::validation;
 use super::{ConsumeError, ConsumerEvent};
+use super::{truncation, validation};
 use crate::admin::{EARLIEST, LATEST};
 use crate::cluster::Cluster;
 use crate::config::{ConsumerOptions, IsolationLevel, OffsetReset};
-use crate::error::{BrokerError, ClientError};
+use crate::empty_fetch::EmptyFetch;
+use crate::error::ClientError;
 use crate::fetch::{self, FetchOptions, FetchPosition};
 
 /// A batch is considered corrupt after this many partial responses, each with twice the previous fetch size.
@@ -43,14 +43,14 @@ pub(super) struct FetchContext {
 
 /// What happens to a partition after a response.
 #[allow(clippy::large_enum_variant, reason = "a short-lived return value, one per response")]
-enum Next {
+pub(super) enum Next {
     Continue(PartitionState),
     /// It has ended, failed or been returned to the router.
     Removed,
 }
 
 /// The consumer was dropped.
-struct ConsumerClosed;
+pub(super) struct ConsumerClosed;
 
 /// Fetches until the connection fails or the consumer is dropped.
 pub(super) async fn run(
@@ -70,23 +70,9 @@ pub(super) async fn run(
                 None => return,
             }
         }
-        let data = match start_fetch(&context, &connection, &states) {
-            Ok(pending) => {
-                let cluster = &context.cluster;
-                let response = cluster.long_poll(&connection, pending, context.options.fetch_wait_max);
-                tokio::select! {
-                    data = cluster.await_response(broker, &connection, response) => data.map_err(ClientError::from),
-                    () = context.events.closed() => return,
-                }
-            }
-            Err(error) => Err(error),
-        };
-        let outcome = match data.and_then(check) {
-            Ok(response) => handle_response(&context, &mut states, response).await,
-            Err(error) => {
-                states.drain(..).for_each(|state| retry_elsewhere(&context, state, &error));
-                Ok(())
-            }
+        let outcome = tokio::select! {
+            outcome = fetch_once(&context, broker, &connection, &mut states) => outcome,
+            () = context.events.closed() => return,
         };
         if outcome.is_err() {
             return;
@@ -96,6 +82,52 @@ pub(super) async fn run(
             return return_all(&context, inbox, &error.into()).await;
         }
     }
+}
+
+async fn fetch_once(
+    context: &FetchContext,
+    broker: BrokerId,
+    connection: &Connection,
+    states: &mut Vec<PartitionState>,
+) -> Result<(), ConsumerClosed> {
+    truncation::check(context, broker, connection, states).await?;
+    if states.is_empty() {
+        return Ok(());
+    }
+    let cluster = &context.cluster;
+    let sent_at = cluster.clock().elapsed();
+    let fetched = async {
+        let pending = start_fetch(context, connection, states)?;
+        let response =
+            cluster.watch(connection, ApiKey::Fetch, context.options.fetch_wait_max, pending.response());
+        let response = cluster.await_response(broker, connection, response).await?;
+        match ErrorCode::from_wire(response.error_code) {
+            ErrorCode::None => Ok(response),
+            code => Err(ClientError::of_read(code, "fetch".to_owned())),
+        }
+    };
+    let response = match fetched.await {
+        Ok(response) => response,
+        Err(error) => {
+            // A suspension of this process is not the broker's fault.
+            let began =
+                sent_at.max(cluster.clock().elapsed().saturating_sub(cluster.options().request_timeout));
+            for mut state in states.drain(..) {
+                state.note_failure(&error, began);
+                reroute(context, state);
+            }
+            return Ok(());
+        }
+    };
+    cluster.options().report_throttling(broker, response.throttle_time_ms);
+    let resumes_at = cluster.clock().elapsed() + duration_of_ms(response.throttle_time_ms);
+    let is_throttled = response.throttle_time_ms > 0;
+    handle_response(context, states, response).await?;
+    // The broker reads no request before then (KIP-219).
+    if is_throttled {
+        cluster.clock().wait_until(resumes_at).await;
+    }
+    Ok(())
 }
 
 /// Returns all queued partitions to the router, because the broker is unreachable.
@@ -110,20 +142,14 @@ pub(super) async fn return_all(
     }
 }
 
-fn retry_elsewhere(context: &FetchContext, mut state: PartitionState, error: &ClientError) {
-    state.failures += 1;
-    state.last_failure = Some(error.clone());
+pub(super) fn retry_elsewhere(context: &FetchContext, mut state: PartitionState, error: &ClientError) {
+    state.note_failure(error, context.cluster.clock().elapsed());
     reroute(context, state);
 }
 
-fn reroute(context: &FetchContext, state: PartitionState) {
+pub(super) fn reroute(context: &FetchContext, state: PartitionState) {
     // The send fails only if the consumer is gone.
     let _ = context.returned.send(PartitionState { preferred_replica: None, ..state });
-}
-
-fn check(response: FetchResponse) -> Result<FetchResponse, ClientError> {
-    BrokerError::check(response.error_code, || "fetch".to_owned(), None)?;
-    Ok(response)
 }
 
 fn start_fetch<'a>(
@@ -142,7 +168,9 @@ fn start_fetch<'a>(
     };
     let positions: Vec<FetchPosition<'_>> = states.iter().map(position).collect();
     // With end offsets, the data already exists and no wait is needed, except after an empty response.
-    let is_available = states.iter().all(|state| state.assignment.end.is_some() && state.empty_fetches == 0);
+    let is_available = states
+        .iter()
+        .all(|state| state.assignment.end.is_some() && !state.empty_fetches.are_at(state.position));
     let wait = if is_available { Duration::ZERO } else { options.fetch_wait_max };
     let options = FetchOptions {
         wait,
@@ -207,7 +235,7 @@ async fn handle_partition(
     data: Option<PartitionData>,
     is_response_empty: bool,
 ) -> Result<Next, ConsumerClosed> {
-    let Some(data) = data else { return Ok(Next::Continue(state)) };
+    let Some(data) = data else { return handle_omission(context, state).await };
     match ErrorCode::from_wire(data.error_code) {
         ErrorCode::None => {}
         code => return handle_error(context, state, code).await,
@@ -239,25 +267,25 @@ async fn handle_partition(
     {
         emit(context, ConsumerEvent::Blocked(state.assignment.partition.clone(), shown)).await?;
     }
+    let is_gap = gap::is_in(&data.unknown_tags);
     let (fetched, damage) = take_batches(context, &mut state, data);
     let is_empty_fetch = fetched.is_none() && is_response_empty;
     if let Some(fetched) = fetched {
-        state.empty_fetches = 0;
         state.resets_to_earliest = false;
         emit(context, ConsumerEvent::Data(fetched)).await?;
     }
     if let Some(damage) = damage {
         return fail(context, state, damage).await;
     }
-    if is_empty_fetch && state.assignment.end.is_some_and(|end| (state.position + 1..=shown).contains(&end)) {
-        match empty_fetch::classify(context, &mut state).await {
+    let visible_end = state.assignment.end.filter(|end| (state.position + 1..=shown).contains(end));
+    if is_empty_fetch && let Some(end) = visible_end {
+        // An empty response ends the partition's failures, so those of the lookups need their own deadline.
+        let cluster = context.cluster.retrying_for(context.cluster.options().read_timeout());
+        let PartitionState { empty_fetches, assignment, position, .. } = &mut state;
+        match cluster.judge_empty_fetch(empty_fetches, &assignment.partition, *position..end, is_gap).await {
             Ok(EmptyFetch::Gap(end)) => state.position = end,
-            Ok(EmptyFetch::Inconclusive) => {}
-            Ok(EmptyFetch::TimedOut(error)) => return fail(context, state, error).await,
-            Err(error) => {
-                retry_elsewhere(context, state, &error);
-                return Ok(Next::Removed);
-            }
+            Ok(EmptyFetch::Inconclusive | EmptyFetch::Remote) => {}
+            Err(error) => return fail(context, state, error.into()).await,
         }
     }
     if state.is_at_end() {
@@ -269,6 +297,20 @@ async fn handle_partition(
         return Ok(Next::Removed);
     }
     Ok(Next::Continue(state))
+}
+
+/// Handles a partition that a response leaves out, as Kafka does while the records would exceed a quota. A batch may be larger
+/// than the quota ever allows.
+async fn handle_omission(context: &FetchContext, mut state: PartitionState) -> Result<Next, ConsumerClosed> {
+    let options = context.cluster.options();
+    let now = options.clock.elapsed();
+    let after = now.saturating_sub(*state.throttled_since.get_or_insert(now));
+    if context.options.retries_forever || after < options.api_timeout {
+        return Ok(Next::Continue(state));
+    }
+    let partition = state.assignment.partition.to_string();
+    let error = ClientError::Undelivered { partition, offset: state.position, after, is_remote: false };
+    fail(context, state, error.into()).await
 }
 
 /// Handles the error code that a Fetch response has for one partition.
@@ -290,18 +332,18 @@ async fn handle_error(
             let error = corrupt(&state, "the broker cannot read it (CORRUPT_MESSAGE)");
             fail(context, state, error).await
         }
-        code if code.is_retriable() => {
+        code if code.is_retriable() || code == ErrorCode::UnknownServerError => {
             let (cluster, partition) = (&context.cluster, &state.assignment.partition);
-            let error = BrokerError::of_read(code, partition.to_string());
+            let error = ClientError::of_read(code, partition.to_string());
             if code == ErrorCode::KafkaStorageError
                 && cluster.is_remote(partition, state.position).await.unwrap_or(false)
             {
                 state.tier_failed_at.get_or_insert(cluster.clock().elapsed());
                 if !std::mem::replace(&mut state.is_delayed, true) {
-                    emit(context, ConsumerEvent::Delayed(partition.clone(), error.clone().into())).await?;
+                    emit(context, ConsumerEvent::Delayed(partition.clone(), error.clone())).await?;
                 }
             }
-            retry_elsewhere(context, state, &error.into());
+            retry_elsewhere(context, state, &error);
             Ok(Next::Removed)
         }
         code => fail(context, state, ConsumeError::Rejected(code)).await,
@@ -371,7 +413,6 @@ async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Resu
     match context.cluster.offset_at(&state.assignment.partition, timestamp).await {
         Ok(to) => {
             state.position = to;
-            state.empty_fetches = 0;
             state.history.forget();
             let partition = state.assignment.partition.clone();
             emit(context, ConsumerEvent::PositionReset { partition, from: offset, to }).await?;
@@ -390,7 +431,7 @@ async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Resu
 }
 
 /// Rewinds after log truncation. `agreed` is the diverging epoch and its end offset in the leader's log.
-async fn rewind(
+pub(super) async fn rewind(
     context: &FetchContext,
     mut state: PartitionState,
     agreed: (i32, i64),
@@ -410,14 +451,14 @@ async fn rewind(
 
 /// Whether the topic was recreated, which a fetch by name does not reveal. If that is unknown, returns true so that the
 /// router checks.
-async fn is_recreated(context: &FetchContext, state: &PartitionState) -> bool {
+pub(super) async fn is_recreated(context: &FetchContext, state: &PartitionState) -> bool {
     context.cluster.forget_topic(&state.topic);
     let Ok(topic) = context.cluster.topic(&state.topic, false).await else { return true };
     let partition = topic.partition(state.assignment.partition.partition);
     partition.is_none_or(|one| state.match_topic(topic.id, one.leader_epoch.0) != TopicMatch::Same)
 }
 
-async fn fail(
+pub(super) async fn fail(
     context: &FetchContext,
     state: PartitionState,
     error: ConsumeError,

@@ -7,9 +7,8 @@
 //! recreated is read from the beginning.
 //!
 //! End offsets are exact: a partition ends when every offset below its end has been passed, whether it holds a record,
-//! a transaction marker or a compaction gap. An empty response alone does not prove a gap (see `empty_fetch`).
+//! a transaction marker or a compaction gap. An empty response alone does not prove a gap (see [`crate::EmptyFetch`]).
 
-mod empty_fetch;
 mod epoch_history;
 mod fetched;
 mod fetcher;
@@ -21,15 +20,15 @@ mod skipping;
 #[cfg(test)]
 mod tests;
 mod transaction_wait;
+mod truncation;
 mod validation;
 
 use std::ops::Range;
-use std::time::Duration;
 
 pub use fetched::{Fetched, ReadState};
 use klamm_protocol::ErrorCode;
 use klamm_record::BatchError;
-use klamm_types::{TopicPartition, Uuid, print_duration, task};
+use klamm_types::{TopicPartition, Uuid, task};
 pub use legacy::up_convert;
 pub use prefilter::{Prefilter, Required};
 use thiserror::Error;
@@ -123,9 +122,6 @@ pub enum ConsumeError {
     },
     #[error("the topic was deleted and recreated while it was being read")]
     TopicRecreated,
-    /// The broker has the records in remote storage but does not return them.
-    #[error("the broker did not deliver the records at offset {offset} within {}", print_duration(*.after))]
-    Undelivered { offset: i64, after: Duration },
     /// The log directory cannot be read.
     #[error("{0}")]
     Unreadable(String),

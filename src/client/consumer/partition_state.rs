@@ -8,6 +8,7 @@ use klamm_types::{BrokerId, Uuid};
 use super::Assignment;
 use super::epoch_history::EpochHistory;
 use super::transaction_wait::TransactionWait;
+use crate::empty_fetch::EmptyFetches;
 use crate::error::ClientError;
 
 /// After this many consecutive failures, a lower leader epoch is no longer attributed to stale metadata.
@@ -28,8 +29,11 @@ pub(super) struct PartitionState {
     pub(super) leader_epoch: i32,
     /// The preferred read replica, and when the preference expires (KIP-392).
     pub(super) preferred_replica: Option<(BrokerId, Duration)>,
-    /// Consecutive failures.
+    /// The leader epoch in which the log was last checked for a truncation, if Fetch does not do that.
+    pub(super) checked_epoch: i32,
+    /// Consecutive failures, and when the first of those attempts began.
     pub(super) failures: u32,
+    pub(super) failing_since: Option<Duration>,
     pub(super) last_failure: Option<ClientError>,
     /// Whether there was a failure since the last data.
     pub(super) has_failed: bool,
@@ -44,9 +48,10 @@ pub(super) struct PartitionState {
     /// Until data arrives from a recreated topic, an offset reset goes to the earliest offset regardless of
     /// `auto.offset.reset`.
     pub(super) resets_to_earliest: bool,
-    /// Consecutive empty responses below the end offset, and when they began.
-    pub(super) empty_fetches: u32,
-    pub(super) empty_since: Duration,
+    /// Those below the end offset.
+    pub(super) empty_fetches: EmptyFetches,
+    /// Since when a quota keeps the partition out of every response.
+    pub(super) throttled_since: Option<Duration>,
     /// The fetch size, raised above the configured one if a single batch is larger.
     pub(super) bytes_max: i32,
     /// Consecutive responses that contained only part of a batch.
@@ -75,15 +80,17 @@ impl PartitionState {
             leader_epoch: -1,
             preferred_replica: None,
             assignment,
+            checked_epoch: -1,
             failures: 0,
+            failing_since: None,
             last_failure: None,
             has_failed: false,
             tier_failed_at: None,
             missing_since: None,
             is_delayed: false,
             resets_to_earliest: false,
-            empty_fetches: 0,
-            empty_since: Duration::ZERO,
+            empty_fetches: EmptyFetches::default(),
+            throttled_since: None,
             bytes_max,
             partial_responses: 0,
             transaction_wait: TransactionWait::default(),
@@ -121,8 +128,19 @@ impl PartitionState {
     pub(super) fn note_response(&mut self, has_records: bool) {
         self.has_failed |= self.failures > 0;
         if has_records || self.tier_failed_at.is_none() {
-            (self.failures, self.is_delayed, self.tier_failed_at) = (0, false, None);
+            self.failures = 0;
+            self.failing_since = None;
+            self.is_delayed = false;
+            self.tier_failed_at = None;
         }
+        self.throttled_since = None;
+    }
+
+    /// `began` is when the attempt did.
+    pub(super) fn note_failure(&mut self, error: &ClientError, began: Duration) {
+        self.failures += 1;
+        self.failing_since.get_or_insert(began);
+        self.last_failure = Some(error.clone());
     }
 
     /// Updates the state from current metadata.
@@ -145,10 +163,12 @@ impl PartitionState {
         self.position = 0;
         self.history = EpochHistory::default();
         self.preferred_replica = None;
+        self.checked_epoch = -1;
         self.failures = 0;
+        self.failing_since = None;
         self.last_failure = None;
         self.tier_failed_at = None;
-        self.empty_fetches = 0;
+        self.empty_fetches = EmptyFetches::default();
         self.resets_to_earliest = true;
     }
 }

@@ -11,12 +11,12 @@ use tokio::sync::mpsc;
 use super::fetcher::{self, FetchContext};
 use super::partition_state::{PartitionState, TopicMatch};
 use super::{Assignment, ConsumeError, ConsumerEvent};
+use crate::address::Bootstrap;
 use crate::cluster::{Channel, Cluster};
 use crate::config::ConsumerOptions;
 use crate::error::{BrokerError, ClientError};
+use crate::options::waits::REPORT_FAILURES_AFTER;
 
-/// A partition fails after this many consecutive retriable errors, which takes about a minute.
-const FAILURES_MAX: u32 = 60;
 /// How long a topic may be missing before it is considered deleted, since it may be about to be recreated.
 const MISSING_MAX: Duration = Duration::from_secs(5);
 
@@ -36,6 +36,8 @@ pub(super) async fn run(
     assignments: Vec<Assignment>,
     events: mpsc::Sender<ConsumerEvent>,
 ) {
+    // A partition's failures have one deadline, across all of its requests.
+    let cluster = cluster.once();
     let (returned, mut unrouted) = mpsc::unbounded_channel();
     let context =
         FetchContext { cluster: cluster.clone(), options: options.clone(), events: events.clone(), returned };
@@ -96,16 +98,10 @@ pub(super) async fn run(
 /// an end offset.
 async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mut Unknown) -> Located {
     let cluster = &context.cluster;
-    let is_given_up = state.failures > 0 && matches!(state.last_failure, Some(ClientError::NoBroker { .. }));
-    // Like a partition without a leader, it is unavailable.
-    let limit = cluster.options().leaderless_timeout();
-    let is_overdue = |since: Duration| cluster.clock().elapsed() >= since + limit;
-    if (is_given_up || state.tier_failed_at.is_some_and(is_overdue) || state.failures >= FAILURES_MAX)
-        && let Some(error) = state.last_failure.clone()
-        && let Some(failed) = fail_or_delay(context, state, error).await
-    {
+    if let Some(failed) = check_failures(context, state).await {
         return failed;
     }
+    let began = cluster.clock().elapsed();
     let known = match unknown.get(&state.topic) {
         Some(error) => Err(error.clone()),
         None => cluster.topic(&state.topic, false).await,
@@ -116,7 +112,11 @@ async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mu
             unknown.insert(Arc::clone(&state.topic), error.clone());
             return match error.code() {
                 Some(ErrorCode::UnknownTopicOrPartition) => handle_missing(context, state, error).await,
-                _ => wait(context, state, error, true).await,
+                _ => {
+                    state.failing_since.get_or_insert(began);
+                    let is_enough = !error.is_transient();
+                    wait(context, state, error, is_enough).await
+                }
             };
         }
     };
@@ -145,7 +145,7 @@ async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mu
     let Some(leader) = partition.leader else {
         let error = cluster.leaderless_error(&topic.name, partition);
         // No election can fix an offline partition, so report it immediately.
-        let keeps_trying = context.options.retries_forever && state.assignment.end.is_none();
+        let keeps_trying = keeps_trying(context, state);
         let is_enough =
             matches!(error, ClientError::Offline { is_permanent, .. } if is_permanent || keeps_trying);
         return wait(context, state, error, is_enough).await;
@@ -158,16 +158,41 @@ async fn locate(context: &FetchContext, state: &mut PartitionState, unknown: &mu
     Located::At(state.preferred_replica.map_or(leader, |(preferred_replica, _)| preferred_replica))
 }
 
+/// Fails a partition whose failures have lasted too long, and reports those that last.
+async fn check_failures(context: &FetchContext, state: &mut PartitionState) -> Option<Located> {
+    let (since, error) = state.failing_since.zip(state.last_failure.clone())?;
+    let options = context.cluster.options();
+    let now = options.clock.elapsed();
+    // A partition whose tier fails is unavailable, like one without a leader.
+    let is_tier_overdue = state.tier_failed_at.is_some_and(|at| now >= at + options.leaderless_timeout());
+    let is_given_up = matches!(error, ClientError::NoBroker { .. }) && !context.cluster.outlasts_outages();
+    let is_reported_at_once = matches!(error, ClientError::NoBroker { .. }) && keeps_trying(context, state);
+    let lasted = now.saturating_sub(since);
+    if is_tier_overdue || is_given_up || is_reported_at_once || lasted >= options.read_timeout() {
+        return fail_or_delay(context, state, error).await;
+    }
+    if lasted >= REPORT_FAILURES_AFTER {
+        delay(context, state, error).await;
+    }
+    None
+}
+
+fn keeps_trying(context: &FetchContext, state: &PartitionState) -> bool {
+    context.options.retries_forever && state.assignment.end.is_none()
+}
+
 fn broker_error(state: &PartitionState, code: ErrorCode) -> ClientError {
     BrokerError { code, about: state.assignment.partition.to_string(), message: None }.into()
 }
 
-/// Handles a partition that is missing from metadata. It is waited for only if it existed before and has no end offset.
+/// Handles a partition that is missing from metadata. It is waited for only if it existed before.
 async fn handle_missing(context: &FetchContext, state: &mut PartitionState, error: ClientError) -> Located {
     let now = context.cluster.options().clock.elapsed();
     let since = *state.missing_since.get_or_insert(now);
-    let is_confirmed =
-        state.assignment.end.is_some() || !state.was_found || now.saturating_sub(since) >= MISSING_MAX;
+    // The only broker of a directory has no outdated metadata.
+    let is_final =
+        state.assignment.end.is_some() && matches!(context.cluster.bootstrap(), Bootstrap::Dial(_));
+    let is_confirmed = is_final || !state.was_found || now.saturating_sub(since) >= MISSING_MAX;
     wait(context, state, error, is_confirmed).await
 }
 
@@ -178,8 +203,7 @@ async fn wait(
     error: ClientError,
     is_enough: bool,
 ) -> Located {
-    state.failures += 1;
-    state.last_failure = Some(error.clone());
+    state.note_failure(&error, context.cluster.clock().elapsed());
     let failed = if is_enough { fail_or_delay(context, state, error).await } else { None };
     failed.unwrap_or(Located::Later)
 }
@@ -190,14 +214,25 @@ async fn fail_or_delay(
     state: &mut PartitionState,
     error: ClientError,
 ) -> Option<Located> {
-    if !context.options.retries_forever || state.assignment.end.is_some() || !error.is_transient() {
+    if !keeps_trying(context, state) || !error.is_transient() {
         return Some(Located::Failed(error.into()));
     }
-    if !std::mem::replace(&mut state.is_delayed, true) {
-        let partition = state.assignment.partition.clone();
-        let _ = context.events.send(ConsumerEvent::Delayed(partition, error)).await;
-    }
+    delay(context, state, error).await;
     None
+}
+
+/// Reports the first error of each series of failures.
+async fn delay(context: &FetchContext, state: &mut PartitionState, error: ClientError) {
+    if std::mem::replace(&mut state.is_delayed, true) {
+        return;
+    }
+    let partition = state.assignment.partition.clone();
+    if keeps_trying(context, state) {
+        // If the consumer is gone, the main loop notices.
+        let _ = context.events.send(ConsumerEvent::Delayed(partition, error)).await;
+    } else {
+        context.cluster.options().report_wait(format_args!("{}; retrying", error.naming(&partition)));
+    }
 }
 
 fn dispatch(

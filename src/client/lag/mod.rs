@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_net::outgoing::{Connection, Pending};
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{FetchResponse, PartitionData};
+use klamm_protocol::{ErrorCode, gap};
 use klamm_record::{BatchError, batches};
 use klamm_types::{BrokerId, Order as _, TopicPartition, Uuid, duration_of_ms};
 use tokio::task::JoinSet;
@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 use crate::cluster::{Channel, Cluster};
 use crate::config::IsolationLevel;
 use crate::consumer::{Fetched, up_convert};
+use crate::empty_fetch::{EmptyFetch, EmptyFetches};
 use crate::error::{BrokerError, ClientError};
 use crate::fetch::{self, FetchOptions, FetchPosition};
 
@@ -32,11 +33,10 @@ const RESPONSE_BYTES_MAX: i32 = 16 << 20;
 /// The maximum number of partitions in a request, and of requests in flight.
 const PARTITIONS_MAX: usize = 1_000;
 const REQUESTS_MAX: usize = 16;
-/// A search is abandoned after this many responses without a record, or this many failures.
+/// A search is abandoned after this many responses whose batches have no record.
 const RESPONSES_MAX: u32 = 64;
-const FAILURES_MAX: u32 = 4;
-/// How long a leader may take to read from remote storage.
-const REMOTE_WAIT: Duration = Duration::from_millis(500);
+/// How long a leader may take for records that it has not sent at once, as from remote storage.
+const SLOW_WAIT: Duration = Duration::from_millis(500);
 
 /// A consumer's position in a partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -127,21 +127,26 @@ impl Cluster {
         let mut searches: Vec<Search> =
             ends.into_iter().map(|(origin, end)| Search::new(origin, end)).collect();
         let mut found = BTreeMap::new();
+        let (briefly, once) = (self.briefly(), self.once());
+        let mut retry = None;
         while !searches.is_empty() {
-            let mut failures = 0;
-            for (search, next) in self.query_leaders(std::mem::take(&mut searches)).await {
+            let mut retried = None;
+            for (search, next) in once.query_leaders(std::mem::take(&mut searches)).await {
                 match next {
                     Next::Found(unread) => drop(found.insert(search.origin, unread)),
                     Next::Continue | Next::Empty => searches.push(search),
-                    Next::Retry => {
+                    Next::Failed(error) if retry.get_or_insert_with(|| briefly.retry()).allows(&error) => {
                         self.forget_topic(search.origin.0.topic.as_str());
-                        failures = failures.max(search.failures);
                         searches.push(search);
+                        retried = Some(error);
+                    }
+                    Next::Failed(error) => {
+                        found.insert(search.origin, Unread::Unknown(error.to_string()));
                     }
                 }
             }
-            if failures > 0 {
-                self.pause(failures).await;
+            if let Some((retry, error)) = retry.as_mut().zip(retried) {
+                retry.pause(&error).await;
             }
         }
         found
@@ -179,11 +184,11 @@ struct Search {
     is_uncommitted: bool,
     /// Whether it needs its own request, so that a batch of any size is returned.
     is_alone: bool,
-    /// Whether the records may be in remote storage, which needs a longer wait.
+    /// Whether the records are in remote storage.
     is_remote: bool,
+    empty_fetches: EmptyFetches,
     bytes_max: i32,
     responses: u32,
-    failures: u32,
 }
 
 /// The outcome of one step of a search.
@@ -192,8 +197,7 @@ enum Next {
     Continue,
     /// The response was empty even though the search had its own request.
     Empty,
-    /// The leader changed or did not respond.
-    Retry,
+    Failed(ClientError),
 }
 
 /// Runs one step of the searches at one leader.
@@ -255,7 +259,8 @@ fn start<'a>(
     };
     let mut positions: Vec<FetchPosition<'_>> = searches.iter().map(position).collect();
     positions.order_by_key(|position| position.partition.topic.as_str());
-    let wait = if searches.iter().any(|search| search.is_remote) { REMOTE_WAIT } else { Duration::ZERO };
+    let is_slow = searches.iter().any(|search| search.empty_fetches.are_lasting_at(search.offset));
+    let wait = if is_slow { SLOW_WAIT } else { Duration::ZERO };
     let mut options = FetchOptions::new(wait, RESPONSE_BYTES_MAX);
     if !searches.iter().any(|search| search.is_uncommitted) {
         options.isolation = IsolationLevel::ReadCommitted;
@@ -283,19 +288,13 @@ impl Search {
             is_alone: false,
             is_remote: false,
             bytes_max: BYTES_MIN,
+            empty_fetches: EmptyFetches::default(),
             responses: 0,
-            failures: 0,
         }
     }
 
-    fn failed(mut self, error: &ClientError) -> (Self, Next) {
-        self.failures += 1;
-        // `NoBroker` means that the bootstrap timeout has already expired.
-        let is_transient = error.is_retriable() && !matches!(error, ClientError::NoBroker { .. });
-        if is_transient && self.failures < FAILURES_MAX {
-            return (self, Next::Retry);
-        }
-        (self, Next::Found(Unread::Unknown(error.to_string())))
+    fn failed(self, error: &ClientError) -> (Self, Next) {
+        (self, Next::Failed(error.clone()))
     }
 
     /// Processes this search's partition in a response.
@@ -306,20 +305,19 @@ impl Search {
         let data = of_topic.find_map(|topic| {
             topic.partitions.iter().find(|data| data.partition_index == partition.partition)
         });
-        let code = data.map_or(ErrorCode::UnknownServerError.code(), |data| data.error_code);
-        if let Err(error) = BrokerError::check(code, || partition.to_string(), None) {
-            return self.failed(&error.into());
-        }
-        self.responses += 1;
-        let next = match data {
-            Some(data) if self.responses <= RESPONSES_MAX => self.scan(data),
-            _ => {
-                let why = format!("no record was found up to offset {}", self.offset);
-                return (self, Next::Found(Unread::Unknown(why)));
-            }
+        let code = data.map_or(ErrorCode::UnknownServerError, |data| ErrorCode::from_wire(data.error_code));
+        let (ErrorCode::None, Some(data)) = (code, data) else {
+            let error = ClientError::of_read(code, partition.to_string());
+            return self.failed(&error);
         };
+        if self.responses >= RESPONSES_MAX {
+            let why = format!("no record was found up to offset {}", self.offset);
+            return (self, Next::Found(Unread::Unknown(why)));
+        }
+        let next = self.scan(data);
+        self.responses += u32::from(!matches!(next, Ok(Next::Empty)));
         match next {
-            Ok(Next::Empty) => self.classify_empty(cluster).await,
+            Ok(Next::Empty) => self.on_empty_fetch(cluster, data).await,
             Ok(next) => (self, next),
             Err(error) => {
                 let why = format!("offset {}: {error}", self.offset);
@@ -328,17 +326,20 @@ impl Search {
         }
     }
 
-    fn scan(&mut self, data: &PartitionData) -> Result<Next, BatchError> {
-        let stable = match data.last_stable_offset {
+    fn visible_end(&self, data: &PartitionData) -> i64 {
+        match data.last_stable_offset {
             _ if self.is_uncommitted => data.high_watermark,
             // Old logs without transactions have no last stable offset.
             -1 => data.high_watermark,
             stable => stable,
-        };
+        }
+    }
+
+    fn scan(&mut self, data: &PartitionData) -> Result<Next, BatchError> {
         if self.offset >= self.end {
             return Ok(Next::Found(Unread::Nothing));
         }
-        if self.offset >= stable {
+        if self.offset >= self.visible_end(data) {
             self.is_uncommitted = true;
             // A new leader's high watermark can briefly lag behind the committed offsets.
             let is_all = self.offset >= data.high_watermark;
@@ -398,20 +399,22 @@ impl Search {
         })
     }
 
-    /// Handles an empty response: the remaining offsets were either compacted away or are in remote storage.
-    async fn classify_empty(mut self, cluster: &Cluster) -> (Self, Next) {
+    async fn on_empty_fetch(mut self, cluster: &Cluster, data: &PartitionData) -> (Self, Next) {
+        // A monitor does not wait for a tier.
         if self.is_remote {
             let why = "the leader does not deliver what it has in remote storage".to_owned();
             return (self, Next::Found(Unread::Unknown(why)));
         }
-        match cluster.is_remote(&self.origin.0, self.offset).await {
-            Ok(true) => {
-                self.is_remote = true;
-                (self, Next::Continue)
-            }
-            Ok(false) => (self, Next::Found(Unread::Nothing)),
-            Err(error) => self.failed(&error),
+        let offsets = self.offset..self.end.min(self.visible_end(data));
+        let is_gap = gap::is_in(&data.unknown_tags);
+        match cluster.judge_empty_fetch(&mut self.empty_fetches, &self.origin.0, offsets, is_gap).await {
+            Ok(EmptyFetch::Gap(end)) if end >= self.end => return (self, Next::Found(Unread::Nothing)),
+            Ok(EmptyFetch::Gap(end)) => self.offset = end,
+            Ok(EmptyFetch::Inconclusive) => {}
+            Ok(EmptyFetch::Remote) => self.is_remote = true,
+            Err(error) => return self.failed(&error),
         }
+        (self, Next::Continue)
     }
 }
 

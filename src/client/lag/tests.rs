@@ -16,7 +16,7 @@ use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName};
 
 use super::*;
 use crate::ClientOptions;
-use crate::fake::{Fake, MockRequest, MockResponse};
+use crate::fake::{CleanupPolicy, Fake, MockRequest, MockResponse};
 
 #[derive(Clone, Default)]
 struct Log {
@@ -99,6 +99,7 @@ async fn cluster(logs: Vec<Log>) -> Cluster {
         match requested.key() {
             ApiKey::ApiVersions => requested.respond_api_versions(),
             ApiKey::Metadata => requested.respond(&metadata(logs.len())),
+            ApiKey::DescribeConfigs => CleanupPolicy::COMPACT.respond(&requested),
             ApiKey::ListOffsets => {
                 let offset = logs.iter().map(|log| log.local_start).max().unwrap();
                 let partition_index =

@@ -17,12 +17,13 @@ use super::protocol::{Call, LeaveRequest, Notification, Protocol, Response, Step
 use super::renewal::Renewal;
 use super::{ConsumerGroupMetadata, Group, MembershipEvent, Subscription};
 use crate::assignor::{PartitionCounts, PartitionKey};
-use crate::cluster::Channel;
+use crate::cluster::{Channel, Cluster};
 use crate::error::ClientError;
 use crate::metadata::{ClusterMetadata, Topics};
 
-/// The timeout for leaving the group.
+/// The timeout for leaving the group, and that for repeating the request.
 const LEAVE_REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const LEAVE_RETRY_TIMEOUT: Duration = Duration::from_secs(1);
 /// Added to the rebalance timeout to get the timeout of JoinGroup and SyncGroup.
 const JOIN_GRACE: Duration = Duration::from_secs(5);
 /// How often to check whether an application that exceeded `max.poll.interval.ms` has resumed.
@@ -91,8 +92,8 @@ impl Driver {
         reader: Reader,
         renewal: Renewal,
     ) -> Self {
-        if group.retries_forever {
-            protocol.retry_forever();
+        if !group.retries_forever {
+            protocol.common().timeout = Some(group.cluster().options().api_timeout);
         }
         Self {
             group,
@@ -117,9 +118,10 @@ impl Driver {
     ) {
         let clock = Arc::clone(&self.group.cluster().options().clock);
         let gives_up = self.group.cluster().options().unresponsive_timeout.is_some();
-        if !self.begin(&clock).await {
-            // The metadata request failed; the next refresh fills in the partition counts.
-            self.protocol.subscribed(clock.elapsed(), &self.subscription.topics, &PartitionCounts::new());
+        if let Err(error) = self.begin(&clock).await {
+            // The application may already be gone.
+            let _ = events.send(MembershipEvent::Failed(error.into()));
+            return;
         }
         loop {
             let now = clock.elapsed();
@@ -154,12 +156,11 @@ impl Driver {
                     self.call = None;
                     self.check_coordinator(&response);
                     self.protocol.on_response(clock.elapsed(), response);
+                    self.report_failures();
                 }
                 Wakeup::Topics(found) => {
                     self.refresh = None;
-                    if let Some((topics, layout)) = found {
-                        self.update_topics(clock.elapsed(), &topics, &layout);
-                    }
+                    self.update_topics(clock.elapsed(), found);
                 }
                 Wakeup::Command(Some(Command::Released)) => {
                     self.releasing = self.releasing.saturating_sub(1);
@@ -180,6 +181,12 @@ impl Driver {
         }
     }
 
+    fn report_failures(&mut self) {
+        if let Some(error) = self.protocol.common().unreported.take() {
+            self.group.cluster().options().report_wait(format_args!("{error}; retrying"));
+        }
+    }
+
     /// Updates what must precede the application's handling of `notification`.
     fn announce(&mut self, notification: Notification) -> MembershipEvent {
         *self.identity.lock() = self.protocol.identity();
@@ -189,24 +196,26 @@ impl Driver {
         event
     }
 
-    fn update_topics(&mut self, now: Duration, topics: &BTreeSet<Arc<str>>, layout: &PartitionCounts) {
-        if self.subscription.topics.iter().any(|topic| !layout.contains_key(topic)) {
+    /// `found` is `None` if the lookup has failed.
+    fn update_topics(&mut self, now: Duration, found: Option<(BTreeSet<Arc<str>>, PartitionCounts)>) {
+        let has_all =
+            |layout: &PartitionCounts| self.subscription.topics.iter().all(|it| layout.contains_key(it));
+        if found.as_ref().is_none_or(|(_, layout)| !has_all(layout)) {
             self.refresh_at = self.refresh_at.min(now + MISSING_TOPIC_INTERVAL);
         }
-        self.protocol.subscribed(now, topics, layout);
+        if let Some((topics, layout)) = found {
+            self.protocol.subscribed(now, &topics, &layout);
+        }
     }
 
     /// Resolves the subscription before the first join, which would otherwise have no topics.
-    async fn begin(&mut self, clock: &Arc<dyn Clock>) -> bool {
-        self.refresh_topics(clock.elapsed());
-        let Some(refresh) = self.refresh.take() else { return false };
-        match refresh.await {
-            Some((topics, layout)) => {
-                self.protocol.subscribed(clock.elapsed(), &topics, &layout);
-                true
-            }
-            None => false,
-        }
+    async fn begin(&mut self, clock: &Arc<dyn Clock>) -> Result<(), ClientError> {
+        let cluster = self.group.cluster();
+        let timeout = self.protocol.common().timeout.unwrap_or(Duration::MAX);
+        let found = fetch_topics(&cluster.retrying_for(timeout), &self.subscription, Vec::new()).await?;
+        self.refresh_at = clock.elapsed() + self.refresh_interval();
+        self.update_topics(clock.elapsed(), Some(found));
+        Ok(())
     }
 
     async fn wait(
@@ -269,12 +278,16 @@ impl Driver {
         if self.refresh.is_some() || now < self.refresh_at {
             return;
         }
-        let age = self.group.cluster().options().metadata_age_max;
-        self.refresh_at = now + age.max(Duration::from_millis(100));
-        let group = self.group.clone();
+        self.refresh_at = now + self.refresh_interval();
+        let cluster = self.group.cluster().retrying_for(MISSING_TOPIC_INTERVAL);
         let subscription = self.subscription.clone();
         let watched = self.protocol.watched();
-        self.refresh = Some(Box::pin(async move { fetch_topics(&group, &subscription, watched).await }));
+        self.refresh =
+            Some(Box::pin(async move { fetch_topics(&cluster, &subscription, watched).await.ok() }));
+    }
+
+    fn refresh_interval(&self) -> Duration {
+        self.group.cluster().options().metadata_age_max.max(Duration::from_millis(100))
     }
 
     async fn leave(self) {
@@ -326,7 +339,11 @@ fn send_call(group: Group, next_call: Call, poll_interval_max: Duration) -> Pend
                 };
                 Response::Reconcile(at_coordinator(&group, in_version, request_timeout).await?)
             }
-            Call::PartitionCounts(topics) => Response::PartitionCounts(layout_of(&group, &topics).await?),
+            Call::PartitionCounts(topics) => {
+                // A failure here would cost the whole group another rebalance.
+                let cluster = group.cluster().retrying_for(group.cluster().options().liveness_timeout);
+                Response::PartitionCounts(layout_of(&cluster, &topics).await?)
+            }
             Call::Names(ids) => Response::Names(names_of(&group, ids).await?),
         })
     })
@@ -337,17 +354,19 @@ async fn at_coordinator<R: Request>(
     request: impl FnOnce(i16) -> R,
     timeout: Duration,
 ) -> Result<R::Response, ClientError> {
-    let connection = group.connection(Channel::Group).await?;
+    let (broker, connection) = group.connection(Channel::Group).await?;
     let version = connection.version_of::<R>(i16::MAX)?;
-    group.await_response(&connection, connection.start(&request(version), version, timeout)?).await
+    let cluster = group.cluster();
+    let response = cluster.response(&connection, connection.start(&request(version), version, timeout)?);
+    Ok(cluster.await_response(broker, &connection, response).await?)
 }
 
-async fn layout_of(group: &Group, topics: &[Arc<str>]) -> Result<PartitionCounts, ClientError> {
+async fn layout_of(cluster: &Cluster, topics: &[Arc<str>]) -> Result<PartitionCounts, ClientError> {
     if topics.is_empty() {
         return Ok(PartitionCounts::new());
     }
     let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();
-    let metadata = group.cluster().metadata(Topics::Named { names: &names, create: false }).await?;
+    let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
     Ok(partition_counts(&metadata, |topic| topics.iter().any(|requested| **requested == *topic)))
 }
 
@@ -365,20 +384,20 @@ fn partition_counts(metadata: &ClusterMetadata, is_meant: impl Fn(&str) -> bool)
 async fn names_of(group: &Group, ids: Vec<Uuid>) -> Result<BTreeMap<Uuid, Arc<str>>, ClientError> {
     let topics = ids.iter().map(|&topic_id| MetadataRequestTopic { topic_id, ..Default::default() });
     let request = MetadataRequest { topics: Some(topics.collect()), ..Default::default() };
-    let response = group.cluster().any(&request).await?;
+    let response = group.cluster().any_metadata(&request).await?;
     let named = response.topics.iter().filter(|topic| topic.error_code == 0);
     Ok(named.filter_map(|topic| Some((topic.topic_id, (&**topic.name.as_ref()?).into()))).collect())
 }
 
-/// The currently subscribed topics and their partition counts; `None` if metadata is unavailable.
+/// The currently subscribed topics and their partition counts.
 async fn fetch_topics(
-    group: &Group,
+    cluster: &Cluster,
     subscription: &Subscription,
     watched: Vec<Arc<str>>,
-) -> Option<(BTreeSet<Arc<str>>, PartitionCounts)> {
+) -> Result<(BTreeSet<Arc<str>>, PartitionCounts), ClientError> {
     let mut topics = subscription.topics.clone();
     if let Some(pattern) = &subscription.pattern {
-        let metadata = group.cluster().metadata(Topics::All).await.ok()?;
+        let metadata = cluster.metadata(Topics::All).await?;
         let is_meant = |name: &str| {
             let is_internal = metadata.topics.get(name).is_some_and(|topic| topic.is_internal);
             !(is_internal && subscription.excludes_internal) && pattern.is_match(name)
@@ -386,34 +405,40 @@ async fn fetch_topics(
         topics.extend(partition_counts(&metadata, is_meant).into_keys());
         let layout =
             partition_counts(&metadata, |name| topics.contains(name) || watched.iter().any(|w| **w == *name));
-        return Some((topics, layout));
+        return Ok((topics, layout));
     }
     let all: Vec<Arc<str>> = topics.iter().cloned().chain(watched).collect();
-    let layout = layout_of(group, &all).await.ok()?;
-    Some((topics, layout))
+    let layout = layout_of(cluster, &all).await?;
+    Ok((topics, layout))
 }
 
-/// Leaves the group, on a different connection from the one where a JoinGroup may be pending. If this times out, the
-/// session expires instead.
+/// Leaves the group, on a different connection from the one where a JoinGroup may be pending. If this fails, the session
+/// expires instead.
 async fn send_leave(group: &Group, leave_request: LeaveRequest) {
-    let clock = Arc::clone(&group.cluster().options().clock);
-    let saying = async {
-        let connection = group.connection(Channel::Requests).await?;
+    let cluster = group.cluster();
+    let group = group.through(cluster.retrying_for(LEAVE_RETRY_TIMEOUT));
+    let leave = async {
         match leave_request {
             LeaveRequest::Classic(request) => {
-                let version = connection.version_of::<LeaveGroupRequest>(i16::MAX)?;
-                let request = in_version(request, version);
-                connection.start(&request, version, LEAVE_REQUEST_TIMEOUT)?.response().await.map(|_| ())?;
+                let request = |version| in_version(request.clone(), version);
+                group.call(request, i16::MAX, |response| response.error_code).await.map(drop)
             }
-            LeaveRequest::Reconciling(request) => connection.call(&request).await.map(|_| ())?,
+            LeaveRequest::Reconciling(request) => {
+                group.call(|_| request.clone(), i16::MAX, |response| response.error_code).await.map(drop)
+            }
         }
-        Ok::<(), ClientError>(())
     };
-    tokio::select! {
-        // Errors are ignored: the session then expires.
-        _ = saying => {}
-        () = clock.wait(LEAVE_REQUEST_TIMEOUT) => {}
-    }
+    let why = tokio::select! {
+        left = leave => match left {
+            Ok(()) => return,
+            Err(error) => error.to_string(),
+        },
+        () = cluster.clock().wait(LEAVE_REQUEST_TIMEOUT) => "its coordinator does not respond".to_owned(),
+    };
+    let id = group.id();
+    (cluster.options().warn)(&format!(
+        "cannot leave group {id}, which waits for this member's session to end: {why}"
+    ));
 }
 
 fn in_version(mut request: LeaveGroupRequest, version: i16) -> LeaveGroupRequest {

@@ -6,10 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use klamm_net::outgoing::{Connection, Pending};
+use klamm_net::outgoing::Connection;
 use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
+use klamm_protocol::messages::offset_commit_response::OffsetCommitResponse;
 use klamm_protocol::messages::offset_fetch_request::{
     OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
 };
@@ -20,8 +21,8 @@ use klamm_types::{Boxed, BrokerId, TopicName, TopicPartition, Uuid};
 
 use super::ConsumerGroupMetadata;
 use super::renewal::Commits;
-use crate::cluster::{Channel, Cluster};
-use crate::coordinator::{Coordinator, Kind};
+use crate::cluster::coordinator::{Coordinator, Kind, leading_code};
+use crate::cluster::{Changed, Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
 
@@ -52,7 +53,7 @@ pub type CommittedOffsets = BTreeMap<TopicPartition, Result<Committed, ErrorCode
 /// A handle to a group. Cheap to clone.
 #[derive(Clone)]
 pub struct Group {
-    coordinator: Coordinator,
+    pub(crate) coordinator: Coordinator,
     pub(super) retries_forever: bool,
     pub(super) commits: Arc<Commits>,
 }
@@ -81,9 +82,15 @@ impl Group {
         self.coordinator.cluster()
     }
 
-    /// The group's coordinator, retrying for up to [`crate::ClientOptions::api_timeout`].
+    /// A clone whose calls are retried for as long as those of `cluster`, which is a handle to the same cluster.
+    #[must_use]
+    pub fn through(&self, cluster: Cluster) -> Self {
+        Self { coordinator: self.coordinator.through(cluster), ..self.clone() }
+    }
+
+    /// The group's coordinator, retrying while there is none.
     pub async fn coordinator(&self) -> Result<BrokerId, ClientError> {
-        self.cluster().retrying(|| self.coordinator.broker()).await
+        self.cluster().retrying(|_| self.coordinator.broker()).await
     }
 
     /// Clears the cached coordinator, because it moved or is unreachable.
@@ -91,17 +98,8 @@ impl Group {
         self.coordinator.forget();
     }
 
-    pub(super) async fn connection(&self, channel: Channel) -> Result<Connection, ClientError> {
+    pub(super) async fn connection(&self, channel: Channel) -> Result<(BrokerId, Connection), ClientError> {
         self.coordinator.connection(channel).await
-    }
-
-    /// Awaits a response from the coordinator; see [`Cluster::await_response`].
-    pub(super) async fn await_response<R: Request>(
-        &self,
-        connection: &Connection,
-        pending: Pending<R>,
-    ) -> Result<R::Response, ClientError> {
-        self.coordinator.await_response(connection, pending).await
     }
 
     /// Sends a request to the group's coordinator, with the retries of [`Coordinator::call`].
@@ -114,6 +112,15 @@ impl Group {
         self.coordinator.call(request, version_max, code).await
     }
 
+    /// Like [`Self::call`], for a change that is harmless to make twice.
+    pub(crate) async fn change<R: Request>(
+        &self,
+        request: impl Fn(i16) -> R,
+        code: impl Fn(&R::Response) -> i16,
+    ) -> Result<Changed<R::Response>, ClientError> {
+        self.cluster().changed(R::KEY, self.coordinator.attempts(request, i16::MAX, code).await)
+    }
+
     /// The committed offsets of `partitions`, or of all partitions. Partitions without one are omitted. With `stable`,
     /// waits for transactions with pending offset commits to end.
     pub async fn committed(
@@ -122,7 +129,7 @@ impl Group {
         stable: bool,
     ) -> Result<CommittedOffsets, ClientError> {
         let ids = match partitions {
-            Some(partitions) => self.topic_ids(partitions.iter()).await,
+            Some(partitions) => self.topic_ids(partitions.iter()).await?,
             // With topic ids, a response for all partitions would contain no topic names.
             None => TopicIds::default(),
         };
@@ -151,7 +158,10 @@ impl Group {
     }
 
     /// The ids of all these topics; empty if any topic is missing or has no id.
-    async fn topic_ids(&self, partitions: impl Iterator<Item = &TopicPartition>) -> TopicIds {
+    async fn topic_ids(
+        &self,
+        partitions: impl Iterator<Item = &TopicPartition>,
+    ) -> Result<TopicIds, ClientError> {
         let mut ids = TopicIds::new();
         for partition in partitions {
             let name = partition.topic.as_str();
@@ -160,10 +170,12 @@ impl Group {
             }
             match self.cluster().topic(name, false).await {
                 Ok(topic) if !topic.id.is_zero() => ids.insert(name.into(), topic.id),
-                _ => return TopicIds::new(),
+                Err(error) if error.code().is_none() => return Err(error),
+                // The coordinator judges the topic by its name.
+                _ => return Ok(TopicIds::new()),
             };
         }
-        ids
+        Ok(ids)
     }
 
     /// Commits `offsets` as the given member or, with the default identity, as an admin client, which an active group
@@ -190,7 +202,7 @@ impl Group {
         };
         let ids = match offsets.keys().map(|one| Some((one.topic.as_str().into(), known(one)?))).collect() {
             Some(ids) => ids,
-            None => self.topic_ids(offsets.keys()).await,
+            None => self.topic_ids(offsets.keys()).await?,
         };
         let mut outcomes = BTreeMap::new();
         if offsets.keys().any(|partition| known(partition).is_some()) && !self.commits_by_id().await? {
@@ -217,11 +229,16 @@ impl Group {
             topics: commit_topics(remaining, &ids),
             ..Default::default()
         };
-        let code = |response: &klamm_protocol::messages::offset_commit_response::OffsetCommitResponse| {
-            let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions);
-            codes.next().map_or(0, |partition| partition.error_code)
+        let code = |response: &OffsetCommitResponse| {
+            leading_code(response.topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.error_code))
         };
-        let response = self.call(|_| request.clone(), version_max(&ids), code).await?;
+        let mut named = Vec::new();
+        for topic in &request.topics {
+            named
+                .extend(topic.partitions.iter().map(|it| (&*topic.name, it.partition_index, topic.topic_id)));
+        }
+        let response =
+            self.coordinator.call_about(&named, |_| request.clone(), version_max(&ids), code).await?;
         for topic in &response.topics {
             let Ok(name) = TopicName::new(name_of(&topic.name, topic.topic_id, &ids)) else { continue };
             for partition in &topic.partitions {
@@ -243,13 +260,13 @@ impl Group {
 
     /// Whether the coordinator's OffsetCommit supports topic ids.
     async fn commits_by_id(&self) -> Result<bool, ClientError> {
-        let connection = self.cluster().retrying(|| self.connection(Channel::Requests)).await?;
+        let (_, connection) = self.coordinator.await_connection().await?;
         Ok(connection.version_of::<OffsetCommitRequest>(i16::MAX)? > NAMES_UP_TO)
     }
 
     /// Before Kafka 2.5, OffsetFetch does not reveal a pending transactional commit.
     pub(super) async fn fetches_stable_offsets(&self) -> Result<bool, ClientError> {
-        let connection = self.connection(Channel::Requests).await?;
+        let (_, connection) = self.coordinator.await_connection().await?;
         Ok(connection.version_of::<OffsetFetchRequest>(i16::MAX)? >= FETCH_STABLE_FROM)
     }
 
@@ -356,15 +373,12 @@ fn first_group_error(response: &OffsetFetchResponse) -> i16 {
     response.groups.first().map_or(response.error_code, |group| group.error_code)
 }
 
-/// The group's error code, or else the first partition's: old versions report a loading coordinator there.
+/// The group's error code, or else a partition's: old versions report a loading coordinator there.
 fn first_fetch_error(response: &OffsetFetchResponse) -> i16 {
-    let group = first_group_error(response);
-    let mut flat = response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.error_code);
+    let flat = response.topics.iter().flat_map(|topic| &topic.partitions).map(|p| p.error_code);
     let groups = response.groups.iter().flat_map(|group| &group.topics);
-    let mut nested = groups.flat_map(|topic| &topic.partitions).map(|p| p.error_code);
-    let codes =
-        [group, flat.find(|&code| code != 0).unwrap_or(0), nested.find(|&code| code != 0).unwrap_or(0)];
-    codes.into_iter().find(|&code| code != 0).unwrap_or(0)
+    let nested = groups.flat_map(|topic| &topic.partitions).map(|p| p.error_code);
+    leading_code(std::iter::once(first_group_error(response)).chain(flat).chain(nested))
 }
 
 pub(crate) fn committed_of(response: &OffsetFetchResponse, ids: &TopicIds) -> CommittedOffsets {

@@ -25,8 +25,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 pub use group::{Committed, CommittedOffsets, Group};
-use klamm_protocol::Str;
-use klamm_protocol::messages::consumer_group_describe_request::ConsumerGroupDescribeRequest;
+use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{TopicPartition, task};
 use parking_lot::Mutex;
 use regex::Regex;
@@ -37,7 +36,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 use crate::config::{GroupOptions, GroupProtocol};
-use crate::error::ClientError;
+use crate::error::{ClientError, optional};
 
 /// The overall timeout of [`Membership::leave`].
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -148,7 +147,7 @@ impl Membership {
         };
         let reader = driver::Reader { busy_since: Arc::clone(&busy_since), poll_interval_max };
         let driver = driver::Driver::new(
-            group.clone(),
+            group.through(group.cluster().once()),
             protocol,
             subscription,
             Arc::clone(&identity),
@@ -198,21 +197,19 @@ impl Membership {
 
     /// Whether a member without partitions may be about to get some. With the consumer protocol, its assignment is also empty
     /// until the coordinator has computed one, and the previous owners have released its partitions.
-    pub async fn expects_partitions(&self) -> bool {
+    pub async fn expects_partitions(&self) -> Result<bool, ClientError> {
         if self.protocol == GroupProtocol::Classic {
-            return false;
+            return Ok(false);
         }
-        let request = |_| ConsumerGroupDescribeRequest {
-            group_ids: vec![self.group.id().into()],
-            ..Default::default()
+        let group = match optional(self.group.describe_consumer().await) {
+            Ok(Some(group)) => group,
+            Err(error) if error.code() != Some(ErrorCode::GroupIdNotFound) => return Err(error),
+            _ => return Ok(false),
         };
-        let described =
-            self.group.call(request, i16::MAX, |it| it.groups.first().map_or(0, |it| it.error_code)).await;
-        let Some(group) = described.ok().and_then(|mut it| it.groups.pop()) else { return false };
         let member_id = self.identity().member_id;
         let own = group.members.iter().find(|member| member.member_id == member_id);
-        group.assignment_epoch < group.group_epoch
-            || own.is_some_and(|own| !own.target_assignment.topic_partitions.is_empty())
+        Ok(group.assignment_epoch < group.group_epoch
+            || own.is_some_and(|own| !own.target_assignment.topic_partitions.is_empty()))
     }
 
     /// Leaves the group, so that its partitions are reassigned immediately. A static member keeps them until its

@@ -19,9 +19,10 @@ use klamm_types::{Backoff, Uuid};
 use super::{ConsumerGroupMetadata, MembershipError};
 use crate::assignor::{PartitionCounts, PartitionKey};
 use crate::error::ClientError;
+use crate::options::waits::REPORT_FAILURES_AFTER;
 
-/// The membership fails after this many consecutive retriable errors, which takes about a minute.
-const FAILURES_MAX: u32 = 60;
+/// How long a member waits for a permission that may still be granted.
+const DENIAL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The driver's next action.
 #[derive(Debug)]
@@ -84,8 +85,7 @@ pub(super) trait Protocol: Send {
     /// The application has finished revoking partitions.
     fn released(&mut self, now: Duration);
 
-    /// Retriable errors never end the membership after this is called.
-    fn retry_forever(&mut self);
+    fn common(&mut self) -> &mut Common;
 
     /// Topics outside the subscription whose partition counts this member must monitor, as the group leader.
     fn watched(&self) -> Vec<Arc<str>>;
@@ -106,15 +106,20 @@ pub(super) trait Protocol: Send {
     fn identity(&self) -> ConsumerGroupMetadata;
 }
 
-/// State common to both protocols: pending notifications and the retry count.
+/// State common to both protocols: pending notifications and failures.
 #[derive(Debug, Default)]
 pub(super) struct Common {
     pub(super) notifications: VecDeque<Notification>,
     pub(super) failed: Option<MembershipError>,
     pub(super) is_in_flight: bool,
     pub(super) backoff: Backoff,
-    pub(super) retries_forever: bool,
+    /// How long errors that may pass are retried; `None` is for ever.
+    pub(super) timeout: Option<Duration>,
     failures: u32,
+    failing_since: Option<Duration>,
+    /// The last error, once the failures have lasted long enough to tell the user. The driver takes it.
+    pub(super) unreported: Option<ClientError>,
+    is_reported: bool,
 }
 
 impl Common {
@@ -140,13 +145,19 @@ impl Common {
 
     pub(super) fn succeeded(&mut self) {
         self.failures = 0;
+        self.failing_since = None;
+        self.is_reported = false;
     }
 
-    /// Counts a failure and returns the time of the retry. Too many failures end the membership.
+    /// Counts a failure and returns the time of the retry. Lasting failures end the membership.
     pub(super) fn after_failure(&mut self, now: Duration, error: ClientError) -> Duration {
         self.failures = self.failures.saturating_add(1);
-        if self.failures >= FAILURES_MAX && !(self.retries_forever && error.is_retriable()) {
+        let lasted = now.saturating_sub(*self.failing_since.get_or_insert(now));
+        let timeout = if error.is_retriable() { self.timeout } else { Some(DENIAL_TIMEOUT) };
+        if timeout.is_some_and(|timeout| lasted >= timeout) {
             self.failed = Some(error.into());
+        } else if lasted >= REPORT_FAILURES_AFTER && !std::mem::replace(&mut self.is_reported, true) {
+            self.unreported = Some(error);
         }
         now + self.backoff.after(self.failures)
     }
@@ -160,12 +171,15 @@ mod tests {
     fn only_a_patient_member_outlasts_any_absence_of_its_brokers() {
         let absent =
             ClientError::NoBroker { bootstrap: String::new(), why: String::new(), after: Duration::ZERO };
-        for retries_forever in [false, true] {
-            let mut common = Common { retries_forever, ..Common::default() };
-            for _ in 0..2 * FAILURES_MAX {
-                common.after_failure(Duration::ZERO, absent.clone());
+        for timeout in [None, Some(Duration::from_secs(60))] {
+            let mut common = Common { timeout, ..Common::default() };
+            let mut reports = 0;
+            for seconds in [0, 30, 59, 60] {
+                assert!(common.failed.is_none());
+                common.after_failure(Duration::from_secs(seconds), absent.clone());
+                reports += common.unreported.take().iter().count();
             }
-            assert_eq!(common.failed.is_none(), retries_forever);
+            assert_eq!((common.failed.is_some(), reports), (timeout.is_some(), 1));
         }
     }
 }

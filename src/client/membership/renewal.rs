@@ -161,7 +161,8 @@ impl Renewal {
             return;
         }
         self.begun_ms = Some(now_ms);
-        let group = self.group.clone();
+        // A renewal delays the member's own commits, and is repeated anyway.
+        let group = self.group.through(self.group.cluster().briefly());
         let partitions: Vec<TopicPartition> = self.assigned.iter().cloned().collect();
         self.pending = Some(Box::pin(async move { group.renew(&identity, &partitions).await.is_ok() }));
     }

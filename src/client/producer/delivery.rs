@@ -12,6 +12,9 @@ use klamm_types::{BrokerId, print_duration};
 use super::error_codes::is_being_restored;
 use crate::error::ClientError;
 
+const FORGOTTEN: &str =
+    "it may have forgotten the producer, as it does if timestamps are older than producer.id.expiration.ms";
+
 /// A run of consecutive tags.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Run {
@@ -92,10 +95,18 @@ pub enum ProducerNotice {
     MaybeDuplicated {
         tags: Tags,
         broker: Option<BrokerId>,
-        /// The age of its newest record. Below `producer.id.expiration.ms`, the broker has recognized a duplicate. `None`
-        /// without idempotence.
-        age: Option<Duration>,
+        cause: DuplicateCause,
     },
+}
+
+/// Why the broker may not have recognized a duplicate.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DuplicateCause {
+    NoIdempotence,
+    /// The age of the batch's newest record. Below `producer.id.expiration.ms`, the broker has recognized it.
+    Age(Duration),
+    /// The batch has got a new producer id, because an earlier record was rejected.
+    Renumbered,
 }
 
 #[derive(Debug, Clone)]
@@ -139,6 +150,10 @@ pub enum DeliveryCause {
     Invalid { code: ErrorCode, why: String },
     /// `delivery.timeout.ms` or `retries` was exceeded. `last` is the error of the last attempt.
     TimedOut { after: Duration, last: Option<String> },
+    /// The broker has accepted a later batch first, and does not confirm this one.
+    Overtaken,
+    /// It is stored at this offset, which is after a later batch.
+    Reordered { offset: i64 },
     /// A non-retriable client error.
     Client(ClientError),
     /// The transaction was aborted, by the caller or because another record failed.
@@ -202,6 +217,12 @@ impl fmt::Display for DeliveryError {
                 }
             }
             DeliveryCause::Client(error) | DeliveryCause::Unavailable(error) => write!(f, "{error}")?,
+            DeliveryCause::Overtaken => {
+                write!(f, "the broker has accepted later records, and does not confirm these: {FORGOTTEN}")?;
+            }
+            DeliveryCause::Reordered { offset } => {
+                return write!(f, "stored at offset {offset}, out of order after later records: {FORGOTTEN}");
+            }
             DeliveryCause::TransactionAborted => f.write_str("transaction aborted")?,
             DeliveryCause::DiskFull(words) => f.write_str(words)?,
             DeliveryCause::RequestTooLarge { size, limit: Some(limit) } => write!(

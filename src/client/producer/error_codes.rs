@@ -1,14 +1,12 @@
 //! Classifies the error codes of Produce responses.
 
 use klamm_protocol::ErrorCode;
-use klamm_protocol::mirror::MirrorState;
+use klamm_protocol::phrases::{BEING_PROMOTED, BEING_RESTORED, DISK_FULL, has_any};
 
 use super::queue::Outcome;
+use crate::config::Acks;
 
-/// Part of the message with which a klamm broker rejects a batch, before writing any of it, because the disk is full.
-pub(super) const DISK_FULL: &str = "disk is full";
-
-pub(super) fn classify(code: ErrorCode, message: Option<&str>) -> Outcome {
+pub(super) fn classify(code: ErrorCode, message: Option<&str>, acks: Acks) -> Outcome {
     let why = || format!("{} ({})", message.unwrap_or(code.message()), code.name());
     match code {
         ErrorCode::None | ErrorCode::DuplicateSequenceNumber => Outcome::Written,
@@ -17,12 +15,14 @@ pub(super) fn classify(code: ErrorCode, message: Option<&str>) -> Outcome {
         | ErrorCode::InvalidProducerEpoch
         | ErrorCode::InvalidProducerIdMapping => Outcome::WrongSequence { why: why() },
         ErrorCode::MessageTooLarge | ErrorCode::RecordListTooLarge => Outcome::TooLarge,
+        // A leader that is replaced while it waits for its followers has appended the batch.
+        ErrorCode::NotLeaderOrFollower => Outcome::Retry { maybe_written: acks == Acks::All, why: why() },
         ErrorCode::RequestTimedOut
         | ErrorCode::NotEnoughReplicasAfterAppend
         | ErrorCode::KafkaStorageError
         | ErrorCode::NetworkException => Outcome::Retry { maybe_written: true, why: why() },
         code if code.is_retriable() => Outcome::Retry { maybe_written: false, why: why() },
-        _ => Outcome::Rejected,
+        code => Outcome::Rejected { maybe_written: code == ErrorCode::UnknownServerError },
     }
 }
 
@@ -30,15 +30,12 @@ pub(super) fn classify(code: ErrorCode, message: Option<&str>) -> Outcome {
 /// klamm's text or the operating system's.
 pub(super) fn is_disk_full(code: ErrorCode, message: &str) -> bool {
     code == ErrorCode::KafkaStorageError
-        && [DISK_FULL, "no space left", "quota exceeded"]
-            .iter()
-            .any(|words| message.to_lowercase().contains(words))
+        && has_any(&message.to_lowercase(), &[DISK_FULL, "no space left", "quota exceeded"])
 }
 
 /// A restore ends with a promotion. A mirror has the same error code, but may stay read-only for ever.
 pub(super) fn is_being_restored(code: ErrorCode, message: &str) -> bool {
-    code == ErrorCode::PolicyViolation
-        && [MirrorState::Restore, MirrorState::Stopping].iter().any(|state| message.contains(state.remedy()))
+    code == ErrorCode::PolicyViolation && has_any(message, &[BEING_RESTORED, BEING_PROMOTED])
 }
 
 impl crate::ClientError {

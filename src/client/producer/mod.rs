@@ -24,14 +24,16 @@ use std::time::Duration;
 
 use budget::Budget;
 use compression::CompressionStage;
-pub use delivery::{Delivered, Delivery, DeliveryCause, DeliveryError, ProducerNotice, Tags, WaitCause};
+pub use delivery::{
+    Delivered, Delivery, DeliveryCause, DeliveryError, DuplicateCause, ProducerNotice, Tags, WaitCause,
+};
 use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, HeaderRef};
 use klamm_types::{BrokerId, random, task};
 use pool::Pool;
 use queue::{Batch, Content, Rules};
 pub use revision::{InvalidRecords, InvalidTimestamp, is_about_missing_key, is_about_timestamp};
 use sender::{Event, FlushResult, Sender};
-pub use sender::{WaitPolicy, init_producer_id};
+pub use sender::{WaitPolicy, init_producer_id, producer_expiration};
 use thiserror::Error;
 use tokio::sync::{mpsc, oneshot, watch};
 pub use transactions::TransactionError;
@@ -145,7 +147,8 @@ impl Producer {
         let pool = Pool::default();
         let budget = Arc::new(Budget::new(options.buffer_bytes));
         let sender = Sender::new(
-            cluster.clone(),
+            // Each batch has its own deadline.
+            cluster.once(),
             options.clone(),
             rules.clone(),
             pool.clone(),
@@ -442,8 +445,8 @@ impl Producer {
             sequence: None,
             attempts: 0,
             maybe_written: false,
-            is_only_redirected: false,
-            is_split_from_uncertain: false,
+            is_renumbered: false,
+            other_offsets: 0,
             disconnects: 0,
             last_failure: None,
             rejected_ms: None,

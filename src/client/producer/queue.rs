@@ -12,11 +12,14 @@
 //!   an unknown producer, so a second batch could overtake the first.
 //! - A retried batch is the only one in flight. It may already be in the log, and a broker remembers only a producer's
 //!   last five batches, so newer ones could evict it from duplicate detection.
-//! - A batch gets a new producer id only if it is certain that no attempt was appended. An out-of-order error alone does
-//!   not prove that: a broker that has loaded a producer snapshot recognizes only the last batch. So the later batches that
-//!   may be in the log are retried first. If the broker accepts one, it also has those before it.
+//! - A batch gets a new producer id only if the log has none of its attempts. An out-of-order error alone does not prove that: a
+//!   broker that has loaded a producer snapshot recognizes only the last batch. So the later batches that may be in the log are
+//!   retried first. If the broker accepts one, it also has those before it, unless it may have forgotten the producer.
 //! - With retries but without idempotence, only one batch is in flight.
-//! - When a batch loses invalid records, the batches after it are renumbered, but only if none of them may be in the log.
+//! - A sequence number is reused only if no attempt with it, or with a later one, may be in the log.
+//!
+//! One thing is assumed: a record that the broker rejects as invalid or too large was rejected in an earlier attempt too, so that
+//! nothing after it is in the log. A changed limit breaks that, so such batches are checked for duplicates.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -63,10 +66,10 @@ pub(super) struct Batch {
     pub(super) attempts: u32,
     /// Whether an attempt may have been appended.
     pub(super) maybe_written: bool,
-    /// Whether NOT_LEADER_OR_FOLLOWER is the only reason for `maybe_written`.
-    pub(super) is_only_redirected: bool,
-    /// A part of a batch that may have been appended. The broker would not recognize it as a duplicate.
-    pub(super) is_split_from_uncertain: bool,
+    /// It has got a new producer id on the assumption that no attempt was appended. The broker would not notice a duplicate.
+    pub(super) is_renumbered: bool,
+    /// The partition's count of offsets without an acknowledgement, when the first attempt that may have been appended began.
+    pub(super) other_offsets: i64,
     /// How many attempts ended with a closed connection.
     pub(super) disconnects: u32,
     pub(super) last_failure: Option<String>,
@@ -87,18 +90,22 @@ pub(super) enum Content {
 }
 
 impl Batch {
-    /// A leader that is replaced while it waits for its followers answers NOT_LEADER_OR_FOLLOWER, but has appended the batch.
-    pub(super) fn note_redirect(&mut self) {
-        self.is_only_redirected |= !self.maybe_written;
-        self.maybe_written = true;
-    }
-
     /// The bytes as last sent; empty if the batch was never built.
     pub(super) fn bytes(&self) -> Bytes {
         match &self.content {
             Content::Built(bytes) => bytes.clone(),
             Content::Records(_) | Content::Compressed(_) | Content::Failed(_) => Bytes::new(),
         }
+    }
+
+    /// The timestamp by which a broker expires the producer after this batch; 0 if the batch was never built.
+    pub(super) fn max_timestamp_ms(&self) -> i64 {
+        BatchHeader::parse(&self.bytes()).map_or(0, |header| header.max_timestamp_ms)
+    }
+
+    /// Batch ids advance by the record count, which leaves room for the parts of a batch.
+    fn end_id(&self) -> u64 {
+        self.id + self.records.max(1) as u64
     }
 }
 
@@ -116,7 +123,7 @@ pub(super) enum Outcome {
     /// The batch had invalid records, and has been rebuilt. It may be empty now.
     Revised { is_shorter: bool },
     /// A non-retriable error.
-    Rejected,
+    Rejected { maybe_written: bool },
 }
 
 /// What became of a batch after a response.
@@ -151,8 +158,12 @@ pub(super) struct Queue {
     /// Batches that the broker has called out of order, but that may be in the log. They precede all others, and wait for the
     /// response to the next one.
     unconfirmed: Vec<Batch>,
-    /// The highest id of a batch that is or may be in the log, and that cannot be retried as it was sent.
-    written_id_max: u64,
+    /// The broker's last batch may have an id below this, although no retry would be recognized as that batch.
+    unrepeatable_end: u64,
+    /// The first batch that has lost a record for its content, and has left a gap in the sequence numbers.
+    gap_id: Option<u64>,
+    /// The highest id that the broker has acknowledged.
+    acknowledged_id: Option<u64>,
     identity: Option<ProducerIdAndEpoch>,
     /// The queue has no valid producer id.
     needs_producer_id: bool,
@@ -172,7 +183,9 @@ impl Queue {
             waiting: VecDeque::new(),
             in_flight: VecDeque::new(),
             unconfirmed: Vec::new(),
-            written_id_max: 0,
+            unrepeatable_end: 0,
+            gap_id: None,
+            acknowledged_id: None,
             identity: None,
             needs_producer_id: true,
             next_sequence: 0,
@@ -204,8 +217,11 @@ impl Queue {
         self.needs_producer_id = false;
         self.next_sequence = 0;
         self.is_established = false;
+        self.unrepeatable_end = 0;
+        let has_gap = self.gap_id.take().is_some();
         for batch in &mut self.waiting {
             batch.sequence = None;
+            batch.is_renumbered |= has_gap && batch.maybe_written;
         }
     }
 
@@ -267,6 +283,7 @@ impl Queue {
         &mut self,
         rules: &Rules,
         pool: &Pool,
+        other_offsets: i64,
     ) -> Result<(u64, Bytes), Box<(Batch, BatchError)>> {
         let Some(mut batch) = self.waiting.pop_front() else {
             unreachable!("send_at reported a waiting batch");
@@ -292,6 +309,9 @@ impl Queue {
             pool.put_builder(builder);
         }
         batch.attempts += 1;
+        if !batch.maybe_written {
+            batch.other_offsets = other_offsets;
+        }
         let id = batch.id;
         self.in_flight.push_back(InFlightBatch { batch, state: State::NoResponse });
         Ok((id, bytes))
@@ -303,33 +323,27 @@ impl Queue {
         else {
             unreachable!("each attempt completes once");
         };
-        self.note_unwritten(index, &outcome);
         let verdict = match outcome {
-            Outcome::Written => {
-                self.is_established = true;
-                self.written_id_max = self.written_id_max.max(id);
-                self.failures = 0;
-                self.complete(index)
+            Outcome::Written => self.on_written(index),
+            Outcome::Rejected { maybe_written } => {
+                self.in_flight[index].batch.maybe_written |= maybe_written;
+                self.give_up(index)
             }
-            Outcome::Rejected => self.complete_unwritten(index),
-            Outcome::TooLarge if self.in_flight[index].batch.records == 1 => self.complete_unwritten(index),
+            Outcome::TooLarge if self.in_flight[index].batch.records == 1 => {
+                self.note_gap(id);
+                self.give_up(index)
+            }
             Outcome::TooLarge => self.fail(index, State::Split),
             Outcome::Revised { is_shorter } => {
-                let batch = &mut self.in_flight[index].batch;
-                batch.attempts -= 1;
-                batch.is_split_from_uncertain |= is_shorter && batch.maybe_written;
-                if batch.is_split_from_uncertain {
-                    self.written_id_max = self.written_id_max.max(id);
-                }
+                self.in_flight[index].batch.attempts -= 1;
                 self.fail(index, if is_shorter { State::Shortened } else { State::Failed })
             }
             Outcome::Retry { maybe_written, why } => {
                 let batch = &mut self.in_flight[index].batch;
                 batch.maybe_written |= maybe_written;
-                batch.is_only_redirected &= !maybe_written;
                 batch.last_failure = Some(why);
                 if batch.attempts > rules.retries {
-                    self.complete(index)
+                    self.give_up(index)
                 } else {
                     self.failures += u32::from(index == 0);
                     self.fail(index, State::Failed)
@@ -349,46 +363,62 @@ impl Queue {
         verdict
     }
 
-    /// Clears `maybe_written` where `outcome` shows that no earlier attempt of this batch, and so of no later one, was appended.
-    fn note_unwritten(&mut self, index: usize, outcome: &Outcome) {
-        let batch = &mut self.in_flight[index].batch;
-        let is_unwritten = match outcome {
-            // After the original batch, this part would have been out of order.
-            Outcome::Written => batch.is_split_from_uncertain,
-            // The former leader would have rejected it too, and has answered otherwise.
-            Outcome::TooLarge | Outcome::Revised { is_shorter: true } => batch.is_only_redirected,
-            _ => false,
-        };
-        if is_unwritten && batch.sequence.is_some() {
-            for batch in std::iter::once(batch).chain(&mut self.waiting) {
-                batch.maybe_written = false;
-                batch.is_split_from_uncertain = false;
-            }
+    fn on_written(&mut self, index: usize) -> Verdict {
+        self.is_established = true;
+        self.failures = 0;
+        // Either these failed batches are in the log after all, or the broker has forgotten the producer.
+        for earlier in self.in_flight.iter_mut().take(index) {
+            earlier.batch.maybe_written = true;
         }
+        let Some(InFlightBatch { batch, .. }) = self.in_flight.remove(index) else { return Verdict::Kept };
+        self.acknowledged_id = self.acknowledged_id.max(Some(batch.id));
+        self.gap_id.take_if(|gap_id| *gap_id < batch.id);
+        Verdict::Completed(batch)
     }
 
     fn on_wrong_sequence(&mut self, index: usize, rules: &Rules) -> Verdict {
-        // A new producer id could duplicate its records.
-        if index == 0 && self.stays_uncertain(&self.in_flight[0].batch) {
-            return self.complete(index);
+        // A new producer id could duplicate its records, or would belong to another transaction.
+        if index == 0 && (rules.is_transactional || self.stays_uncertain(&self.in_flight[0].batch)) {
+            return self.give_up(index);
         }
         let batch = &mut self.in_flight[index].batch;
         if index == 0 {
             // The broker's last batch is none of those that were retried, so the log has none of them.
-            batch.maybe_written = false;
-            self.unconfirmed.iter_mut().for_each(|earlier| earlier.maybe_written = false);
             self.needs_producer_id = true;
             self.failures += 1;
         } else {
             // This is expected after a failed batch.
             batch.attempts -= 1;
         }
-        if batch.attempts > rules.retries { self.complete(index) } else { self.fail(index, State::Failed) }
+        if batch.attempts > rules.retries { self.give_up(index) } else { self.fail(index, State::Failed) }
     }
 
     /// Whether the broker's last batch may be one that cannot be retried: the original of `batch`, or a later one.
     fn stays_uncertain(&self, batch: &Batch) -> bool {
-        batch.is_split_from_uncertain || (batch.maybe_written && batch.id < self.written_id_max)
+        if !batch.maybe_written {
+            return false;
+        }
+        if self.is_overtaken(batch.id) {
+            return true;
+        }
+        let follows_gap = self.gap_id.is_some_and(|gap_id| gap_id < batch.id);
+        batch.id < self.unrepeatable_end && !follows_gap
+    }
+
+    /// Whether the broker has acknowledged a batch after this one.
+    pub(super) fn is_overtaken(&self, id: u64) -> bool {
+        self.acknowledged_id > Some(id)
+    }
+
+    fn note_gap(&mut self, id: u64) {
+        self.gap_id = Some(self.gap_id.map_or(id, |first| first.min(id)));
+    }
+
+    /// Notes that `batch` will not be sent again as it was.
+    fn note_unrepeatable(&mut self, batch: &Batch) {
+        if batch.maybe_written {
+            self.unrepeatable_end = self.unrepeatable_end.max(batch.end_id());
+        }
     }
 
     /// Whether the response to the next batch will tell if the one in flight is in the log.
@@ -397,16 +427,15 @@ impl Queue {
         let follows = batch.sequence.map(|sequence| advance_sequence(sequence, batch.records));
         self.in_flight.len() == 1
             && batch.maybe_written
-            && !self.stays_uncertain(batch)
             && follows.is_some()
             && self.waiting.front().is_some_and(|next| next.maybe_written && next.sequence == follows)
     }
 
-    pub(super) fn unconfirmed_records(&self) -> i64 {
-        self.unconfirmed.iter().map(|batch| i64::from(batch.records)).sum()
+    pub(super) fn has_unconfirmed(&self) -> bool {
+        !self.unconfirmed.is_empty()
     }
 
-    /// Removes the batches that an acknowledgement of the one in flight confirms. Call it before [`Self::on_response`].
+    /// Removes the batches that an acknowledgement of the one in flight may confirm. Call it before [`Self::on_response`].
     pub(super) fn take_unconfirmed(&mut self) -> Vec<Batch> {
         std::mem::take(&mut self.unconfirmed)
     }
@@ -424,9 +453,8 @@ impl Queue {
         }
         self.requeue_unconfirmed();
         let batch = self.waiting.pop_front()?;
-        if !batch.maybe_written {
-            self.reclaim_sequence(&batch);
-        }
+        self.note_unrepeatable(&batch);
+        self.reclaim_sequence(&batch);
         Some(batch)
     }
 
@@ -451,35 +479,24 @@ impl Queue {
     pub(super) fn take_all_waiting(&mut self) -> impl Iterator<Item = Batch> + '_ {
         self.requeue_unconfirmed();
         let uncertain = self.waiting.iter().filter(|batch| batch.maybe_written);
-        self.written_id_max = uncertain.map(|batch| batch.id).fold(self.written_id_max, u64::max);
+        self.unrepeatable_end = uncertain.map(Batch::end_id).fold(self.unrepeatable_end, u64::max);
         self.waiting.drain(..)
     }
 
-    fn complete(&mut self, index: usize) -> Verdict {
+    fn give_up(&mut self, index: usize) -> Verdict {
         let Some(InFlightBatch { batch, .. }) = self.in_flight.remove(index) else { return Verdict::Kept };
-        if batch.maybe_written {
-            self.written_id_max = self.written_id_max.max(batch.id);
-        }
+        self.note_unrepeatable(&batch);
+        self.reclaim_sequence(&batch);
         Verdict::Completed(batch)
-    }
-
-    fn complete_unwritten(&mut self, index: usize) -> Verdict {
-        let verdict = self.complete(index);
-        if let Verdict::Completed(batch) = &verdict {
-            self.reclaim_sequence(batch);
-        }
-        verdict
     }
 
     /// Reuses the sequence number of an unwritten batch, if no later batch has one. Otherwise the broker rejects the
     /// next batch as out of order, and it gets a new producer id.
     fn reclaim_sequence(&mut self, batch: &Batch) {
         let Some(sequence) = batch.sequence else { return };
-        let numbered_behind =
-            self.in_flight.iter().any(|in_flight_batch| in_flight_batch.batch.sequence.is_some())
-                || self.waiting.iter().any(|waiting| waiting.sequence.is_some());
-        if !numbered_behind && !batch.maybe_written {
+        if !batch.maybe_written && advance_sequence(sequence, batch.records) == self.next_sequence {
             self.next_sequence = sequence;
+            self.gap_id.take_if(|gap_id| *gap_id == batch.id);
         }
     }
 
@@ -498,6 +515,7 @@ impl Queue {
         self.is_recovering = false;
         while let Some(InFlightBatch { batch, state }) = self.in_flight.pop_back() {
             if state == State::Split {
+                self.note_unrepeatable(&batch);
                 for half in split(batch, rules.compression).into_iter().rev() {
                     self.waiting.push_front(half);
                 }
@@ -515,12 +533,18 @@ impl Queue {
     /// Closes the gap in the sequence numbers after `batch`. If that is not safe, the broker rejects the next batch as out of
     /// order.
     fn requeue_shortened(&mut self, batch: Batch) {
+        let is_later_in_doubt = batch.id < self.unrepeatable_end || self.is_overtaken(batch.id);
         if let Some(sequence) = batch.sequence
             && !batch.maybe_written
+            && !is_later_in_doubt
             && self.waiting.iter().all(|later| !later.maybe_written)
         {
             self.next_sequence = advance_sequence(sequence, batch.records);
             self.waiting.iter_mut().for_each(|later| later.sequence = None);
+            self.gap_id.take_if(|gap_id| *gap_id > batch.id);
+        } else {
+            self.note_unrepeatable(&batch);
+            self.note_gap(batch.id);
         }
         if batch.records > 0 {
             self.waiting.push_front(batch);
@@ -572,8 +596,8 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
         sequence,
         attempts: 0,
         maybe_written: batch.maybe_written,
-        is_only_redirected: batch.is_only_redirected,
-        is_split_from_uncertain: batch.maybe_written,
+        is_renumbered: batch.is_renumbered,
+        other_offsets: batch.other_offsets,
         disconnects: batch.disconnects,
         last_failure: None,
         rejected_ms: batch.rejected_ms,
@@ -587,7 +611,6 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
             second,
             batch.records - first_count,
             second_tags,
-            // Batch ids advance by the record count, which leaves room for the halves.
             batch.id + first_count as u64,
             second_sequence,
             batch.weight - first_weight,

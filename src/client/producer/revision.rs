@@ -5,6 +5,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use klamm_protocol::phrases::{
+    MISSING_KEY, TIMESTAMP_OUT_OF_RANGE, TIMESTAMP_TOO_EARLY, TIMESTAMP_TOO_LATE, has_any,
+};
 use klamm_record::{BatchBuilder, BatchRef, Compression, RecordRef};
 
 use super::delivery::Tags;
@@ -84,9 +87,9 @@ impl<'a> Faults<'a> {
         if !is_about_timestamp(why) {
             return false;
         }
-        if why.contains("(message.timestamp.after.max.ms)") {
+        if why.contains(TIMESTAMP_TOO_LATE) {
             self.too_late_ms = Some(self.too_late_ms.map_or(time_ms, |known_ms| known_ms.min(time_ms)));
-        } else if why.contains("(message.timestamp.before.max.ms)") {
+        } else if why.contains(TIMESTAMP_TOO_EARLY) {
             self.too_early_ms = self.too_early_ms.max(Some(time_ms));
         }
         self.timestamps.insert(time_ms, why);
@@ -100,16 +103,12 @@ impl<'a> Faults<'a> {
     }
 }
 
-/// Recognizes the message of klamm and that of Apache Kafka.
 pub fn is_about_missing_key(why: &str) -> bool {
-    why.contains("cannot accept a record without a key") || why.contains("cannot accept message without key")
+    has_any(why, &MISSING_KEY)
 }
 
-/// Recognizes the message of klamm and that of Apache Kafka. A single word could be the name of a topic in another message.
 pub fn is_about_timestamp(why: &str) -> bool {
-    why == BEYOND_REJECTED
-        || why.contains(" is out of range: it may be at most ")
-        || why.contains(" is out of range. The timestamp should be within ")
+    why == BEYOND_REJECTED || has_any(why, &TIMESTAMP_OUT_OF_RANGE)
 }
 
 /// The broker's reason, if its errors show that it rejects `now_ms` too. No record is to blame for that.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use klamm_protocol::ApiKey;
 use klamm_protocol::messages::share_acknowledge_request::{self as acknowledge, ShareAcknowledgeRequest};
 use klamm_protocol::messages::share_fetch_request::{self as fetch, ShareFetchRequest};
 use klamm_protocol::messages::share_fetch_response::PartitionData;
@@ -61,7 +62,9 @@ impl Exchange {
         let mut is_uncounted = false;
         let (code, message, lock_ms) = if let Some(fetch) = &self.fetch {
             let pending = connection.start(&self.share_fetch(fetch), version, timeout + fetch.wait)?;
-            let response = cluster.await_response(self.leader, &connection, pending.response()).await?;
+            let response =
+                cluster.reporting_silence(&connection, ApiKey::ShareFetch, fetch.wait, pending.response());
+            let response = cluster.await_response(self.leader, &connection, response).await?;
             for topic in response.responses {
                 for one in topic.partitions {
                     partitions.insert((topic.topic_id, one.partition_index), one);
@@ -70,7 +73,13 @@ impl Exchange {
             (response.error_code, response.error_message, response.acquisition_lock_timeout_ms)
         } else {
             let pending = connection.start(&self.share_acknowledge(), version, timeout)?;
-            let response = cluster.await_response(self.leader, &connection, pending.response()).await?;
+            let response = cluster.reporting_silence(
+                &connection,
+                ApiKey::ShareAcknowledge,
+                Duration::ZERO,
+                pending.response(),
+            );
+            let response = cluster.await_response(self.leader, &connection, response).await?;
             is_uncounted = uncounted::is_in(&response.unknown_tags);
             for topic in response.responses {
                 for one in topic.partitions {

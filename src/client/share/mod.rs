@@ -287,19 +287,21 @@ impl ShareConsumer {
 
     fn start_heartbeat(&mut self) {
         self.heartbeat_at = Duration::MAX;
-        let member = self.member.clone();
+        // The consumer reports a failure, and sends the next heartbeat soon.
+        let group = self.member.group.through(self.member.group.cluster().briefly());
+        let member = Member { group, ..self.member.clone() };
         self.running.spawn(async move { Done::Heartbeat(member.heartbeat().await) });
     }
 
     fn on_heartbeat(&mut self, member: Member) {
         self.is_stale |= member.assigned != self.member.assigned;
         self.heartbeat_at = self.clock.elapsed() + member.pause;
-        self.member = member;
+        self.member = Member { group: self.member.group.clone(), ..member };
     }
 
     fn look_up_leaders(&mut self) {
         self.metadata_at = Duration::MAX;
-        let cluster = self.member.group.cluster().clone();
+        let cluster = self.member.group.cluster().once();
         let topics = self.member.topics.clone();
         self.running.spawn(async move {
             let names: Vec<&str> = topics.iter().map(|topic| &**topic).collect();

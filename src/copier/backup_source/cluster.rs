@@ -49,7 +49,9 @@ impl Origin for ClusterSource {
             let partitions: Vec<_> =
                 topics.iter().flat_map(Topic::topic_partitions).map(|(it, _)| it).collect();
             let mut losses = BTreeMap::new();
-            for (partition, found) in self.cluster().first_lost_offsets(&partitions, ELECTION_WAIT).await {
+            for (partition, found) in
+                self.cluster().retrying_for(ELECTION_WAIT).first_lost_offsets(&partitions).await
+            {
                 let loss = match found {
                     Ok(found) => found.offset.map(|offset| SourceLoss::From(offset.0)),
                     Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => None,

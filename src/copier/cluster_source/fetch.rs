@@ -11,25 +11,19 @@ use klamm_client::IsolationLevel::ReadUncommitted;
 use klamm_client::admin::{EARLIEST, EpochQuery, LATEST, Offsets};
 use klamm_client::denial::not_authorized_message;
 use klamm_client::fetch::{FetchOptions, FetchPosition, FetchResults, RawBatches};
-use klamm_client::{BrokerError, ClientError, Topics};
+use klamm_client::{ClientError, EmptyFetch, EmptyFetches, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, TopicPartition, suggest};
 
 use super::ClusterSource;
 use crate::{Bounds, Cursor, EpochEnd, PartitionError, Read, ReadLimits};
 
-/// A broker sends nothing for offsets that compaction has removed from the end of a log, but also if remote storage is
-/// slow. This many empty responses in a row for a local offset are taken as a hole.
-const EMPTY_FETCHES_MIN: u32 = 3;
-
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub(super) struct Session {
     leader_epoch: i32,
     /// The bounds of the last response.
     bounds: Option<Bounds>,
-    /// The consecutive empty responses below the high watermark, and that of the first of them.
-    empty_fetches: u32,
-    empty_up_to: i64,
+    empty_fetches: EmptyFetches,
 }
 
 type Outcome = Result<Read, PartitionError>;
@@ -67,7 +61,8 @@ impl ClusterSource {
         let names: Vec<&str> = names.into_iter().collect();
         // The partitions come back by their new routes. If this fails, they fail again and it is repeated.
         if !names.is_empty()
-            && let Ok(metadata) = self.cluster.metadata(Topics::Named { names: &names, create: false }).await
+            && let Ok(metadata) =
+                self.cluster.briefly().metadata(Topics::Named { names: &names, create: false }).await
         {
             self.remember(&metadata);
         }
@@ -130,10 +125,10 @@ impl ClusterSource {
         else {
             return transient("the source's partition has no leader");
         };
-        let session =
-            Session { leader_epoch: found.leader_epoch.0, bounds: None, empty_fetches: 0, empty_up_to: 0 };
+        let leader_epoch = found.leader_epoch.0;
+        let session = Session { leader_epoch, bounds: None, empty_fetches: EmptyFetches::default() };
         self.sessions.lock().insert(cursor.partition.clone(), session);
-        Ok(session.leader_epoch)
+        Ok(leader_epoch)
     }
 
     async fn check_epochs(
@@ -157,7 +152,7 @@ impl ClusterSource {
                 current_leader_epoch: one.leader_epoch,
             })
             .collect();
-        let mut ends = match self.cluster.epoch_ends(broker, &queries).await {
+        let mut ends = match self.cluster.once().epoch_ends(broker, &queries).await {
             // As without epochs, the last batch that was copied is compared instead.
             Err(error) if error.is_unsupported() => return Ok(()),
             ends => ends?,
@@ -192,10 +187,9 @@ impl ClusterSource {
         let mut out_of_range = Vec::new();
         for (&Open { at, cursor, .. }, result) in open.iter().zip(results) {
             match result {
-                Some(Ok(RawBatches { bytes, log_start_offset, high_watermark })) => {
-                    has_room &= bytes.is_empty();
-                    let bounds = Bounds { start: log_start_offset.max(0), end: high_watermark };
-                    outcomes[at] = Some(self.batches_or_hole(cursor, bytes, bounds, has_room).await);
+                Some(Ok(fetched)) => {
+                    has_room &= fetched.bytes.is_empty();
+                    outcomes[at] = Some(self.batches_or_hole(cursor, fetched, has_room).await);
                 }
                 Some(Err(ErrorCode::OffsetOutOfRange)) => out_of_range.push((at, cursor)),
                 Some(Err(code)) => outcomes[at] = Some(Err(self.error(cursor, code))),
@@ -213,29 +207,25 @@ impl ClusterSource {
     }
 
     /// `was_offered` is set if the response had room for this partition and still has nothing for it.
-    async fn batches_or_hole(
-        &self,
-        cursor: &Cursor,
-        bytes: Bytes,
-        bounds: Bounds,
-        was_offered: bool,
-    ) -> Outcome {
-        let hole = self.sessions.lock().get_mut(&cursor.partition).and_then(|session| {
+    async fn batches_or_hole(&self, cursor: &Cursor, fetched: RawBatches, was_offered: bool) -> Outcome {
+        let RawBatches { bytes, log_start_offset, high_watermark, is_gap } = fetched;
+        let bounds = Bounds { start: log_start_offset.max(0), end: high_watermark };
+        let earlier = self.sessions.lock().get_mut(&cursor.partition).map(|session| {
             session.bounds = Some(bounds);
-            session.empty_fetches =
-                if was_offered && cursor.offset < bounds.end { session.empty_fetches + 1 } else { 0 };
-            if session.empty_fetches == 1 {
-                session.empty_up_to = bounds.end;
-            }
-            let is_hole = session.empty_fetches >= EMPTY_FETCHES_MIN;
-            session.empty_fetches %= EMPTY_FETCHES_MIN;
-            is_hole.then_some(session.empty_up_to)
+            std::mem::take(&mut session.empty_fetches)
         });
-        Ok(match hole {
-            Some(next) if !self.cluster.is_remote(&cursor.partition, cursor.offset).await? => {
-                Read::Hole { next, bounds }
-            }
-            _ => Read::Batches { bytes, bounds },
+        let is_empty = (was_offered || is_gap) && cursor.offset < bounds.end;
+        let (true, Some(mut earlier)) = (is_empty, earlier) else {
+            return Ok(Read::Batches { bytes, bounds });
+        };
+        let offsets = cursor.offset..bounds.end;
+        let judged = self.cluster.judge_empty_fetch(&mut earlier, &cursor.partition, offsets, is_gap).await?;
+        if let Some(session) = self.sessions.lock().get_mut(&cursor.partition) {
+            session.empty_fetches = earlier;
+        }
+        Ok(match judged {
+            EmptyFetch::Gap(next) => Read::Hole { next, bounds },
+            EmptyFetch::Inconclusive | EmptyFetch::Remote => Read::Batches { bytes, bounds },
         })
     }
 
@@ -275,7 +265,7 @@ impl ClusterSource {
                 cursor.offset,
                 suggest!("verify").at(&self.cluster.options().target_flags)
             )),
-            code => ClientError::from(BrokerError::of_read(code, "the source".to_owned())).into(),
+            code => ClientError::of_read(code, "the source".to_owned()).into(),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_client::admin::{ConfigResource, concurrently};
 use klamm_client::denial::{is_denial, not_authorized_message};
-use klamm_client::{BrokerError, ClientError, Cluster, Committed, Retry, Topics};
+use klamm_client::{BrokerError, ClientError, Cluster, Committed, Topics, optional};
 use klamm_config::ConfigSource;
 use klamm_protocol::{ErrorCode, Str};
 use klamm_security::authorization::Operation;
@@ -30,7 +30,8 @@ struct Listed {
 struct Attempt {
     groups: BTreeMap<String, Group>,
     skipped: Vec<SkippedItem>,
-    may_improve: bool,
+    /// Why another attempt may find more.
+    passing_error: Option<ClientError>,
     has_types: bool,
 }
 
@@ -41,7 +42,11 @@ pub(super) async fn read(cluster: &Cluster, topics: &[Topic], skipped: &mut Vec<
     let has_settings = attempt.has_types || attempt.groups.is_empty();
     if has_settings {
         // Without DESCRIBE_CONFIGS on the cluster, only groups that exist are found.
-        for name in cluster.configured_groups().await.unwrap_or_default() {
+        let configured = optional(cluster.configured_groups().await).unwrap_or_else(|error| {
+            skipped.push(SkippedItem::warning(SkippedKind::GroupSettings, "", error));
+            None
+        });
+        for name in configured.unwrap_or_default() {
             let group = Group { name: name.clone(), ..Group::default() };
             attempt.groups.entry(name).or_insert(group);
         }
@@ -66,18 +71,17 @@ pub(crate) async fn read_offsets(
 }
 
 async fn read_with_retries(cluster: &Cluster, topics: &[Topic]) -> Attempt {
-    let clock = cluster.clock();
-    let mut retry = Retry::new(cluster.options());
-    let deadline = clock.elapsed() + COORDINATOR_WAIT.min(cluster.options().api_timeout);
+    let patient = cluster.retrying_for(COORDINATOR_WAIT.min(cluster.options().api_timeout));
+    let mut retry = patient.retry();
     loop {
         let mut attempt = Attempt::default();
-        if let Err(error) = attempt.read(cluster, topics).await {
+        if let Err(error) = attempt.read(&cluster.once(), topics).await {
             attempt.fail("", &error);
         }
-        if !attempt.may_improve || clock.elapsed() >= deadline {
-            return attempt;
+        match &attempt.passing_error {
+            Some(error) if retry.continues_after(error).await => {}
+            _ => return attempt,
         }
-        retry.pause().await;
     }
 }
 
@@ -128,7 +132,9 @@ impl Attempt {
     }
 
     fn fail(&mut self, group: &str, error: &ClientError) {
-        self.may_improve |= error.is_transient();
+        if error.is_transient() {
+            self.passing_error = Some(error.clone().of_role());
+        }
         self.skipped.push(SkippedItem::failure(SkippedKind::Group, group, error));
     }
 }

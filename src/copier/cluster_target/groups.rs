@@ -99,7 +99,8 @@ pub async fn differing(cluster: &Cluster, groups: &[Group], side: Ordering) -> V
     let found = concurrently(groups.iter().cloned(), |group| {
         let handle = klamm_client::Group::new(cluster, &group.name);
         async move {
-            let present = present_offsets(&handle, group.kind).await.ok()?;
+            let present = present_offsets(&handle, group.kind).await;
+            let present = handle.cluster().or_warn("a group's offsets in the target", present)?;
             group.offsets.iter().find_map(|it| {
                 let partition = it.topic_partition();
                 let offset = present.get(&partition).filter(|offset| (*offset).cmp(&it.offset) == side)?;
@@ -152,9 +153,9 @@ async fn commit_group(cluster: &Cluster, group: &Group, existing: Existing) -> R
     if group.offsets.is_empty() {
         return Ok(());
     }
-    let handle = klamm_client::Group::new(cluster, &group.name);
+    let handle = klamm_client::Group::new(&cluster.once(), &group.name);
     // A broker rejects offsets in a topic that it has not learned of yet.
-    let attempt = || async {
+    let attempt = |_| async {
         let present = present_offsets(&handle, group.kind).await?;
         let moves =
             |it: &&GroupOffset| existing.moves(present.get(&it.topic_partition()).copied(), it.offset);

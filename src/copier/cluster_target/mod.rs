@@ -130,7 +130,7 @@ impl ClusterTarget {
     pub async fn new(cluster: Cluster, options: TargetOptions) -> Result<Self, ClientError> {
         let replication = Replication::of(&cluster, options.replication_factor).await?;
         let mirrors = Mirrors::new(cluster.clone());
-        let defaults = Arc::new(settings::topic_defaults(&cluster).await);
+        let defaults = Arc::new(settings::topic_defaults(&cluster).await?);
         Ok(Self {
             recheck_at: cluster.clock().elapsed() + RECHECK_INTERVAL,
             may_have_deleted_offsets: true,

@@ -14,7 +14,7 @@ pub struct Replication {
 
 impl Replication {
     pub async fn of(cluster: &Cluster, given: Option<i16>) -> Result<Self, ClientError> {
-        let configs = cluster.broker_configs().await;
+        let configs = cluster.broker_configs().await?;
         let default = configs.value("default.replication.factor").and_then(|it| it.parse().ok()).unwrap_or(1);
         let (_, brokers) = cluster.registered_brokers().await?;
         Ok(Self { given, default, brokers: i16::try_from(brokers.len()).unwrap_or(i16::MAX) })

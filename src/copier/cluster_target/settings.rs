@@ -61,8 +61,8 @@ pub fn overridden_defaults(values: &Settings) -> Settings {
 }
 
 /// The values that a topic takes from the cluster's brokers for [`KAFKA_DEFAULTS`]. Empty if the client may not read them.
-pub async fn topic_defaults(cluster: &Cluster) -> Settings {
-    let brokers = cluster.broker_configs().await;
+pub async fn topic_defaults(cluster: &Cluster) -> Result<Settings, ClientError> {
+    let brokers = cluster.broker_configs().await?;
     let units =
         [("log.retention.ms", 1), ("log.retention.minutes", 60_000), ("log.retention.hours", 3_600_000)];
     let in_ms = |(key, unit): (&str, i64)| {
@@ -76,12 +76,13 @@ pub async fn topic_defaults(cluster: &Cluster) -> Settings {
             .find_map(|prefix| brokers.value(&format!("{prefix}{key}")))
             .map(str::to_owned),
     };
-    KAFKA_DEFAULTS.iter().filter_map(|(key, _)| Some(((*key).to_owned(), value(key)?))).collect()
+    Ok(KAFKA_DEFAULTS.iter().filter_map(|(key, _)| Some(((*key).to_owned(), value(key)?))).collect())
 }
 
 /// Waits for a new topic to become known.
 pub async fn describe(cluster: &Cluster, resource: &ConfigResource) -> Result<Described, ClientError> {
-    let configs = cluster.retrying(|| cluster.configs_of(None, resource.clone())).await;
+    let configs =
+        cluster.retrying(|cluster| async move { cluster.configs_of(None, resource.clone()).await }).await;
     Ok(Described::of(
         &configs.map_err(|error| error.about(format_args!("the settings of {}", resource.name())))?,
     ))
@@ -129,8 +130,11 @@ pub async fn alter<'a>(
     let changes = changes.map(|(key, value)| {
         value.as_ref().map_or_else(|| ConfigChange::delete(key), |value| ConfigChange::set(key, value))
     });
-    let changes = [(resource.clone(), changes.collect())];
-    cluster.retrying(|| cluster.alter_configs(None, &changes, false)).await.map_err(|error| error.about(""))
+    let changes = &[(resource.clone(), changes.collect())];
+    cluster
+        .retrying(|cluster| async move { cluster.alter_configs(None, changes, false).await })
+        .await
+        .map_err(|error| error.about(""))
 }
 
 /// Waits until every reachable broker describes the changes.

@@ -43,7 +43,7 @@ pub(super) struct Producer {
 
 impl Producer {
     pub(super) async fn new(cluster: &Cluster) -> Result<Self, ClientError> {
-        let (id, epoch) = cluster.retrying(|| init_producer_id(cluster)).await?;
+        let (id, epoch) = init_producer_id(cluster).await?;
         Ok(Self { id: id.0, epoch: epoch.0 })
     }
 }
@@ -103,9 +103,14 @@ impl ResumeGroup {
             (TopicPartition::new(self.topic.clone(), *partition), committed)
         };
         let offsets = entries.iter().map(offset).collect();
-        let attempt = || async {
-            let codes =
-                self.group.commit(&ConsumerGroupMetadata::default(), &offsets, &BTreeMap::new()).await?;
+        let offsets = &offsets;
+        // The metadata may lack a new topic too.
+        let attempt = |cluster| async move {
+            let codes = self
+                .group
+                .through(cluster)
+                .commit(&ConsumerGroupMetadata::default(), offsets, &BTreeMap::new())
+                .await?;
             let about = || format!("group {}", self.group.id());
             Ok(codes.values().try_for_each(|code| BrokerError::check(code.code(), about, None))?)
         };

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_client::admin::{ConfigResource, EARLIEST, LATEST};
-use klamm_client::{Bootstrap, ClientError, Cluster, IsolationLevel, ProducedBatch, Retry};
+use klamm_client::{Bootstrap, ClientError, Cluster, IsolationLevel, ProducedBatch};
 use klamm_protocol::ErrorCode;
 use klamm_record::{BatchBuilder, Compression, Header, Record};
 use klamm_types::{Offset, TopicPartition};
@@ -56,13 +56,12 @@ enum Sent {
 
 impl Writer {
     pub(super) async fn run(mut self) -> Result<Totals, CopyError> {
-        let mut retry = Retry::new(self.cluster.options());
-        for _ in 0..RESTARTS_MAX {
+        for restarts in 1..=RESTARTS_MAX {
             let sent = match self.write_rest().await? {
                 Ok(totals) => return Ok(totals),
                 Err(sent) => sent,
             };
-            retry.pause().await;
+            self.cluster.clock().wait(self.cluster.options().backoff.after(restarts)).await;
             let offsets = self.offset_at(EARLIEST).await?..self.offset_at(LATEST).await?;
             let contents =
                 compare(&self.cluster, &self.partition, offsets, &self.log, Some(&self.entry)).await?;
@@ -113,10 +112,8 @@ impl Writer {
     }
 
     async fn send(&self, batch: &Built) -> Result<Sent, CopyError> {
-        let clock = self.cluster.clock();
         let options = self.cluster.options();
-        let deadline = clock.elapsed() + options.api_timeout;
-        let mut retry = Retry::new(options);
+        let mut retry = self.cluster.retry();
         let mut is_retry = false;
         loop {
             let error = match self.attempt(batch, is_retry).await {
@@ -133,9 +130,10 @@ impl Writer {
                 _ if error.is_disk_full() && matches!(self.cluster.bootstrap(), Bootstrap::Dial(_)) => {
                     return Err(error.into());
                 }
-                _ if clock.elapsed() >= deadline => return Err(error.into()),
-                Some(ErrorCode::MessageTooLarge) => self.make_room(batch).await?,
-                _ if error.is_transient() => {}
+                Some(ErrorCode::MessageTooLarge) if !retry.time_left().is_zero() => {
+                    self.make_room(batch).await?;
+                }
+                _ if retry.allows(&error) => {}
                 _ => {
                     return Err(CopyError::explaining(
                         error,
@@ -147,7 +145,7 @@ impl Writer {
             }
             self.cluster.forget_topic(self.partition.topic.as_str());
             is_retry = true;
-            retry.pause().await;
+            retry.pause(&error).await;
         }
     }
 
@@ -157,7 +155,7 @@ impl Writer {
         if is_retry && self.offset_at(LATEST).await? == batch.offsets.end {
             return Ok(None);
         }
-        let produced = self.cluster.produce_batch(&self.partition, batch.bytes.clone()).await;
+        let produced = self.cluster.once().produce_batch(&self.partition, batch.bytes.clone()).await;
         produced.map(Some).map_err(|error| error.about(format_args!("offset {}", batch.offsets.start)))
     }
 

@@ -116,7 +116,8 @@ async fn read_all(cluster: &Cluster, process: u32, partition: i32) -> Vec<Op> {
             ..FetchTopic::default()
         };
         let request = FetchRequest { max_bytes: 1 << 20, topics: vec![requested], ..FetchRequest::default() };
-        let response = cluster.to_leader(&topic_partition, &request).await.unwrap();
+        let (leader, _) = cluster.leader(&topic_partition).await.unwrap();
+        let response = cluster.send(leader, &request).await.unwrap();
         let found = &response.responses[0].partitions[0];
         assert_eq!(found.error_code, 0);
         let records = values(found.records.as_ref());

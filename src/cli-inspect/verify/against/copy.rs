@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use klamm_client::mirror::{MirrorState, Mirrors};
+use klamm_client::optional;
 use klamm_storage::backup::Marker;
 use klamm_types::TopicName;
 
@@ -32,7 +33,8 @@ impl Copies {
                 (Store::Directory(_), _) => {}
                 (Store::Cluster(cluster), _) => {
                     // Apache Kafka has no copies, and a user may lack the right to describe them.
-                    let all = Mirrors::new(cluster.clone()).describe(None).await.unwrap_or_default();
+                    let all =
+                        optional(Mirrors::new(cluster.clone()).describe(None).await)?.unwrap_or_default();
                     let of_other = all.into_iter().filter(|topic| is_other(&topic.source.cluster_id));
                     copies.topics[at] = of_other.map(|topic| (topic.name, topic.state)).collect();
                 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use klamm_cli_base::exit::in_one_line;
-use klamm_client::{Cluster, up_convert};
+use klamm_client::{ClientError, Cluster, EmptyFetch, EmptyFetches, up_convert};
 use klamm_log_reader::LogCursor;
 use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
@@ -109,38 +109,42 @@ async fn from_leader(
     position: i64,
     end: i64,
 ) -> Result<Bytes, Unread> {
-    let attempt = async || {
+    let attempt = |cluster: Cluster| async move {
         let (leader, _) = cluster.leader_now(&partition.partition).await?;
         let fetched = cluster.fetch_partition(leader, partition.at(position, READ_BYTES)).await;
         fetched.inspect_err(|_| cluster.forget_topic(partition.partition.topic.as_str()))
     };
-    let deadline = cluster.clock().elapsed() + cluster.options().api_timeout;
-    let mut was_empty = false;
+    let mut deadline = cluster.clock().elapsed() + cluster.options().api_timeout;
+    let mut empty_fetches = EmptyFetches::default();
     while cluster.clock().elapsed() < deadline {
-        match cluster.retrying(attempt).await {
-            Ok(Some(fetched)) if !fetched.bytes.is_empty() => return Ok(fetched.bytes),
-            // A new leader's high watermark may still be rising.
-            Ok(Some(fetched)) if fetched.high_watermark < end => {}
-            Ok(Some(fetched)) if was_empty => {
-                // A broker also answers with nothing while it waits for its tier.
-                let is_remote = cluster.is_remote(&partition.partition, position).await;
-                if !is_remote.map_err(|error| Unread::Failed(error.to_string()))? {
-                    return Ok(fetched.bytes);
+        match cluster.retrying(attempt).await.map_err(|error| unread(&error))? {
+            Some(fetched) if !fetched.bytes.is_empty() => return Ok(fetched.bytes),
+            Some(fetched) if fetched.high_watermark >= end => {
+                let judged = cluster.judge_empty_fetch(
+                    &mut empty_fetches,
+                    &partition.partition,
+                    position..end,
+                    fetched.is_gap,
+                );
+                if let EmptyFetch::Gap(_) = judged.await.map_err(|error| unread(&error))? {
+                    return Ok(Bytes::new());
                 }
+                // That call has its own deadline.
+                deadline = cluster.clock().elapsed() + cluster.options().api_timeout;
             }
-            Ok(Some(_)) => was_empty = true,
-            Ok(None) => {}
-            Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
-                return Err(Unread::Failed(
-                    "the offset was deleted during the comparison; run it again".to_owned(),
-                ));
-            }
-            Err(error) if error.code() == Some(ErrorCode::CorruptMessage) => {
-                return Err(Unread::Damaged("the broker reports it as corrupt".to_owned()));
-            }
-            Err(error) => return Err(Unread::Failed(error.to_string())),
+            // A new leader's high watermark may still be rising, or the broker throttles the client.
+            _ => cluster.clock().wait(POLL_INTERVAL).await,
         }
-        cluster.clock().wait(POLL_INTERVAL).await;
     }
     Err(Unread::Failed("the leader returns no records in time; '--timeout' waits longer".to_owned()))
+}
+
+fn unread(error: &ClientError) -> Unread {
+    match error.code() {
+        Some(ErrorCode::OffsetOutOfRange) => {
+            Unread::Failed("the offset was deleted during the comparison; run it again".to_owned())
+        }
+        Some(ErrorCode::CorruptMessage) => Unread::Damaged("the broker reports it as corrupt".to_owned()),
+        _ => Unread::Failed(error.to_string()),
+    }
 }

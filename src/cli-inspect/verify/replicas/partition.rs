@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use indicatif::ProgressBar;
 use klamm_client::fetch::RawBatches;
-use klamm_client::{ClientError, Cluster, Retry, up_convert};
+use klamm_client::{ClientError, Cluster, EmptyFetch, EmptyFetches, up_convert};
 use klamm_protocol::ErrorCode;
 use klamm_record::{Batch, BatchError};
 use klamm_types::{BrokerId, Clock};
@@ -74,8 +74,8 @@ struct Replica {
     high_watermark: i64,
     /// Since when the replica has made no progress while below the end offset.
     still_since: Option<Duration>,
-    /// Whether the last fetch was empty although the replica's high watermark had reached the end offset.
-    was_empty: bool,
+    /// Those since the replica's high watermark has reached the end offset.
+    empty_fetches: EmptyFetches,
 }
 
 pub(super) struct Partition {
@@ -105,7 +105,7 @@ impl Partition {
             is_in_sync,
             high_watermark: -1,
             still_since: None,
-            was_empty: false,
+            empty_fetches: EmptyFetches::default(),
         };
         Self {
             clock: Arc::clone(&cluster.options().clock),
@@ -169,8 +169,9 @@ impl Partition {
                 continue;
             }
             running.spawn(async move {
-                let fetch = || cluster.fetch_partition(broker, partition_ref.at(position, bytes_max));
-                (index, position, Retry::within(cluster.options(), RETRY_TIMEOUT).run(fetch).await)
+                let at = partition_ref.at(position, bytes_max);
+                let fetch = |cluster: Cluster| async move { cluster.fetch_partition(broker, at).await };
+                (index, position, cluster.retrying_for(RETRY_TIMEOUT).retrying(fetch).await)
             });
         }
         let mut stands_still = !running.is_empty();
@@ -190,7 +191,7 @@ impl Partition {
 
     async fn take(&mut self, index: usize, response: Result<Option<RawBatches>, ClientError>) {
         match response {
-            Ok(Some(RawBatches { bytes, high_watermark, .. })) => {
+            Ok(Some(RawBatches { bytes, high_watermark, is_gap, .. })) => {
                 let before = std::mem::replace(&mut self.copies[index].high_watermark, high_watermark);
                 if !self.is_led && before < 0 {
                     // Without a leader, compare up to the lowest high watermark.
@@ -198,8 +199,10 @@ impl Partition {
                 }
                 if !bytes.is_empty() {
                     self.take_batches(index, &bytes);
-                } else if self.has_nothing_more(index) {
-                    self.end_or_begin_later(index).await;
+                } else if high_watermark >= self.end {
+                    self.end_or_begin_later(index, is_gap).await;
+                } else {
+                    self.wait_for_replica(index);
                 }
             }
             Ok(None) => {}
@@ -215,7 +218,6 @@ impl Partition {
         let replica = &mut self.copies[index];
         let read = &mut self.reads[index];
         replica.still_since = None;
-        replica.was_empty = false;
         let mut rest = match up_convert(bytes) {
             Ok(bytes) => bytes,
             Err(BatchError::Truncated { .. }) if replica.bytes_max < FETCH_BYTES_MAX => {
@@ -251,14 +253,10 @@ impl Partition {
         }
     }
 
-    /// Handles an empty response. Returns true for the second in a row from a replica whose high watermark has reached
-    /// the end offset.
-    fn has_nothing_more(&mut self, index: usize) -> bool {
+    /// Gives up a replica that stays below the end offset.
+    fn wait_for_replica(&mut self, index: usize) {
         let now = self.clock.elapsed();
         let replica = &mut self.copies[index];
-        if replica.high_watermark >= self.end {
-            return std::mem::replace(&mut replica.was_empty, true);
-        }
         let since = *replica.still_since.get_or_insert(now);
         let timeout = if replica.is_in_sync { CATCH_UP_TIMEOUT } else { OUT_OF_SYNC_TIMEOUT };
         if now.saturating_sub(since) >= timeout {
@@ -267,16 +265,25 @@ impl Partition {
             let sync = if replica.is_in_sync { "" } else { ", is not in sync" };
             self.lose(index, format!("it is behind{sync}: it was compared up to offset {at} of {end}"));
         }
-        false
     }
 
-    /// The replica has nothing between its position and the end. The records were compacted away or lost, or have moved
-    /// to remote storage so that the local log starts later.
-    async fn end_or_begin_later(&mut self, index: usize) {
+    /// The replica has sent nothing between its position and the end. The records may have been compacted away or lost, or have
+    /// moved to remote storage so that the local log starts later.
+    async fn end_or_begin_later(&mut self, index: usize, is_gap: bool) {
         match self.start_of(index).await {
-            Ok(start) if start > self.copies[index].position => self.begin_at(start),
-            Ok(_) => self.reads[index].is_at_end = true,
-            Err(why) => self.lose(index, why),
+            Ok(start) if start > self.copies[index].position => return self.begin_at(start),
+            Ok(_) => {}
+            Err(why) => return self.lose(index, why),
+        }
+        let Replica { empty_fetches, position, .. } = &mut self.copies[index];
+        if *position >= self.end {
+            self.reads[index].is_at_end = true;
+            return;
+        }
+        let partition = &self.partition_ref.partition;
+        match self.cluster.judge_empty_fetch(empty_fetches, partition, *position..self.end, is_gap).await {
+            Ok(judged) => self.reads[index].is_at_end = matches!(judged, EmptyFetch::Gap(_)),
+            Err(error) => self.lose(index, error.to_string()),
         }
     }
 
@@ -284,7 +291,7 @@ impl Partition {
     async fn find_start(&mut self, index: usize) {
         match self.start_of(index).await {
             Ok(start) if start > self.copies[index].position => self.begin_at(start),
-            Ok(_) => drop(self.has_nothing_more(index)),
+            Ok(_) => self.wait_for_replica(index),
             Err(why) => self.lose(index, why),
         }
     }
@@ -350,7 +357,7 @@ impl Partition {
         for (replica, read) in self.copies.iter_mut().zip(&mut self.reads) {
             replica.position = offset;
             read.is_at_end = false;
-            replica.was_empty = false;
+            replica.empty_fetches = EmptyFetches::default();
             replica.still_since = None;
             read.batches.clear();
         }

@@ -26,7 +26,7 @@ impl Member<'_> {
             return Ok(self.positions.have_ended());
         }
         if self.commit == CommitWhen::Never {
-            return Ok(!self.runtime.block_on(self.membership.expects_partitions()));
+            return Ok(!self.runtime.block_on(self.membership.expects_partitions())?);
         }
         let isolation = self.config.consumer.isolation;
         let ends = match self.others_end.take() {
@@ -37,7 +37,7 @@ impl Member<'_> {
         };
         let is_done = self.runtime.block_on(offsets::has_reached(&self.group, &ends, isolation))?;
         self.others_end = Some(ends);
-        Ok(is_done && !self.runtime.block_on(self.membership.expects_partitions()))
+        Ok(is_done && !self.runtime.block_on(self.membership.expects_partitions())?)
     }
 
     pub(super) fn warn_of_hidden_at_idle(&mut self) {

@@ -446,6 +446,8 @@ impl Member<'_> {
         self.notices.report(&event, self.output);
         match event {
             ConsumerEvent::Data(fetched) => self.print(fetched, sink)?,
+            // The member leaves, so that another can take the partition. With `-e`, it does so after reading the others.
+            ConsumerEvent::Failed(..) if !self.ends => return Err(self.notices.exit().into()),
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
                 self.positions.ended(&partition);
             }

@@ -44,7 +44,7 @@ pub(super) async fn prepare_topic(
     // A Kafka broker would deliver the records early whenever it leads.
     klamm_cli_base::programs::check_topic_keys(cluster, &[(DELAY_ENABLE, "true")]).await?;
     if !has_topic(cluster, topic).await? {
-        if cluster.broker_configs().await.is("auto.create.topics.enable", "false") {
+        if cluster.broker_configs().await?.is("auto.create.topics.enable", "false") {
             bail!(
                 "topic {topic} does not exist; create it with {}",
                 suggest!("topics create {} --config {}=true", topic, DELAY_ENABLE)

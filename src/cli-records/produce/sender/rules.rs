@@ -10,7 +10,7 @@ use klamm_client::Cluster;
 use klamm_client::admin::ConfigResource;
 use klamm_config::{CLEANUP_POLICY, CleanupPolicy};
 use klamm_record::ValidationRules;
-use klamm_types::{BrokerId, duration_of_ms, print_duration};
+use klamm_types::{duration_of_ms, print_duration};
 
 use crate::produce::session::Session;
 
@@ -18,8 +18,6 @@ const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const AFTER_MAX: &str = "message.timestamp.after.max.ms";
 const BEFORE_MAX: &str = "message.timestamp.before.max.ms";
 const BYTES_MAX: &str = "max.message.bytes";
-pub(super) const PRODUCER_EXPIRATION: &str = "producer.id.expiration.ms";
-const PRODUCER_EXPIRATION_MS_DEFAULT: i64 = 86_400_000;
 
 /// The input is not read during the request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
@@ -96,19 +94,6 @@ impl TopicRules {
             "its timestamp {time} is out of range: it may be at most {limit} in the {direction} ({key})"
         ))
     }
-}
-
-/// How long `broker` remembers a producer; Kafka's default if it does not tell.
-pub(super) async fn producer_expiration(cluster: &Cluster, broker: Option<BrokerId>) -> Duration {
-    let request = async {
-        let resource = ConfigResource::broker(broker?).only(&[PRODUCER_EXPIRATION]);
-        cluster.configs_of(broker, resource).await.ok()?.value(PRODUCER_EXPIRATION)?.parse::<i64>().ok()
-    };
-    let expiration_ms = tokio::select! {
-        expiration_ms = request => expiration_ms,
-        () = cluster.clock().wait(REQUEST_TIMEOUT) => None,
-    };
-    duration_of_ms(expiration_ms.unwrap_or(PRODUCER_EXPIRATION_MS_DEFAULT))
 }
 
 /// The rules of the topic that a running command writes to.

@@ -144,24 +144,11 @@ impl<'a> Transaction<'a> {
     /// broker until the delivery timeout.
     #[inline]
     pub(super) fn renew_if_idle(&mut self, producer: &mut Producer) -> Result<(), SendError> {
-        let Session { runtime, cluster, clock, interrupt, .. } = self.session;
+        let Session { runtime, clock, interrupt, .. } = self.session;
         if self.since.is_some() || !producer.needs_renewal() || interrupt.stops_reading() {
             return Ok(());
         }
         self.wait_for_space();
-        let deadline = clock.elapsed() + self.options.delivery_timeout;
-        let renew = async {
-            loop {
-                match producer.begin().await {
-                    Err(TransactionError::Rejected(error))
-                        if error.is_retriable() && clock.elapsed() < deadline =>
-                    {
-                        clock.wait(cluster.options().backoff.max).await;
-                    }
-                    renewed => return renewed,
-                }
-            }
-        };
         // Nothing has been read for this transaction, and a shipper's lines stay in their files.
         let stopped = async {
             clock.wait(REPORT_AFTER).await;
@@ -169,7 +156,7 @@ impl<'a> Transaction<'a> {
         };
         let renewed = runtime.block_on(async {
             tokio::select! {
-                renewed = self.session.reporting(COORDINATOR, renew) => Ok(renewed),
+                renewed = self.session.reporting(COORDINATOR, producer.begin()) => Ok(renewed),
                 () = interrupt.reached(1), if !self.is_repeatable() => Ok(Ok(())),
                 () = stopped, if self.is_repeatable() => Err(SendError::Interrupted),
             }

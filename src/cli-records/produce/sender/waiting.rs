@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::output::message_time;
-use klamm_client::{Delivery, Producer, ProducerNotice, Tags, WaitCause, WaitPolicy};
+use klamm_client::{
+    Delivery, DuplicateCause, Producer, ProducerNotice, Tags, WaitCause, WaitPolicy, producer_expiration,
+};
 use klamm_types::{BrokerId, MessageLimit, print_duration};
 use tokio::sync::mpsc::UnboundedReceiver;
 
 use super::Sender;
-use super::rules::{PRODUCER_EXPIRATION, producer_expiration};
 use crate::produce::error::SendError;
 use crate::produce::interrupt::SILENT_WAIT;
 use crate::produce::session::Session;
@@ -93,8 +94,8 @@ impl Sender<'_> {
                 self.waiting.is_in_outage = false;
                 self.reporter.report_resumed(after, self.output);
             }
-            Event::Notice(ProducerNotice::MaybeDuplicated { tags, broker, age }) => {
-                self.report_duplicate(&tags, broker, age);
+            Event::Notice(ProducerNotice::MaybeDuplicated { tags, broker, cause }) => {
+                self.report_duplicate(&tags, broker, cause);
             }
             Event::Notice(ProducerNotice::TimestampsRenewed) => {
                 if self.waiting.clock_warnings.admit(message_time()) {
@@ -111,20 +112,22 @@ impl Sender<'_> {
         Ok(())
     }
 
-    fn report_duplicate(&mut self, tags: &Tags, broker: Option<BrokerId>, age: Option<Duration>) {
+    fn report_duplicate(&mut self, tags: &Tags, broker: Option<BrokerId>, cause: DuplicateCause) {
         let Session { runtime, cluster, .. } = self.session;
         let request = || runtime.block_on(producer_expiration(cluster, broker));
-        let why = if let Some(age) = age {
-            let expiration = *self.waiting.producer_expiration.get_or_insert_with(request);
-            if age < expiration {
-                return;
+        let why = match cause {
+            DuplicateCause::Age(age) => {
+                let expiration = *self.waiting.producer_expiration.get_or_insert_with(request);
+                if age < expiration {
+                    return;
+                }
+                let expiration = print_duration(expiration);
+                format!("the broker may not detect duplicates of records older than {expiration} (producer.id.expiration.ms)")
             }
-            let expiration = print_duration(expiration);
-            format!(
-                "the broker may not detect duplicates of records older than {expiration} ({PRODUCER_EXPIRATION})"
-            )
-        } else {
-            "the broker detects no duplicates without idempotence".to_owned()
+            DuplicateCause::NoIdempotence => "the broker detects no duplicates without idempotence".to_owned(),
+            DuplicateCause::Renumbered => {
+                "its first attempt was stored if the broker then still accepted the record that it has rejected".to_owned()
+            }
         };
         let which = self.reporter.name_of_all(tags);
         self.output.warn(format_args!(

@@ -325,7 +325,7 @@ impl<'a> Shipper<'a> {
     }
 
     async fn explain_wait(&self) {
-        let cluster = &self.session.cluster;
+        let cluster = self.session.cluster.once();
         for name in [POSITIONS_TOPIC, &self.shipping.topic] {
             cluster.forget_topic(name);
             let Ok(topic) = cluster.topic(name, false).await else { continue };

@@ -48,7 +48,8 @@ impl<'a> PositionsTopic<'a> {
             shipping::create_topic(cluster).await.map_err(|error| denied(error, "create"))?;
         }
         // The permissions to read and write do not imply DESCRIBE_CONFIGS.
-        if let Ok(settings) = cluster.configs_of(None, ConfigResource::topic(POSITIONS_TOPIC)).await
+        let settings = cluster.configs_of(None, ConfigResource::topic(POSITIONS_TOPIC)).await;
+        if let Some(settings) = cluster.or_warn("the settings of the positions", settings)
             && settings.cleanup_policy().is_some_and(|policy| policy.delete || !policy.compact)
         {
             return Err(SendError::Permanent(anyhow!(

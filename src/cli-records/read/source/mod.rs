@@ -251,6 +251,7 @@ impl Source {
     ) -> BTreeMap<TopicPartition, ClientError> {
         let mut offline = BTreeMap::new();
         let Self::Cluster { cluster, .. } = self else { return offline };
+        let cluster = cluster.briefly();
         for partition in partitions {
             match cluster.leader_now(partition).await {
                 Err(error @ ClientError::Offline { .. }) => drop(offline.insert(partition.clone(), error)),

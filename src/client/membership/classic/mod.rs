@@ -47,7 +47,7 @@ pub(super) struct Classic {
     owned: BTreeSet<PartitionKey>,
     /// The assignment of the previous generation, for sticky assignors.
     previous: Vec<PartitionKey>,
-    /// If this member is the leader, the partition counts that its assignment was based on.
+    /// If this member is the leader, the partition counts that the assignment is based on, for the topics of all members.
     assigned_counts: Option<PartitionCounts>,
     next_heartbeat: Duration,
     /// A rebalance began while another step was in progress.
@@ -60,7 +60,11 @@ enum State {
     Unjoined(Duration),
     Joining,
     /// The leader is fetching partition counts to compute the assignment.
-    Assigning(Vec<JoinGroupResponseMember>),
+    Assigning {
+        members: Vec<JoinGroupResponseMember>,
+        /// A static leader that returns keeps the assignment, and needs the counts only to notice a change (KIP-814).
+        skips_assignment: bool,
+    },
     /// SyncGroup is ready to be sent, with the assignments if this member is the leader.
     Synced(Vec<SyncGroupRequestAssignment>),
     Syncing,
@@ -190,14 +194,19 @@ impl Classic {
             self.common.failed = Some(MembershipError::UnknownAssignor(protocol.to_string()));
             return;
         }
-        let leads = response.leader == self.member_id && !response.skip_assignment;
         self.assigned_counts = None;
-        self.state = if leads { State::Assigning(response.members) } else { State::Synced(Vec::new()) };
+        self.state = if response.leader == self.member_id {
+            State::Assigning { members: response.members, skips_assignment: response.skip_assignment }
+        } else {
+            State::Synced(Vec::new())
+        };
     }
 
     /// Computes the assignment, as the group leader.
     fn assign_partitions(&mut self, now: Duration, response: Result<Response, ClientError>) {
-        let State::Assigning(members) = std::mem::replace(&mut self.state, State::Unjoined(now)) else {
+        let State::Assigning { members, skips_assignment } =
+            std::mem::replace(&mut self.state, State::Unjoined(now))
+        else {
             return;
         };
         let (layout, assignor) = match (response, self.assignor) {
@@ -208,6 +217,17 @@ impl Classic {
             }
             _ => return,
         };
+        // A topic that does not exist yet is watched too.
+        let topics = topics_of(Some(assignor), &members).into_iter();
+        let count_of = |topic: Arc<str>| {
+            let count = layout.get(&topic).copied().unwrap_or(0);
+            (topic, count)
+        };
+        self.assigned_counts = Some(topics.map(count_of).collect());
+        if skips_assignment {
+            self.state = State::Synced(Vec::new());
+            return;
+        }
         let subscribers: Vec<Subscriber> =
             members.iter().map(|member| subscriber(assignor, member)).collect();
         let shares = assignor.assign(&subscribers, &layout);
@@ -217,7 +237,6 @@ impl Classic {
             ..Default::default()
         });
         self.state = State::Synced(assignments.collect());
-        self.assigned_counts = Some(layout);
     }
 
     fn synced(&mut self, now: Duration, response: SyncGroupResponse) {
@@ -324,7 +343,7 @@ impl Protocol for Classic {
         match &mut self.state {
             State::Unjoined(from) if now < *from => Step::Wait(Some(*from)),
             State::Unjoined(_) => self.join(),
-            State::Assigning(members) => {
+            State::Assigning { members, .. } => {
                 let topics = topics_of(self.assignor, members);
                 self.common.send(Call::PartitionCounts(topics))
             }
@@ -348,12 +367,12 @@ impl Protocol for Classic {
             (State::Paused, _) => {}
             (State::Joining, Ok(Response::Join(response))) => self.joined(now, response),
             (State::Syncing, Ok(Response::Sync(response))) => self.synced(now, response),
-            (State::Assigning(_), outcome) => self.assign_partitions(now, outcome),
+            (State::Assigning { .. }, outcome) => self.assign_partitions(now, outcome),
             (State::Joining | State::Syncing, Err(error)) => match error.code() {
-                Some(code) => self.on_error(now, code),
-                None if error.is_retriable() => {
+                _ if error.is_retriable() => {
                     self.state = State::Unjoined(self.common.after_failure(now, error));
                 }
+                Some(code) => self.on_error(now, code),
                 None => self.common.failed = Some(error.into()),
             },
             (_, Ok(Response::Heartbeat(response))) => {
@@ -365,8 +384,8 @@ impl Protocol for Classic {
         }
     }
 
-    fn retry_forever(&mut self) {
-        self.common.retries_forever = true;
+    fn common(&mut self) -> &mut Common {
+        &mut self.common
     }
 
     fn released(&mut self, now: Duration) {

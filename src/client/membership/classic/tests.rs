@@ -203,8 +203,9 @@ fn codes_that_pass_are_tried_again_later_and_others_are_final() {
 #[test]
 fn a_coordinator_that_never_comes_back_is_given_up() {
     let mut member = member(&[Assignor::Range]);
+    member.common().timeout = Some(at(60));
     let mut now = at(0);
-    for _ in 0..60 {
+    for _ in 0..=30 {
         match member.next(now) {
             Step::Send(_) => {
                 let gone = ClientError::from(ConnectionError::Disconnected {
@@ -221,26 +222,34 @@ fn a_coordinator_that_never_comes_back_is_given_up() {
 }
 
 #[test]
-fn partitions_that_come_make_the_leader_share_out_again() {
-    let mut leader = member(&[Assignor::Range]);
-    let Call::Join(join) = next_call(&mut leader, at(0)) else { panic!() };
-    let metadata = join.protocols[0].metadata.clone();
-    let mut response = JoinGroupResponse { leader: "a".into(), member_id: "a".into(), ..Default::default() };
-    response.protocol_name = Some("range".into());
-    response.generation_id = 1;
-    response.members.push(JoinGroupResponseMember { member_id: "a".into(), metadata, ..Default::default() });
-    leader.on_response(at(0), Ok(Response::Join(response)));
-    next_call(&mut leader, at(0));
-    leader.on_response(at(0), Ok(Response::PartitionCounts(PartitionCounts::from([("t".into(), 4)]))));
-    next_call(&mut leader, at(0));
-    leader.on_response(at(0), Ok(sync_response(&[0, 1, 2, 3])));
-    notifications(&mut leader);
-    subscribe(&mut leader, 4);
-    assert!(matches!(leader.next(at(1)), Step::Wait(_)), "nothing has changed");
-    subscribe(&mut leader, 6);
-    assert_eq!(notifications(&mut leader), Notification::Revoke(parts(&[0, 1, 2, 3])));
-    leader.released(at(1));
-    assert!(matches!(next_call(&mut leader, at(1)), Call::Join(_)));
+fn new_partitions_make_the_leader_rebalance_even_if_it_has_skipped_the_assignment() {
+    for skip_assignment in [false, true] {
+        let mut leader = member(&[Assignor::Range]);
+        let Call::Join(join) = next_call(&mut leader, at(0)) else { panic!() };
+        let metadata = join.protocols[0].metadata.clone();
+        let response = JoinGroupResponse {
+            leader: "a".into(),
+            member_id: "a".into(),
+            protocol_name: Some("range".into()),
+            generation_id: 1,
+            skip_assignment,
+            members: vec![JoinGroupResponseMember { member_id: "a".into(), metadata, ..Default::default() }],
+            ..Default::default()
+        };
+        leader.on_response(at(0), Ok(Response::Join(response)));
+        next_call(&mut leader, at(0));
+        leader.on_response(at(0), Ok(Response::PartitionCounts(PartitionCounts::from([("t".into(), 4)]))));
+        let Call::Sync(sync) = next_call(&mut leader, at(0)) else { panic!() };
+        assert_eq!(sync.assignments.is_empty(), skip_assignment);
+        leader.on_response(at(0), Ok(sync_response(&[0, 1, 2, 3])));
+        notifications(&mut leader);
+        subscribe(&mut leader, 4);
+        assert!(matches!(leader.next(at(1)), Step::Wait(_)), "nothing has changed");
+        subscribe(&mut leader, 6);
+        assert_eq!(notifications(&mut leader), Notification::Revoke(parts(&[0, 1, 2, 3])));
+        leader.released(at(1));
+        assert!(matches!(next_call(&mut leader, at(1)), Call::Join(_)));
+    }
 }
 
 #[test]

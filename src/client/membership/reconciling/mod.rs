@@ -266,15 +266,15 @@ impl Protocol for Reconciling {
             }
             Ok(_) => {}
             Err(error) => match error.code() {
+                _ if error.is_retriable() => self.failed(now, error),
                 Some(code) => self.on_error(now, code, None),
-                None if error.is_retriable() => self.failed(now, error),
                 None => self.common.failed = Some(error.into()),
             },
         }
     }
 
-    fn retry_forever(&mut self) {
-        self.common.retries_forever = true;
+    fn common(&mut self) -> &mut Common {
+        &mut self.common
     }
 
     fn released(&mut self, now: Duration) {

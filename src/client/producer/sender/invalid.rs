@@ -48,7 +48,8 @@ impl Sender {
         let Some(Revision { bytes, tags, skipped, retimed, is_renewed }) = revision else { return false };
         let is_shorter = !skipped.is_empty();
         for (tags, why) in skipped {
-            let error = DeliveryError { cause: DeliveryCause::Invalid { code, why }, maybe_written: false };
+            let cause = DeliveryCause::Invalid { code, why };
+            let error = DeliveryError { cause, maybe_written: batch.maybe_written };
             let topic = Arc::clone(&self.topics[route.topic].name);
             // The caller may have dropped the receiver.
             let _ = self.deliveries.send(Delivery {
@@ -88,6 +89,6 @@ impl Sender {
             message: Some(why),
             records: Vec::new(),
         };
-        self.finish_attempt(queue, id, Outcome::Rejected, Err(cause));
+        self.finish_attempt(queue, id, Outcome::Rejected { maybe_written: false }, Err(cause));
     }
 }

@@ -4,6 +4,7 @@
 //! loop itself never waits, so requests are sent in the order in which it decides on them.
 
 mod deleted;
+mod forgetting;
 mod halt;
 mod invalid;
 mod leaderless;
@@ -19,6 +20,8 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use forgetting::producer_expiration;
+use forgetting::{Acknowledged, Expiration};
 use halt::Halt;
 use klamm_net::outgoing::{Connection, Pending, Written};
 use klamm_protocol::messages::produce_request::{PartitionProduceData, ProduceRequest, TopicProduceData};
@@ -98,6 +101,10 @@ pub(super) enum Event {
         broker: BrokerId,
         limit: RequestLimit,
     },
+    ExpirationReceived {
+        broker: BrokerId,
+        expiration: Duration,
+    },
     HaltOnFatalError,
     RecreateTopics(fn(&str)),
     SendNotices(mpsc::UnboundedSender<ProducerNotice>),
@@ -165,8 +172,11 @@ struct Route {
     disk_full: Option<String>,
     /// When the queue last got a batch while it was empty, or had one acknowledged.
     progress_at: Duration,
-    /// The lowest offset that any attempt of the first unacknowledged batch can have got.
+    /// The offset after the acknowledged records.
     next_offset_min: i64,
+    /// How many offsets below that no acknowledgement accounts for. They have other producers' records, or first copies.
+    other_offsets: i64,
+    acknowledged: Option<Acknowledged>,
     queue: Queue,
 }
 
@@ -175,6 +185,7 @@ struct BrokerState {
     connection: Option<Connection>,
     is_connecting: bool,
     limit: RequestLimit,
+    expiration: Expiration,
     in_flight: usize,
     /// Set when the latest pending response has been forwarded. Each response waits for the previous one, so that a
     /// partition's batches are reported in order.
@@ -283,6 +294,9 @@ impl Sender {
             Event::Refreshed { topic, metadata } => self.refreshed(topic, metadata),
             Event::ProducerIdReceived(identity) => self.on_producer_id(identity),
             Event::LimitReceived { broker, limit } => self.brokers.entry(broker).or_default().limit = limit,
+            Event::ExpirationReceived { broker, expiration } => {
+                self.brokers.entry(broker).or_default().expiration = Expiration::Known(expiration);
+            }
             Event::HaltOnFatalError => self.halt = Halt::OnFatalError,
             Event::RecreateTopics(report) => self.report_recreated = Some(report),
             Event::SendNotices(notices) => self.notices = Some(notices),
@@ -332,6 +346,8 @@ impl Sender {
                 disk_full: None,
                 progress_at: Duration::ZERO,
                 next_offset_min: 0,
+                other_offsets: 0,
+                acknowledged: None,
                 queue: Queue::new(),
             });
         }
@@ -372,9 +388,10 @@ impl Sender {
         }
         let is_usable = |it: &Connection| it.broken().is_none() && !self.cluster.is_stale(it);
         let Some(connection) = broker_state.connection.clone().filter(is_usable) else {
-            // The next connection may reach a different process with a different limit.
+            // The next connection may reach a different process with different settings.
             broker_state.connection = None;
             broker_state.limit = RequestLimit::NotRequested;
+            broker_state.expiration = Expiration::NotRequested;
             if !std::mem::replace(&mut broker_state.is_connecting, true) {
                 let cluster = self.cluster.clone();
                 self.spawn_task(async move {
@@ -385,6 +402,7 @@ impl Sender {
             return;
         };
         let limit = broker_state.limit;
+        queues.retain(|&queue| !self.awaits_expiration(queue, broker));
         while !queues.is_empty()
             && self.brokers.get(&broker).is_some_and(|l| l.in_flight < self.options.in_flight_max)
             && !self.requests_limit(broker, &connection, &queues)
@@ -410,7 +428,8 @@ impl Sender {
             if !taken.is_empty() && size + weight > room {
                 break;
             }
-            match self.routes[queue].queue.send_next(&self.rules, &self.pool) {
+            let route = &mut self.routes[queue];
+            match route.queue.send_next(&self.rules, &self.pool, route.other_offsets) {
                 Ok((id, bytes)) => match limit.rejection(bytes.len(), disconnects) {
                     Some(cause) => self.finish_attempt(queue, id, Outcome::TooLarge, Err(cause)),
                     None => {

@@ -2,13 +2,10 @@
 
 use std::time::Duration;
 
-use klamm_record::BatchHeader;
-use klamm_types::duration_of_ms;
-
 use super::super::delivery::{DeliveryCause, ProducerNotice, WaitCause};
-use super::super::queue::Batch;
 use super::Sender;
 use crate::error::ClientError;
+use crate::options::waits::REPORT_SILENCE_AFTER;
 
 /// How long records wait before that is reported: on a full disk, after a failed attempt, and otherwise.
 /// A normal election or a slow response takes less.
@@ -65,28 +62,6 @@ impl Sender {
         matches!(self.outage.policy, WaitPolicy::BrokerAndSpace | WaitPolicy::Unlimited)
     }
 
-    /// Reports an acknowledged batch that may be in the log twice. A broker forgets a producer by the timestamps of its records,
-    /// unless it has an open transaction.
-    pub(super) fn check_duplicate(&mut self, queue: usize, batch: &Batch, base_offset: i64) {
-        let route = &mut self.routes[queue];
-        let records = i64::from(batch.records);
-        let is_repeated = batch.maybe_written || batch.disconnects > 0;
-        if !is_repeated
-            || self.rules.is_transactional
-            || base_offset < route.next_offset_min.saturating_add(records)
-        {
-            route.next_offset_min = base_offset.saturating_add(records);
-            return;
-        }
-        // The first copies of the next batches would follow the first copy of this one.
-        route.next_offset_min = route.next_offset_min.saturating_add(records);
-        let broker = route.leader;
-        let newest_ms = BatchHeader::parse(&batch.bytes()).map_or(0, |header| header.max_timestamp_ms);
-        let age = duration_of_ms(self.cluster.clock().now_ms().saturating_sub(newest_ms));
-        let age = self.rules.is_idempotent.then_some(age);
-        self.notify(ProducerNotice::MaybeDuplicated { tags: batch.tags.clone(), broker, age });
-    }
-
     /// Fails the batches whose delivery timeout has passed.
     pub(super) fn expire(&mut self) {
         let Some(timeout) = self.delivery_timeout() else { return };
@@ -103,7 +78,7 @@ impl Sender {
 
     /// When a wait is to be reported next, and the queue that waits.
     pub(super) fn next_wait_report(&self) -> Option<(Duration, usize)> {
-        if self.notices.is_none() || self.outage.reported_since.is_some() {
+        if self.outage.reported_since.is_some() {
             return None;
         }
         self.active.iter().map(|&queue| (self.stalled_at(queue), queue)).min()
@@ -113,6 +88,7 @@ impl Sender {
     fn stalled_at(&self, queue: usize) -> Duration {
         let route = &self.routes[queue];
         let delay = match route.leaderless.as_ref().map(|wait| &wait.why) {
+            _ if self.notices.is_none() => REPORT_SILENCE_AFTER,
             Some(ClientError::Offline { .. }) => Duration::ZERO,
             None if route.disk_full.is_some() => REPORT_FULL_DISK_AFTER,
             None if self.outage.last_failure.is_some() => REPORT_FAILURE_AFTER,
@@ -130,6 +106,13 @@ impl Sender {
             (None, None) => WaitCause::Broker(self.outage.last_failure.clone()),
         };
         self.outage.reported_since = Some(route.progress_at);
+        if self.notices.is_none() {
+            let why = self.outage.last_failure.as_deref().unwrap_or("the broker has not responded");
+            let topic = &self.topics[route.topic].name;
+            self.cluster
+                .options()
+                .report_wait(format_args!("records for {topic}-{} are waiting: {why}", route.partition));
+        }
         self.notify(ProducerNotice::Waiting(cause));
     }
 

@@ -40,6 +40,7 @@ impl Sender {
                 }
             }
             Err(error) if error.is_retriable() => {
+                self.outage.last_failure = Some(error.to_string());
                 let failures = failures + 1;
                 let request_at = now + self.rules.backoff.after(failures);
                 self.identity = ProducerIdState::Idle { request_at, failures };
@@ -49,7 +50,7 @@ impl Sender {
     }
 }
 
-/// Asks once for the ID and epoch of a new idempotent producer.
+/// Asks for the ID and epoch of a new idempotent producer.
 pub async fn init_producer_id(cluster: &Cluster) -> Result<(ProducerId, ProducerEpoch), ClientError> {
     let request = InitProducerIdRequest {
         transactional_id: None,

@@ -7,10 +7,11 @@ use std::time::Duration;
 use klamm_net::outgoing::ConnectionError;
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::produce_response::{PartitionProduceResponse, ProduceResponse};
+use klamm_protocol::phrases::DISK_FULL;
 use klamm_types::{BrokerId, duration_of_ms};
 
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
-use super::super::error_codes::{DISK_FULL, classify, is_being_restored, is_disk_full, is_stale_metadata};
+use super::super::error_codes::{classify, is_being_restored, is_disk_full, is_stale_metadata};
 use super::super::queue::{Batch, Outcome, Verdict};
 use super::halt::Halt;
 use super::{Sender, Topic};
@@ -44,7 +45,7 @@ impl Sender {
                 for &(queue, id) in sent {
                     let route = &self.routes[queue];
                     match partitions.remove(&(route.topic, route.partition)) {
-                        Some(partition) => self.on_partition_response(queue, id, partition),
+                        Some(partition) => self.on_partition_response(broker, queue, id, partition),
                         None => {
                             let why = "the partition is missing from the Produce response".to_owned();
                             self.retry(queue, id, Outcome::Retry { maybe_written: true, why });
@@ -79,10 +80,7 @@ impl Sender {
 
     /// Fails a batch with a non-retriable error.
     fn fail(&mut self, queue: usize, id: u64, cause: DeliveryCause, maybe_written: bool) {
-        if let Some(batch) = self.routes[queue].queue.in_flight_batch(id) {
-            batch.maybe_written |= maybe_written;
-        }
-        self.finish_attempt(queue, id, Outcome::Rejected, Err(cause));
+        self.finish_attempt(queue, id, Outcome::Rejected { maybe_written }, Err(cause));
     }
 
     pub(super) fn by_partition(
@@ -106,8 +104,9 @@ impl Sender {
         metadata.partition(route.partition).is_some_and(|partition| partition.replicas.len() > 1)
     }
 
-    pub(super) fn on_partition_response(
+    fn on_partition_response(
         &mut self,
+        broker: BrokerId,
         queue: usize,
         id: u64,
         response: PartitionProduceResponse,
@@ -130,23 +129,18 @@ impl Sender {
         {
             return self.retry(queue, id, Outcome::Retry { maybe_written: false, why });
         }
-        if code == ErrorCode::NotLeaderOrFollower
-            && self.options.acks == Acks::All
-            && let Some(batch) = self.routes[queue].queue.in_flight_batch(id)
-        {
-            batch.note_redirect();
-        }
         if is_stale_metadata(code) {
             self.routes[queue].leader = None;
             self.forget(&[(queue, id)]);
         }
-        match classify(code, message.as_deref()) {
-            // A new producer id or epoch would belong to a different transaction.
-            Outcome::WrongSequence { .. }
-                if self.rules.is_transactional && self.routes[queue].queue.is_first(id) =>
-            {
-                let rejected = DeliveryCause::Rejected { code, message, records: Vec::new() };
-                self.finish_attempt(queue, id, Outcome::Rejected, Err(rejected));
+        match classify(code, message.as_deref(), self.options.acks) {
+            outcome @ Outcome::WrongSequence { .. } => {
+                let cause = if self.routes[queue].queue.is_overtaken(id) {
+                    DeliveryCause::Overtaken
+                } else {
+                    DeliveryCause::Rejected { code, message, records: Vec::new() }
+                };
+                self.finish_attempt(queue, id, outcome, Err(cause));
             }
             Outcome::Written => {
                 let delivered = Delivered {
@@ -154,10 +148,10 @@ impl Sender {
                     log_append_time_ms: (response.log_append_time_ms >= 0)
                         .then_some(response.log_append_time_ms),
                 };
-                self.confirm_earlier(queue, delivered.base_offset);
+                self.confirm_earlier(queue, broker, delivered.base_offset);
                 self.finish_attempt(queue, id, Outcome::Written, Ok(delivered));
             }
-            outcome @ (Outcome::Rejected | Outcome::TooLarge) => {
+            outcome @ (Outcome::Rejected { .. } | Outcome::TooLarge) => {
                 let records = response.record_errors.into_iter().map(|error| {
                     let words = error.batch_index_error_message.as_ref().map(ToString::to_string);
                     (usize::try_from(error.batch_index).unwrap_or(0), words.unwrap_or_default())
@@ -176,23 +170,6 @@ impl Sender {
         }
     }
 
-    /// Reports the unconfirmed batches before the one that is acknowledged at `base_offset`. Their offsets are known only if no
-    /// other producer has written between them.
-    fn confirm_earlier(&mut self, queue: usize, base_offset: Option<i64>) {
-        let route = &mut self.routes[queue];
-        let end_min = route.next_offset_min.saturating_add(route.queue.unconfirmed_records());
-        // A broker that has forgotten the producer accepts any sequence number.
-        if base_offset.is_some_and(|offset| offset < end_min) {
-            return;
-        }
-        let mut next_offset = (base_offset == Some(end_min)).then_some(route.next_offset_min);
-        for batch in route.queue.take_unconfirmed() {
-            let delivered = Delivered { base_offset: next_offset, log_append_time_ms: None };
-            next_offset = next_offset.map(|offset| offset + i64::from(batch.records));
-            self.report_delivery(queue, batch, Ok(delivered));
-        }
-    }
-
     /// Handles KAFKA_STORAGE_ERROR. Returns false if another replica may take over.
     fn on_storage_error(&mut self, queue: usize, id: u64, message: Option<&str>) -> bool {
         let code = ErrorCode::KafkaStorageError;
@@ -206,7 +183,7 @@ impl Sender {
                 let outcome = if may_move || self.waits_for_space() {
                     Outcome::Retry { maybe_written: false, why }
                 } else {
-                    Outcome::Rejected
+                    Outcome::Rejected { maybe_written: false }
                 };
                 self.finish_attempt(queue, id, outcome, Err(cause));
             }
@@ -262,6 +239,7 @@ impl Sender {
     ) {
         let after = self.now().saturating_sub(batch.created_at);
         let maybe_written = batch.maybe_written;
+        let end = end.and_then(|delivered| self.check_acknowledgement(queue, &batch, delivered));
         let outcome = end.map_err(|cause| match cause {
             DeliveryCause::TimedOut { .. } => {
                 let leaderless = self.routes[queue].leaderless.as_ref().map(|wait| wait.why.to_string());
@@ -275,9 +253,6 @@ impl Sender {
         if let Err(error) = &outcome {
             self.transaction_failed(error);
             self.halt_if_fatal(error);
-        }
-        if let Ok(Delivered { base_offset: Some(base_offset), .. }) = outcome {
-            self.check_duplicate(queue, &batch, base_offset);
         }
         self.budget.note_delivery(batch.weight, after);
         self.budget.release(batch.weight);

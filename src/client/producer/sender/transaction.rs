@@ -130,7 +130,11 @@ impl Sender {
             Ok(()) => transaction.added.extend(queues),
             Err(error) => {
                 let cause = DeliveryCause::Client(error);
-                self.transaction_failed(&DeliveryError { cause, maybe_written: false });
+                self.transaction_failed(&DeliveryError { cause: cause.clone(), maybe_written: false });
+                // These batches tell the caller why; the others fail only because of them.
+                for queue in queues {
+                    self.fail_queue(queue, &cause);
+                }
             }
         }
     }

@@ -36,9 +36,9 @@ use super::Producer;
 use super::delivery::DeliveryError;
 use super::queue::ProducerIdAndEpoch;
 use super::sender::Event;
-use crate::cluster::{Channel, Cluster};
+use crate::cluster::coordinator::{Coordinator, leading_code};
+use crate::cluster::{Attempts, Cluster};
 use crate::config::ProducerOptions;
-use crate::coordinator::Coordinator;
 use crate::error::{BrokerError, ClientError};
 use crate::membership::{Committed, ConsumerGroupMetadata, Group};
 use crate::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
@@ -55,6 +55,8 @@ const RENEW_AFTER_MS: u64 = 1_000;
 /// How often an idle producer renews its transactional id, and how long that may keep it from its input.
 const IDLE_RENEWAL_INTERVAL_MS: u64 = 3_600_000;
 const IDLE_RENEWAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// A transaction whose abort fails is aborted by its timeout, or by the next producer.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Why a transaction failed.
 #[derive(Debug, Clone, Error)]
@@ -75,7 +77,7 @@ pub enum TransactionError {
     /// A request failed with another error.
     #[error(transparent)]
     Rejected(ClientError),
-    /// EndTxn got no response, so the commit may or may not have happened.
+    /// An attempt to commit may have been applied, and the coordinator has not confirmed it.
     #[error("the outcome of the transaction commit is unknown: {0}")]
     Unknown(ClientError),
 }
@@ -87,7 +89,7 @@ impl TransactionError {
             Self::Fenced { .. } | Self::Rebalanced { .. } => false,
             Self::NotWritten(error) => error.code().is_some_and(is_final),
             Self::Rejected(error) | Self::Unknown(error) => {
-                error.is_unsupported() || error.code().is_some_and(is_final)
+                error.is_too_old() || error.code().is_some_and(is_final)
             }
         }
     }
@@ -108,6 +110,7 @@ fn is_final(code: ErrorCode) -> bool {
 pub(super) struct Transactions {
     id: String,
     timeout: Duration,
+    /// Its calls outlast an outage for as long as a record does.
     coordinator: Coordinator,
     /// Whether the cluster has transaction.version 2.
     is_implicit: bool,
@@ -139,7 +142,7 @@ impl Transactions {
     pub(super) fn new(cluster: &Cluster, options: &ProducerOptions) -> Option<Self> {
         let id = options.transactional_id.clone()?;
         Some(Self {
-            coordinator: Coordinator::of_transactions(cluster, &id),
+            coordinator: Coordinator::of_transactions(&cluster.retrying_for(options.delivery_timeout), &id),
             id,
             timeout: options.transaction_timeout(),
             is_implicit: false,
@@ -149,6 +152,10 @@ impl Transactions {
             used_ms: 0,
             idle_renewal_ms: 0,
         })
+    }
+
+    fn coordinator_within(&self, timeout: Duration) -> Coordinator {
+        self.coordinator.through(self.coordinator.cluster().retrying_for(timeout))
     }
 
     fn now_ms(&self) -> i64 {
@@ -172,7 +179,7 @@ impl Transactions {
             }
             // Before Kafka 3.0, an abort without a transaction checks the epoch, and changes nothing.
             Err(error) if error.is_unsupported() && !self.is_stale => {
-                let ended = self.end(false).await;
+                let ended = self.end(&self.coordinator.clone(), false).await;
                 self.identity = Some(own);
                 self.is_stale = false;
                 match ended {
@@ -225,12 +232,14 @@ impl Transactions {
             }
         };
         let code = |response: &InitProducerIdResponse| response.error_code;
-        let response =
-            self.coordinator.call(request, i16::MAX, code).await.map_err(TransactionError::Rejected)?;
+        let mut coordinator = self.coordinator.clone();
+        if known.is_none() {
+            // No record waits yet.
+            coordinator = self.coordinator_within(coordinator.cluster().options().api_timeout);
+        }
+        let response = coordinator.call(request, i16::MAX, code).await.map_err(TransactionError::Rejected)?;
         self.check(response.error_code)?;
-        let connected = || self.coordinator.connection(Channel::Requests);
-        let connection = self.coordinator.cluster().retrying(connected).await;
-        let connection = connection.map_err(TransactionError::Rejected)?;
+        let (_, connection) = coordinator.await_connection().await.map_err(TransactionError::Rejected)?;
         let versions = connection.versions();
         self.is_implicit =
             versions.finalized_features().any(|(name, _, level)| name == FEATURE && level >= IMPLICIT_FROM);
@@ -253,7 +262,7 @@ impl Transactions {
     }
 
     /// Sends EndTxn.
-    async fn end(&mut self, committed: bool) -> Result<(), TransactionError> {
+    async fn end(&mut self, coordinator: &Coordinator, committed: bool) -> Result<(), TransactionError> {
         let Some(identity) = self.identity else { return Ok(()) };
         let request = |_| EndTxnRequest {
             transactional_id: self.id.as_str().into(),
@@ -264,25 +273,15 @@ impl Transactions {
         };
         let version_max = if self.is_implicit { i16::MAX } else { END_EXPLICIT_MAX };
         let code = |response: &EndTxnResponse| response.error_code;
-        let response = match self.coordinator.call(request, version_max, code).await {
+        let Attempts { outcome, is_in_doubt } = coordinator.attempts(request, version_max, code).await;
+        let checked = outcome.and_then(|response| {
+            BrokerError::check(response.error_code, || coordinator.about(), None)?;
+            Ok(response)
+        });
+        let response = match checked {
             Ok(response) => response,
-            Err(error) => {
-                // The request may still take effect; the next InitProducerId waits for the transaction to complete.
-                self.identity = None;
-                return Err(if committed {
-                    TransactionError::Unknown(error)
-                } else {
-                    TransactionError::Rejected(error)
-                });
-            }
+            Err(error) => return self.on_failed_end(error, committed, is_in_doubt),
         };
-        if let Err(error) = self.check(response.error_code) {
-            self.is_stale = true;
-            // There was no transaction to abort.
-            let is_over =
-                !committed && ErrorCode::from_wire(response.error_code) == ErrorCode::InvalidTxnState;
-            return if is_over { Ok(()) } else { Err(error) };
-        }
         self.used_ms = self.now_ms();
         if self.is_implicit && response.producer_id >= 0 {
             let id = ProducerId(response.producer_id);
@@ -290,6 +289,32 @@ impl Transactions {
             self.identity = Some(ProducerIdAndEpoch { id, epoch });
         }
         Ok(())
+    }
+
+    fn on_failed_end(
+        &mut self,
+        error: ClientError,
+        committed: bool,
+        is_in_doubt: bool,
+    ) -> Result<(), TransactionError> {
+        self.is_stale = true;
+        if committed && (is_in_doubt || error.code() == Some(ErrorCode::UnknownServerError)) {
+            // The commit may still take effect; the next InitProducerId waits for the transaction to complete.
+            self.identity = None;
+            return Err(TransactionError::Unknown(error));
+        }
+        match error.code() {
+            // There was no transaction to abort.
+            Some(ErrorCode::InvalidTxnState) if !committed => Ok(()),
+            Some(ErrorCode::ProducerFenced | ErrorCode::InvalidProducerEpoch) => Err(self.fenced()),
+            _ => {
+                if is_in_doubt {
+                    // The abort may have advanced the epoch.
+                    self.identity = None;
+                }
+                Err(TransactionError::Rejected(error))
+            }
+        }
     }
 
     async fn add_offsets(&self, identity: ProducerIdAndEpoch, group: &str) -> Result<(), TransactionError> {
@@ -336,8 +361,12 @@ impl Transactions {
             topics: topics.clone(),
             ..Default::default()
         };
-        let response =
-            group.call(request, version_max, first_error).await.map_err(TransactionError::Rejected)?;
+        let id_of = |topic| topic_ids.get(topic).copied().unwrap_or_default();
+        let named: Vec<_> =
+            offsets.keys().map(|it| (it.topic.as_str(), it.partition, id_of(&it.topic))).collect();
+        let coordinator = group.coordinator.through(self.coordinator.cluster().clone());
+        let response = coordinator.call_about(&named, request, version_max, first_error).await;
+        let response = response.map_err(TransactionError::Rejected)?;
         let group = group.id();
         BrokerError::check(first_error(&response), || format!("group {group}"), None).map_err(|error| {
             match error.code {
@@ -380,8 +409,7 @@ fn topics_of(
 }
 
 fn first_error(response: &TxnOffsetCommitResponse) -> i16 {
-    let mut codes = response.topics.iter().flat_map(|topic| &topic.partitions).map(|one| one.error_code);
-    codes.find(|&code| code != 0).unwrap_or(0)
+    leading_code(response.topics.iter().flat_map(|topic| &topic.partitions).map(|one| one.error_code))
 }
 
 impl PartitionAdder {
@@ -407,8 +435,10 @@ impl PartitionAdder {
             v3_and_below_topics: topics.clone(),
             ..Default::default()
         };
-        let response =
-            self.coordinator.call(request, ADD_PARTITIONS_MAX, |response| rejected(response).1).await?;
+        let named: Vec<_> =
+            partitions.iter().map(|(topic, index)| (topic.as_str(), *index, Uuid::ZERO)).collect();
+        let code = |response: &AddPartitionsToTxnResponse| rejected(response).1;
+        let response = self.coordinator.call_about(&named, request, ADD_PARTITIONS_MAX, code).await?;
         let (about, code) = rejected(&response);
         Ok(BrokerError::check(code, || format!("{}: {about}", self.coordinator.about()), None)?)
     }
@@ -476,7 +506,7 @@ impl Producer {
             });
         }
         if flushed.is_known || !transactions.offsets.is_empty() {
-            transactions.end(true).await?;
+            transactions.end(&transactions.coordinator.clone(), true).await?;
         }
         for PendingOffsets { group, offsets, topic_ids } in &transactions.offsets {
             for (partition, committed) in offsets {
@@ -498,7 +528,7 @@ impl Producer {
         // Without a per-transaction epoch, the next transaction would continue after sequence numbers that may be
         // missing.
         transactions.is_stale |= !transactions.is_implicit;
-        transactions.end(false).await
+        transactions.end(&transactions.coordinator_within(ABORT_TIMEOUT), false).await
     }
 
     /// Renews the transactional id if that is due. The transaction must be empty. Once an id has expired, a producer that was

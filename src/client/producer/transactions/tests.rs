@@ -316,6 +316,46 @@ async fn a_commit_is_retried_after_a_lost_response_and_awaited_while_in_progress
 }
 
 #[tokio::test]
+async fn a_commit_that_fails_after_an_attempt_in_doubt_has_an_unknown_outcome() {
+    use ErrorCode::{NetworkException, ProducerFenced, RequestTimedOut, UnknownServerError};
+    for codes in
+        [&[NetworkException, ProducerFenced][..], &[RequestTimedOut, ProducerFenced], &[UnknownServerError]]
+    {
+        let mut client = Client::new(true).await;
+        codes.iter().for_each(|&code| client.reject(ApiKey::EndTxn, code));
+        let error = client.transaction().await.unwrap_err();
+        assert!(matches!(error, TransactionError::Unknown(_)), "{codes:?}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn each_request_of_a_transaction_is_retried_after_an_error_that_passes() {
+    for (key, code) in [
+        (ApiKey::InitProducerId, ErrorCode::RequestTimedOut),
+        (ApiKey::AddPartitionsToTxn, ErrorCode::UnknownTopicOrPartition),
+        (ApiKey::AddOffsetsToTxn, ErrorCode::RequestTimedOut),
+        (ApiKey::TxnOffsetCommit, ErrorCode::UnknownTopicOrPartition),
+        (ApiKey::EndTxn, ErrorCode::RequestTimedOut),
+    ] {
+        let mut client = Client::new(false).await;
+        client.reject(key, code);
+        client.producer.begin().await.unwrap();
+        client.append();
+        client.offsets().await.unwrap();
+        client.producer.commit().await.unwrap();
+        assert!(client.broker.lock().reject.is_empty(), "{key}");
+    }
+}
+
+#[tokio::test]
+async fn a_partition_that_cannot_be_added_is_the_cause_of_the_failure() {
+    let mut client = Client::new(false).await;
+    client.reject(ApiKey::AddPartitionsToTxn, ErrorCode::TopicAuthorizationFailed);
+    let error = client.transaction().await.unwrap_err();
+    assert!(error.to_string().contains("TOPIC_AUTHORIZATION_FAILED"), "{error}");
+}
+
+#[tokio::test]
 async fn a_fenced_producer_fails_and_may_initialize_again() {
     for key in [ApiKey::Produce, ApiKey::EndTxn] {
         let mut client = Client::new(true).await;

@@ -100,7 +100,7 @@ fn a_shipper_reports_an_outage_also_if_it_has_only_a_position_to_send() {
 #[test]
 fn a_commit_without_a_response_is_not_called_aborted() {
     let broker = Server::start(&[]);
-    let flags = "--transactional-id x -X request.timeout.ms=2000 -X default.api.timeout.ms=3000";
+    let flags = "--transactional-id x -X request.timeout.ms=2000 -X delivery.timeout.ms=3000";
     let mut producer = produce(broker.address(), flags);
     eventually_blocking("the record", || broker.run(&["count", "t", "--uncommitted"]).out == "1\n");
     broker.signal(SIGSTOP);

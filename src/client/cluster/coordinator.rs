@@ -7,19 +7,16 @@ use klamm_net::outgoing::{Connection, ConnectionError, Pending};
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::find_coordinator_response::FindCoordinatorResponse;
 use klamm_protocol::{ErrorCode, Request};
-use klamm_types::{Backoff, Boxed, BrokerId};
+use klamm_types::{Boxed, BrokerId, Uuid};
 use parking_lot::Mutex;
 
+use super::{Attempts, Channel, Cluster, Destination};
 use crate::address::Bootstrap;
-use crate::cluster::{Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
-use crate::retry::Retry;
 
 /// The first FindCoordinator version that takes a list of keys.
 const FIND_SEVERAL_FROM: i16 = 4;
-/// The backoff after CONCURRENT_TRANSACTIONS. The previous transaction usually completes within milliseconds.
-const COMPLETING: Backoff = Backoff { first: Duration::from_millis(10), max: Duration::from_millis(100) };
 
 /// The key type of FindCoordinator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,6 +92,11 @@ impl Coordinator {
         Self { cluster: cluster.clone(), kind, key: key.into(), known: Arc::default() }
     }
 
+    /// A clone whose calls are retried for as long as those of `cluster`.
+    pub(crate) fn through(&self, cluster: Cluster) -> Self {
+        Self { cluster, ..self.clone() }
+    }
+
     /// The group id or transactional id.
     pub(crate) fn key(&self) -> &str {
         &self.key
@@ -128,111 +130,109 @@ impl Coordinator {
             dial.check_room()
                 .map_err(|error| ConnectionError::Directory { why: error.to_string().into() })?;
         }
-        let connection = self.cluster.any_connection().await?;
-        let timeout = self.cluster.any_broker_timeout(FindCoordinatorRequest::KEY);
-        let response =
-            self.cluster.response(&connection, self.kind.start_find(&connection, &self.key, timeout)?);
+        let cluster = self.cluster.once();
+        let connection = cluster.any_connection().await?;
+        let timeout = cluster.any_broker_timeout(FindCoordinatorRequest::KEY);
+        let response = cluster.response(&connection, self.kind.start_find(&connection, &self.key, timeout)?);
         let node = self.kind.found(&self.key, &response.await?)?;
-        if !self.cluster.latest().brokers.contains_key(&node) {
-            self.cluster.metadata(Topics::None).await?;
+        if !cluster.latest().brokers.contains_key(&node) {
+            cluster.metadata(Topics::None).await?;
         }
         Ok(node)
     }
 
-    pub(crate) fn connection(&self, channel: Channel) -> Boxed<'_, Result<Connection, ClientError>> {
+    /// Makes one attempt to connect to the coordinator.
+    pub(crate) fn connection(
+        &self,
+        channel: Channel,
+    ) -> Boxed<'_, Result<(BrokerId, Connection), ClientError>> {
         Box::pin(async move {
             let broker = self.broker().await?;
-            let connection = self.cluster.connection(broker, channel).await;
-            if connection.is_err() {
-                self.forget();
-            }
-            connection.map_err(|error| match error {
+            let error = match self.cluster.connection(broker, channel).await {
+                Ok(connection) => return Ok((broker, connection)),
+                Err(error) => error,
+            };
+            self.forget();
+            Err(match error {
                 // FindCoordinator named a broker that has died; another will take over soon.
-                ClientError::NoSuchBroker(_) => {
-                    let code = ErrorCode::CoordinatorNotAvailable;
-                    BrokerError { code, about: self.about(), message: None }.into()
-                }
+                ClientError::NoSuchBroker(_) => self.error(ErrorCode::CoordinatorNotAvailable),
                 error => error,
             })
         })
     }
 
-    /// Awaits a response from the coordinator; see [`Cluster::await_response`].
-    pub(crate) async fn await_response<R: Request>(
-        &self,
-        connection: &Connection,
-        pending: Pending<R>,
-    ) -> Result<R::Response, ClientError> {
-        Ok(self.unless_fenced(connection, self.cluster.response(connection, pending)).await?)
+    /// The coordinator and the connection to it, retrying while there is none.
+    pub(crate) async fn await_connection(&self) -> Result<(BrokerId, Connection), ClientError> {
+        self.cluster.retrying(|_| self.connection(Channel::Requests)).await
     }
 
-    async fn unless_fenced<T>(
-        &self,
-        connection: &Connection,
-        response: impl Future<Output = Result<T, ConnectionError>>,
-    ) -> Result<T, ConnectionError> {
-        let known = *self.known.lock();
-        match known {
-            Some(broker) => self.cluster.await_response(broker, connection, response).await,
-            None => response.await,
-        }
-    }
-
-    /// Sends a request to the coordinator, retrying for up to [`crate::ClientOptions::api_timeout`] while it moves,
-    /// loads or completes a transaction. `code` extracts the error code; a response with any other code is returned as
-    /// `Ok`.
+    /// Sends a request to the coordinator, and repeats it while the error that `code` extracts may pass. A response with any
+    /// other error is returned as `Ok`.
     pub async fn call<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
         version_max: i16,
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<R::Response, ClientError> {
-        let options = self.cluster.options();
-        let mut retry = Retry::new(options);
-        let mut completing = Retry::new(options).with_backoff(COMPLETING);
-        loop {
-            let error = match self.call_once(&request, version_max, &code).await {
-                Ok(response) => return Ok(response),
-                Err(error) => error,
-            };
-            let is_completing = error.code() == Some(ErrorCode::ConcurrentTransactions);
-            if error.is_retriable() && !is_completing {
-                self.forget();
-            }
-            let retry = if is_completing { &mut completing } else { &mut retry };
-            if !retry.allows(&error) {
-                return Err(error);
-            }
-            retry.pause().await;
-        }
+        self.attempts(request, version_max, code).await.outcome
     }
 
-    async fn call_once<R: Request>(
+    /// Like [`Self::call`], for a caller that needs to know whether a failed attempt may have been applied.
+    pub(crate) async fn attempts<R: Request>(
         &self,
         request: impl Fn(i16) -> R,
         version_max: i16,
         code: impl Fn(&R::Response) -> i16,
-    ) -> Result<R::Response, ClientError> {
-        let connection = self.connection(Channel::Requests).await?;
-        let version = connection.version_of::<R>(version_max)?;
-        let timeout = self.cluster.options().request_timeout;
-        let pending = connection.start(&request(version), version, timeout)?;
-        let response = self.unless_fenced(&connection, self.cluster.response(&connection, pending)).await?;
-        match ErrorCode::from_wire(code(&response)) {
-            code @ (ErrorCode::NotCoordinator
-            | ErrorCode::CoordinatorNotAvailable
-            | ErrorCode::CoordinatorLoadInProgress
-            | ErrorCode::UnstableOffsetCommit
-            | ErrorCode::ConcurrentTransactions) => {
-                Err(BrokerError { code, about: self.about(), message: None }.into())
-            }
-            _ => Ok(response),
+    ) -> Attempts<R::Response> {
+        let passing_error =
+            |response: &R::Response| Some(ErrorCode::from_wire(code(response))).filter(may_pass);
+        let to = Destination::Coordinator(self);
+        let mut attempts =
+            self.cluster.request_until::<R, R>(to, version_max, request, |it, _| passing_error(it)).await;
+        if let Some(code) = attempts.outcome.as_ref().ok().and_then(passing_error) {
+            attempts.outcome = Err(self.error(code));
         }
+        attempts
+    }
+
+    /// Like [`Self::call`], for a request that names these partitions, with their topics' IDs or zero. The coordinator may not
+    /// know a new topic yet, so an unknown one ends the call only if the metadata lacks it too.
+    pub(crate) async fn call_about<R: Request>(
+        &self,
+        partitions: &[(&str, i32, Uuid)],
+        request: impl Fn(i16) -> R,
+        version_max: i16,
+        code: impl Fn(&R::Response) -> i16,
+    ) -> Result<R::Response, ClientError> {
+        let mut retry = self.cluster.retry();
+        loop {
+            let rest = self.through(self.cluster.retrying_for(retry.time_left()));
+            let response = rest.call(&request, version_max, &code).await?;
+            let code = ErrorCode::from_wire(code(&response));
+            let is_outdated = code.is_unknown_topic() && rest.cluster.has_partitions(partitions).await?;
+            if !is_outdated || !retry.continues_after(&self.error(code)).await {
+                return Ok(response);
+            }
+        }
+    }
+
+    fn error(&self, code: ErrorCode) -> ClientError {
+        BrokerError { code, about: self.about(), message: None }.into()
     }
 
     pub(crate) fn about(&self) -> String {
         self.kind.about(&self.key)
     }
+}
+
+fn may_pass(code: &ErrorCode) -> bool {
+    code.is_retriable() && !code.is_unknown_topic()
+}
+
+/// The error that stands for those of all partitions of a response: one that calls for another attempt, or else the first.
+pub(crate) fn leading_code(codes: impl Iterator<Item = i16>) -> i16 {
+    let errors = codes.filter(|code| *code != 0);
+    errors.min_by_key(|code| !may_pass(&ErrorCode::from_wire(*code))).unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -244,6 +244,7 @@ mod tests {
     use klamm_protocol::messages::end_txn_response::EndTxnResponse;
     use klamm_protocol::messages::find_coordinator_response::Coordinator as Found;
     use klamm_protocol::messages::metadata_response::{MetadataResponse, MetadataResponseBroker};
+    use klamm_types::Backoff;
 
     use super::*;
     use crate::fake::Fake;

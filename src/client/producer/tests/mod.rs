@@ -18,7 +18,7 @@ use klamm_protocol::messages::produce_response::{
     PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
 };
 use klamm_protocol::{ApiKey, ErrorCode, Records};
-use klamm_record::{BatchRef, DecompressionLimits, Scratch, advance_sequence};
+use klamm_record::{BatchRef, RecordRef, advance_sequence};
 use klamm_types::{Backoff, Uuid};
 use parking_lot::Mutex;
 
@@ -26,7 +26,12 @@ use super::*;
 use crate::ClientOptions;
 use crate::fake::{Fake, MockRequest, MockResponse};
 
+mod claims;
+
 const TOPIC_ID: Uuid = Uuid([7; 16]);
+
+/// The partition and the outcome of each tag.
+type Reported = BTreeMap<u64, (i32, Result<Option<i64>, DeliveryError>)>;
 
 /// One partition's log and producer state.
 #[derive(Default)]
@@ -66,20 +71,29 @@ impl Log {
             }
         }
         let offset = self.tags.len() as i64;
-        let mut scratch = Scratch::new();
-        let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
-        while let Some(record) = records.next() {
-            let value = record.unwrap().value.unwrap();
-            self.tags.push(u64::from_le_bytes(value[..8].try_into().unwrap()));
-        }
+        self.tags.extend(tags_of(bytes));
         (ErrorCode::None, offset)
     }
+}
+
+fn tags_of(batch: &[u8]) -> Vec<u64> {
+    let mut tags = Vec::new();
+    let batch = BatchRef::first(batch).unwrap();
+    let each = |record: &RecordRef<'_>| {
+        tags.push(u64::from_le_bytes(record.value.unwrap()[..8].try_into().unwrap()));
+    };
+    queue::for_each_record(&batch, each).unwrap();
+    tags
 }
 
 /// xorshift64*.
 struct Dice(u64);
 
 impl Dice {
+    fn new(seed: u64) -> Self {
+        Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1)
+    }
+
     fn roll(&mut self, sides: u64) -> u64 {
         self.0 ^= self.0 >> 12;
         self.0 ^= self.0 << 25;
@@ -103,17 +117,14 @@ struct Model {
     outage: Option<bool>,
     /// Loses its leadership after appending, and restarts from producer snapshots.
     restarts: bool,
-    /// The numbers of the Produce requests that get NOT_LEADER_OR_FOLLOWER.
-    redirected: std::ops::Range<usize>,
 }
 
 impl Model {
     fn new(seed: u64, faults: u64, partitions: i32) -> Arc<Mutex<Self>> {
         let logs = (0..partitions).map(|partition| (partition, Log::default())).collect();
-        let dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
         Arc::new(Mutex::new(Self {
             logs,
-            dice,
+            dice: Dice::new(seed),
             faults,
             next_producer: 100,
             largest_batch: 8_000,
@@ -122,7 +133,6 @@ impl Model {
             acks: Vec::new(),
             outage: None,
             restarts: false,
-            redirected: 0..0,
         }))
     }
 
@@ -184,7 +194,6 @@ impl Model {
             for partition in &topic.partition_data {
                 let Some(Records::Inline(bytes)) = &partition.records else { panic!("no records") };
                 let code = match fault {
-                    _ if self.redirected.contains(&self.acks.len()) => Some(ErrorCode::NotLeaderOrFollower),
                     1 => Some(ErrorCode::NotLeaderOrFollower),
                     2 => Some(ErrorCode::NotEnoughReplicas),
                     3 => Some(ErrorCode::InvalidRecord),
@@ -240,26 +249,19 @@ fn options() -> ProducerOptions {
 }
 
 /// Appends `count` records, each with its tag as value, partitioned by key. Returns the delivery reports by tag.
-async fn produce(
-    model: &Arc<Mutex<Model>>,
-    options: ProducerOptions,
-    count: u64,
-) -> BTreeMap<u64, (i32, Result<Option<i64>, DeliveryError>)> {
+async fn produce(model: &Arc<Mutex<Model>>, options: ProducerOptions, count: u64) -> Reported {
     produce_to(connect(model).await, options, count).await
 }
 
-async fn produce_to(
-    cluster: Cluster,
-    options: ProducerOptions,
-    count: u64,
-) -> BTreeMap<u64, (i32, Result<Option<i64>, DeliveryError>)> {
-    let (mut producer, mut deliveries) = Producer::start(cluster, options).unwrap();
+async fn produce_to(cluster: Cluster, options: ProducerOptions, count: u64) -> Reported {
+    let timestamp_ms = cluster.clock().now_ms();
+    let (mut producer, deliveries) = Producer::start(cluster, options).unwrap();
     producer.halt_on_fatal_error();
     let topic = producer.open_topic("t").await.unwrap();
     for tag in 0..count {
         let key = (tag % 7).to_le_bytes();
         let value = tag.to_le_bytes();
-        let record = NewRecord { partition: None, timestamp_ms: 1_000, key: Some(&key), value: Some(&value) };
+        let record = NewRecord { partition: None, timestamp_ms, key: Some(&key), value: Some(&value) };
         producer.append(topic, record, &[], tag).unwrap();
         if tag % 50 == 0 {
             producer.send_open();
@@ -269,6 +271,10 @@ async fn produce_to(
     }
     producer.flush().await;
     drop(producer);
+    reports(deliveries).await
+}
+
+async fn reports(mut deliveries: mpsc::UnboundedReceiver<Delivery>) -> Reported {
     let mut reported = BTreeMap::new();
     while let Some(delivery) = deliveries.recv().await {
         for (position, tag) in delivery.tags.iter().enumerate() {
@@ -304,12 +310,7 @@ async fn batches_of_a_partition_are_reported_in_the_order_of_their_offsets() {
 }
 
 /// Jepsen's checks for one producer: no record is lost, duplicated, reordered, or present although it failed.
-fn check(
-    seed: u64,
-    model: &Model,
-    reported: &BTreeMap<u64, (i32, Result<Option<i64>, DeliveryError>)>,
-    count: u64,
-) {
+fn check(seed: u64, model: &Model, reported: &Reported, count: u64) {
     assert_eq!(reported.len() as u64, count, "seed {seed}: every record is reported");
     for (partition, log) in &model.logs {
         assert!(log.tags.is_sorted(), "seed {seed}: nonmonotonic-send in {partition}: {:?}", log.tags);
@@ -319,7 +320,7 @@ fn check(
     for (tag, (partition, end)) in reported {
         let log = &model.logs[partition].tags;
         match end {
-            Ok(None) if model.restarts => assert!(log.contains(tag), "seed {seed}: lost-write"),
+            Ok(None) => assert!(log.contains(tag), "seed {seed}: lost-write"),
             Ok(offset) => {
                 let offset = usize::try_from(offset.unwrap()).unwrap();
                 assert_eq!(log.get(offset), Some(tag), "seed {seed}: lost-write or inconsistent-offsets");
@@ -349,25 +350,6 @@ async fn nothing_is_doubled_if_the_broker_remembers_only_the_last_batch() {
         let reported = produce(&model, options(), 1_000).await;
         check(seed, &model.lock(), &reported, 1_000);
     }
-}
-
-#[tokio::test]
-async fn skipped_records_leave_no_gap_in_the_sequence_after_a_change_of_leader() {
-    let model = Model::new(1, 0, 1);
-    model.lock().redirected = 2..7;
-    let options = ProducerOptions { batch_bytes: Some(1), ..options() };
-    let (mut producer, _deliveries) = Producer::start(connect(&model).await, options).unwrap();
-    producer.handle_invalid_records(InvalidRecords { skips_too_large: true, ..Default::default() });
-    let topic = producer.open_topic("t").await.unwrap();
-    for tag in 0..7_u64 {
-        let value = tag.to_le_bytes().repeat(if tag % 2 == 1 { 2_000 } else { 1 });
-        let record = NewRecord { partition: Some(0), timestamp_ms: 1_000, key: None, value: Some(&value) };
-        producer.append(topic, record, &[], tag).unwrap();
-    }
-    producer.flush().await;
-    let model = model.lock();
-    assert_eq!(model.logs[&0].tags, [0, 2, 4, 6]);
-    assert_eq!(model.logs[&0].producers.len(), 1);
 }
 
 #[tokio::test]

@@ -24,6 +24,8 @@ use super::*;
 use crate::fake::{Fake, MockRequest, MockResponse};
 use crate::{Bootstrap, ClientOptions, Cluster, OffsetReset};
 
+mod faults;
+
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
 fn batch(offset: i64, values: &[&str]) -> Bytes {
@@ -107,6 +109,15 @@ async fn read_assigned(
     count: usize,
 ) -> (Vec<String>, Vec<String>) {
     let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
+    read_in(&cluster, options, assigned, count).await
+}
+
+async fn read_in(
+    cluster: &Cluster,
+    options: &ConsumerOptions,
+    assigned: &[(i32, i64, Option<i64>)],
+    count: usize,
+) -> (Vec<String>, Vec<String>) {
     let assignments = assigned.iter().map(|&(number, start, end)| Assignment {
         partition: TopicPartition::new(TopicName::new("t").unwrap(), number),
         topic_id: Uuid::ZERO,
@@ -114,7 +125,7 @@ async fn read_assigned(
         start_epoch: None,
         end,
     });
-    let mut consumer = Consumer::start(&cluster, options, assignments.collect());
+    let mut consumer = Consumer::start(cluster, options, assignments.collect());
     let mut values = Vec::new();
     let mut events = Vec::new();
     while values.len() < count
@@ -150,16 +161,6 @@ async fn an_end_within_a_batch_is_exact() {
     let (values, events) =
         read(2, |_, _| (ErrorCode::None, [batch(0, &["a"]), batch(1, &["b", "c"])].concat().into(), 9)).await;
     assert_eq!((values, events), (vec!["a".into(), "b".into()], vec!["ended".to_owned()]));
-}
-
-#[tokio::test]
-async fn a_hole_up_to_the_end_ends_the_partition() {
-    let (values, events) = read(9, |offset, _| match offset {
-        0 => (ErrorCode::None, batch(0, &["a"]), 9),
-        _ => (ErrorCode::None, Bytes::new(), 9),
-    })
-    .await;
-    assert_eq!((values, events), (vec!["a".into()], vec!["ended".to_owned()]));
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! The client id, timeouts and backoff.
 
+pub(crate) mod waits;
+
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,6 +11,7 @@ use klamm_net::tls::TlsClient;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Backoff, Clock, SystemClock, TargetFlags};
 
+use self::waits::WaitReports;
 use crate::error::ClientError;
 
 /// Options for all connections to a cluster.
@@ -31,6 +34,8 @@ pub struct ClientOptions {
     pub backoff: Backoff,
     /// The timeout of a call including its retries.
     pub api_timeout: Duration,
+    /// How long a read of records may make no progress, in place of `api_timeout`.
+    pub read_timeout: Option<Duration>,
     /// A further limit on the wait for the first OAuth token.
     pub token_timeout: Duration,
     /// How long to wait for a leaderless partition, if less than `api_timeout`.
@@ -51,6 +56,9 @@ pub struct ClientOptions {
     pub target_flags: TargetFlags,
     /// Tells the user of what no call reports as an error.
     pub warn: fn(&str),
+    pub wait_reports: WaitReports,
+    /// Whether the process has been asked to stop.
+    pub is_stopping: fn() -> bool,
     pub clock: Arc<dyn Clock>,
 }
 
@@ -66,6 +74,7 @@ impl Default for ClientOptions {
             unresponsive_timeout: None,
             backoff: Backoff::default(),
             api_timeout: Duration::from_secs(60),
+            read_timeout: None,
             token_timeout: Duration::MAX,
             leader_timeout: None,
             receive_bytes_max: 256 << 20,
@@ -77,6 +86,8 @@ impl Default for ClientOptions {
             tls: None,
             target_flags: TargetFlags::of_process(),
             warn: |_| {},
+            wait_reports: WaitReports::default(),
+            is_stopping: || false,
             clock: SystemClock::new(),
         }
     }
@@ -99,12 +110,17 @@ impl ClientOptions {
         self.liveness_timeout = self.liveness_timeout.min(limit / 2);
     }
 
-    /// How long to retry a call that fails with `error`.
-    pub fn timeout_after(&self, error: &ClientError) -> Duration {
-        match error.code() {
-            Some(ErrorCode::LeaderNotAvailable) => self.leaderless_timeout(),
-            _ => self.api_timeout,
+    /// A further limit on the retries of a call that fails with `error`.
+    pub(crate) fn timeout_after(&self, error: &ClientError) -> Option<Duration> {
+        match error.code()? {
+            ErrorCode::LeaderNotAvailable => self.leader_timeout,
+            ErrorCode::BrokerNotAvailable => self.unresponsive_timeout,
+            _ => None,
         }
+    }
+
+    pub(crate) fn read_timeout(&self) -> Duration {
+        self.read_timeout.unwrap_or(self.api_timeout)
     }
 
     /// How long to wait for a partition that is unavailable.

@@ -1,0 +1,249 @@
+//! Sends a request, and repeats it after a failure that may pass. Every request that is safe to repeat goes through here.
+//!
+//! A response fails the attempt if it has, at any depth, an error that concerns the broker and not the request. At the deadline,
+//! the caller gets that response, with whatever else it has.
+
+use std::borrow::Borrow;
+use std::time::Duration;
+
+use klamm_net::outgoing::{Connection, ConnectionError};
+use klamm_protocol::{ApiKey, ErrorCode, ErrorCodes, Request};
+use klamm_types::{Boxed, BrokerId};
+
+use super::coordinator::Coordinator;
+use super::{Channel, Cluster};
+use crate::error::{BrokerError, ClientError};
+use crate::metadata::Topics;
+use crate::retry::Retry;
+
+/// The errors with which any broker says that it cannot serve a request now.
+const BUSY: [ErrorCode; 6] = [
+    ErrorCode::RebootstrapRequired,
+    ErrorCode::RequestTimedOut,
+    ErrorCode::NetworkException,
+    ErrorCode::NotController,
+    ErrorCode::CoordinatorNotAvailable,
+    ErrorCode::CoordinatorLoadInProgress,
+];
+
+pub(crate) fn is_busy(code: ErrorCode) -> bool {
+    BUSY.contains(&code)
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Destination<'a> {
+    Any,
+    Broker(BrokerId),
+    /// The controller, or a broker that forwards to it.
+    Controller,
+    Coordinator(&'a Coordinator),
+}
+
+/// The result of all attempts of a request.
+pub(crate) struct Attempts<T> {
+    pub(crate) outcome: Result<T, ClientError>,
+    /// An attempt may have been applied, although it has failed.
+    pub(crate) is_in_doubt: bool,
+}
+
+/// The response to a request that changes something.
+pub(crate) struct Changed<T> {
+    pub(crate) response: T,
+    /// An earlier attempt may have made the change, so that this response calls it needless.
+    pub(crate) is_repeated: bool,
+}
+
+impl<T> Changed<T> {
+    /// Clears `code` if it is `is_made`, which says that the change is made already, and an earlier attempt explains that.
+    pub(crate) fn code(&self, code: i16, is_made: ErrorCode) -> i16 {
+        if self.is_repeated && code == is_made.code() { 0 } else { code }
+    }
+}
+
+/// The part of a call that does not depend on the type of its request.
+struct Call<'a> {
+    /// Makes one attempt of each lookup, so that the call has one deadline.
+    lookups: Cluster,
+    to: Destination<'a>,
+    api: ApiKey,
+    retry: Retry<'a>,
+    has_failed: bool,
+    is_in_doubt: bool,
+}
+
+impl Cluster {
+    /// Sends `request` to any broker. If others could serve it, an attempt has only [`crate::ClientOptions::liveness_timeout`].
+    pub async fn any<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+        self.request::<R, _>(Destination::Any, i16::MAX, |_| request).await.outcome
+    }
+
+    pub async fn send<R: Request>(&self, broker: BrokerId, request: &R) -> Result<R::Response, ClientError> {
+        self.request::<R, _>(Destination::Broker(broker), i16::MAX, |_| request).await.outcome
+    }
+
+    /// Sends the controller a request that changes nothing.
+    pub async fn controller<R: Request>(&self, request: &R) -> Result<R::Response, ClientError> {
+        self.request::<R, _>(Destination::Controller, i16::MAX, |_| request).await.outcome
+    }
+
+    /// Has the controller make a change. Making it twice must be harmless.
+    pub(crate) async fn change<R: Request>(&self, request: &R) -> Result<Changed<R::Response>, ClientError> {
+        let attempts = self.request::<R, _>(Destination::Controller, i16::MAX, |_| request).await;
+        self.changed(R::KEY, attempts)
+    }
+
+    /// Warns if a change that has failed may have been made.
+    pub(crate) fn changed<T>(&self, api: ApiKey, attempts: Attempts<T>) -> Result<Changed<T>, ClientError> {
+        let Attempts { outcome, is_in_doubt } = attempts;
+        if outcome.is_err() && is_in_doubt {
+            let name = api.name();
+            (self.options().warn)(&format!(
+                "the outcome of a {name} request is unknown: it may have been applied"
+            ));
+        }
+        Ok(Changed { response: outcome?, is_repeated: is_in_doubt })
+    }
+
+    /// For what a command can do without, such as a hint. Warns that `what` is unknown after a failure, unless the cluster
+    /// [refuses](ClientError::is_refusal) the request or lacks the topic.
+    pub fn or_warn<T>(&self, what: &str, result: Result<T, ClientError>) -> Option<T> {
+        if let Err(error) = &result
+            && !error.is_refusal()
+            && !error.code().is_some_and(ErrorCode::is_unknown_topic)
+        {
+            (self.options().warn)(&format!("cannot look up {what}: {error}"));
+        }
+        result.ok()
+    }
+
+    /// `request` makes the request for a version up to `version_max`.
+    pub(crate) async fn request<R: Request, B: Borrow<R>>(
+        &self,
+        to: Destination<'_>,
+        version_max: i16,
+        request: impl Fn(i16) -> B,
+    ) -> Attempts<R::Response> {
+        let busy = |_: &R::Response, codes: ErrorCodes| BUSY.into_iter().find(|code| codes.contains(*code));
+        self.request_until::<R, B>(to, version_max, request, busy).await
+    }
+
+    /// Like [`Self::request`], but `passing_error` chooses the error of a response that calls for another attempt.
+    pub(crate) async fn request_until<R: Request, B: Borrow<R>>(
+        &self,
+        to: Destination<'_>,
+        version_max: i16,
+        request: impl Fn(i16) -> B,
+        passing_error: impl Fn(&R::Response, ErrorCodes) -> Option<ErrorCode>,
+    ) -> Attempts<R::Response> {
+        let lookups = self.once();
+        let mut call =
+            Call { lookups, to, api: R::KEY, retry: self.retry(), has_failed: false, is_in_doubt: false };
+        loop {
+            let (outcome, error) = match call.attempt(version_max, &request).await {
+                Ok((connection, response, codes)) => match passing_error(&response, codes) {
+                    Some(code) => (Ok(response), call.on_passing_error(&connection, code)),
+                    None => return Attempts { outcome: Ok(response), is_in_doubt: call.is_in_doubt },
+                },
+                Err(error) => (Err(error.clone()), error),
+            };
+            if !call.continues_after(&error).await {
+                return Attempts { outcome, is_in_doubt: call.is_in_doubt };
+            }
+        }
+    }
+}
+
+impl Call<'_> {
+    async fn attempt<R: Request, B: Borrow<R>>(
+        &mut self,
+        version_max: i16,
+        request: impl Fn(i16) -> B,
+    ) -> Result<(Connection, R::Response, ErrorCodes), ClientError> {
+        let (broker, connection) = self.connect().await?;
+        let version = connection.version_of::<R>(version_max)?;
+        let cluster = &self.lookups;
+        let timeout = match self.to {
+            Destination::Any => cluster.any_broker_timeout(R::KEY),
+            _ => cluster.options().request_timeout,
+        };
+        let pending = connection.start(request(version).borrow(), version, timeout)?;
+        let response = cluster.watch(&connection, R::KEY, Duration::ZERO, pending.response_with_codes());
+        let response = match broker {
+            Some(broker) => cluster.await_response(broker, &connection, response).await,
+            None => response.await,
+        };
+        self.is_in_doubt |= response.is_err();
+        let (response, codes) = response?;
+        Ok((connection, response, codes))
+    }
+
+    /// Also returns the broker, if another takes its role once it is fenced.
+    fn connect(&self) -> Boxed<'_, Result<(Option<BrokerId>, Connection), ClientError>> {
+        Box::pin(async move {
+            let cluster = &self.lookups;
+            match self.to {
+                Destination::Any => Ok((None, cluster.any_connection().await?)),
+                Destination::Broker(broker) => {
+                    Ok((None, cluster.connection(broker, Channel::Requests).await?))
+                }
+                Destination::Controller => Ok((None, self.connect_to_controller().await?)),
+                Destination::Coordinator(coordinator) => {
+                    let (broker, connection) = coordinator.connection(Channel::Requests).await?;
+                    Ok((Some(broker), connection))
+                }
+            }
+        })
+    }
+
+    async fn connect_to_controller(&self) -> Result<Connection, ClientError> {
+        let cluster = &self.lookups;
+        if self.has_failed {
+            cluster.metadata(Topics::None).await?;
+        }
+        let Some(controller) = cluster.latest().controller else { return cluster.any_connection().await };
+        match cluster.connection(controller, Channel::Requests).await {
+            Err(ClientError::NoSuchBroker(_)) => Err(self.error(ErrorCode::NotController)),
+            connection => connection,
+        }
+    }
+
+    fn on_passing_error(&mut self, connection: &Connection, code: ErrorCode) -> ClientError {
+        // A controller or a coordinator that loses its role gives the other errors after it has appended the change.
+        self.is_in_doubt |= !matches!(
+            code,
+            ErrorCode::CoordinatorLoadInProgress
+                | ErrorCode::ConcurrentTransactions
+                | ErrorCode::UnstableOffsetCommit
+        );
+        // The next attempt then prefers another broker.
+        if matches!(code, ErrorCode::RebootstrapRequired | ErrorCode::BrokerNotAvailable) {
+            connection.close(code.message());
+            return ConnectionError::Rejected { peer: connection.peer().into(), code }.into();
+        }
+        self.error(code)
+    }
+
+    fn error(&self, code: ErrorCode) -> ClientError {
+        let about = match self.to {
+            Destination::Any => self.api.name().to_owned(),
+            Destination::Broker(broker) => format!("broker {broker}"),
+            Destination::Controller => "the controller".to_owned(),
+            Destination::Coordinator(coordinator) => coordinator.about(),
+        };
+        BrokerError { code, about, message: None }.into()
+    }
+
+    fn continues_after<'a>(&'a mut self, error: &'a ClientError) -> Boxed<'a, bool> {
+        self.has_failed = true;
+        if let Destination::Coordinator(coordinator) = self.to
+            && error.is_retriable()
+            && error.code() != Some(ErrorCode::ConcurrentTransactions)
+        {
+            coordinator.forget();
+        }
+        Box::pin(self.retry.continues_after(error))
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,132 @@
+//! Decides whether a reader may pass offsets for which a broker sends no records.
+//!
+//! Compaction leaves such gaps at the end of a log. But a broker may also send nothing, with no error and the true high watermark,
+//! whenever it has no records at hand (KIP-1018). So an empty response proves nothing.
+//!
+//! | The offsets | Are passed |
+//! |---|---|
+//! | A klamm broker says that it has no batch there | At once |
+//! | Are in remote storage | Never; the read fails at the timeout |
+//! | Are in a compacted topic | After three empty responses in a row |
+//! | Are in a topic that has no cleanup policy of its own, and so was never compacted | Never; the read fails at the timeout |
+//! | Are in another topic, or its settings may not be read | At the timeout, with a warning |
+
+use std::ops::Range;
+use std::time::Duration;
+
+use klamm_config::{CLEANUP_POLICY, ConfigSource};
+use klamm_types::{TopicPartition, print_duration};
+
+use crate::admin::ConfigResource;
+use crate::cluster::Cluster;
+use crate::error::{ClientError, optional};
+use crate::options::waits::REPORT_FAILURES_AFTER;
+
+/// The broker is asked about the offsets after each so many responses.
+const EMPTY_FETCHES_MIN: u32 = 3;
+
+/// The empty responses in a row at one offset.
+#[derive(Debug, Clone, Default)]
+pub struct EmptyFetches {
+    /// Those that were missing from the first response. Later ones may have been written since.
+    offsets: Range<i64>,
+    count: u32,
+    since: Duration,
+    is_reported: bool,
+}
+
+impl EmptyFetches {
+    pub fn are_at(&self, offset: i64) -> bool {
+        self.count > 0 && self.offsets.start == offset
+    }
+
+    /// Whether a quick answer is no longer to be expected, so that the next fetch should let the broker wait.
+    pub fn are_lasting_at(&self, offset: i64) -> bool {
+        self.are_at(offset) && self.count >= EMPTY_FETCHES_MIN
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum EmptyFetch {
+    /// The reader continues at this offset.
+    Gap(i64),
+    /// The reader fetches again.
+    Inconclusive,
+    /// The same, because the broker is waiting for its remote storage.
+    Remote,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Compaction {
+    Now,
+    Never,
+    Unknown,
+}
+
+impl Cluster {
+    /// Judges a response that had room for a batch of `offsets`, which are visible, and has none. With `is_gap`, the broker has
+    /// [said why](klamm_protocol::gap). Fails with [`ClientError::Undelivered`] at the timeout.
+    pub async fn judge_empty_fetch(
+        &self,
+        earlier: &mut EmptyFetches,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+        is_gap: bool,
+    ) -> Result<EmptyFetch, ClientError> {
+        if is_gap {
+            return Ok(EmptyFetch::Gap(offsets.end));
+        }
+        let options = self.options();
+        let now = self.clock().elapsed();
+        if !earlier.are_at(offsets.start) {
+            *earlier = EmptyFetches { offsets, count: 0, since: now, is_reported: false };
+        }
+        earlier.count += 1;
+        if !earlier.count.is_multiple_of(EMPTY_FETCHES_MIN) {
+            return Ok(EmptyFetch::Inconclusive);
+        }
+        let Range { start, end } = earlier.offsets;
+        let is_remote = self.is_remote(partition, start).await?;
+        let compaction = if is_remote { Compaction::Never } else { self.compaction_of(partition).await? };
+        if compaction == Compaction::Now {
+            return Ok(EmptyFetch::Gap(end));
+        }
+        let after = now.saturating_sub(earlier.since);
+        let timeout = if is_remote { options.api_timeout } else { options.read_timeout() };
+        if after < timeout {
+            if after >= REPORT_FAILURES_AFTER && !std::mem::replace(&mut earlier.is_reported, true) {
+                options.report_wait(format_args!(
+                    "{partition}: the broker does not deliver the records at offset {start}; retrying"
+                ));
+            }
+            // A broker that answers at once is not asked without a pause.
+            self.pause(1).await;
+            return Ok(if is_remote { EmptyFetch::Remote } else { EmptyFetch::Inconclusive });
+        }
+        if compaction == Compaction::Never {
+            let partition = partition.to_string();
+            return Err(ClientError::Undelivered { partition, offset: start, after, is_remote });
+        }
+        (options.warn)(&format!(
+            "{partition}: skipping offsets {start} to {}, because the broker has sent no records for them within {}. If the \
+             topic was never compacted, they may be missing from the result",
+            end - 1,
+            print_duration(after)
+        ));
+        Ok(EmptyFetch::Gap(end))
+    }
+
+    async fn compaction_of(&self, partition: &TopicPartition) -> Result<Compaction, ClientError> {
+        let resource = ConfigResource::topic(partition.topic.as_str()).only(&[CLEANUP_POLICY]);
+        let Some(settings) = optional(self.configs_of(None, resource).await)? else {
+            return Ok(Compaction::Unknown);
+        };
+        let has_own_policy =
+            settings.values_from(ConfigSource::DynamicTopicConfig).any(|(key, _)| key == CLEANUP_POLICY);
+        Ok(match settings.cleanup_policy() {
+            Some(policy) if policy.compact => Compaction::Now,
+            Some(_) if !has_own_policy => Compaction::Never,
+            _ => Compaction::Unknown,
+        })
+    }
+}
