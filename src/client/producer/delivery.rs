@@ -107,6 +107,8 @@ pub enum DuplicateCause {
     Age(Duration),
     /// The batch has got a new producer id, because an earlier record was rejected.
     Renumbered,
+    /// The broker has said that it does not know the producer.
+    UnknownProducer,
 }
 
 #[derive(Debug, Clone)]

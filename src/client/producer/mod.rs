@@ -445,7 +445,7 @@ impl Producer {
             sequence: None,
             attempts: 0,
             maybe_written: false,
-            is_renumbered: false,
+            renumbered: None,
             other_offsets: 0,
             disconnects: 0,
             last_failure: None,

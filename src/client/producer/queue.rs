@@ -31,7 +31,7 @@ use klamm_record::{
 };
 use klamm_types::{Backoff, ProducerEpoch, ProducerId};
 
-use super::delivery::Tags;
+use super::delivery::{DuplicateCause, Tags};
 use super::pool::Pool;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,8 +66,8 @@ pub(super) struct Batch {
     pub(super) attempts: u32,
     /// Whether an attempt may have been appended.
     pub(super) maybe_written: bool,
-    /// It has got a new producer id on the assumption that no attempt was appended. The broker would not notice a duplicate.
-    pub(super) is_renumbered: bool,
+    /// Set if it gets a new producer id without proof that no attempt was appended. The broker would not notice a duplicate.
+    pub(super) renumbered: Option<DuplicateCause>,
     /// The partition's count of offsets without an acknowledgement, when the first attempt that may have been appended began.
     pub(super) other_offsets: i64,
     /// How many attempts ended with a closed connection.
@@ -221,7 +221,19 @@ impl Queue {
         let has_gap = self.gap_id.take().is_some();
         for batch in &mut self.waiting {
             batch.sequence = None;
-            batch.is_renumbered |= has_gap && batch.maybe_written;
+            if has_gap && batch.maybe_written {
+                batch.renumbered.get_or_insert(DuplicateCause::Renumbered);
+            }
+        }
+    }
+
+    /// The broker has said that it does not know the producer, so it recognizes no earlier attempt.
+    pub(super) fn note_forgotten(&mut self) {
+        let in_flight = self.in_flight.iter_mut().map(|it| &mut it.batch);
+        for batch in in_flight.chain(&mut self.waiting).chain(&mut self.unconfirmed) {
+            if batch.maybe_written {
+                batch.renumbered = Some(DuplicateCause::UnknownProducer);
+            }
         }
     }
 
@@ -596,7 +608,7 @@ fn split(batch: Batch, compression: Compression) -> Vec<Batch> {
         sequence,
         attempts: 0,
         maybe_written: batch.maybe_written,
-        is_renumbered: batch.is_renumbered,
+        renumbered: batch.renumbered,
         other_offsets: batch.other_offsets,
         disconnects: batch.disconnects,
         last_failure: None,

@@ -125,6 +125,7 @@ impl Sender<'_> {
                 format!("the broker may not detect duplicates of records older than {expiration} (producer.id.expiration.ms)")
             }
             DuplicateCause::NoIdempotence => "the broker detects no duplicates without idempotence".to_owned(),
+            DuplicateCause::UnknownProducer => "the broker had forgotten the producer".to_owned(),
             DuplicateCause::Renumbered => {
                 "its first attempt was stored if the broker then still accepted the record that it has rejected".to_owned()
             }

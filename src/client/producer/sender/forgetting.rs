@@ -98,6 +98,9 @@ impl Sender {
         else {
             return true;
         };
+        if unconfirmed.iter().any(|batch| batch.renumbered == Some(DuplicateCause::UnknownProducer)) {
+            return true;
+        }
         let acknowledged_ms = self.routes[queue].acknowledged.map(|it| it.max_timestamp_ms);
         let mut timestamps_ms = unconfirmed.iter().map(Batch::max_timestamp_ms).chain(acknowledged_ms);
         timestamps_ms.any(|timestamp_ms| self.age_of(timestamp_ms) >= expiration)
@@ -143,8 +146,8 @@ impl Sender {
         let broker = route.leader;
         let cause = if !self.rules.is_idempotent {
             DuplicateCause::NoIdempotence
-        } else if batch.is_renumbered {
-            DuplicateCause::Renumbered
+        } else if let Some(cause) = batch.renumbered {
+            cause
         } else {
             DuplicateCause::Age(self.age_of(batch.max_timestamp_ms()))
         };

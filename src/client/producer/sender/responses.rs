@@ -135,6 +135,9 @@ impl Sender {
         }
         match classify(code, message.as_deref(), self.options.acks) {
             outcome @ Outcome::WrongSequence { .. } => {
+                if code != ErrorCode::OutOfOrderSequenceNumber {
+                    self.routes[queue].queue.note_forgotten();
+                }
                 let cause = if self.routes[queue].queue.is_overtaken(id) {
                     DeliveryCause::Overtaken
                 } else {

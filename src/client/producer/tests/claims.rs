@@ -25,6 +25,8 @@ enum Fault {
     FailsAfterAppend,
     LoadsSnapshot,
     ForgetsProducer,
+    /// As Kafka 2.4 does once the producer's records are deleted.
+    DeniesProducer,
     AppendsForeignRecord,
     ChangesLimit,
     LosesLastBatch,
@@ -41,6 +43,7 @@ impl Fault {
             Self::FailsAfterAppend => "unknown error after the append",
             Self::LoadsSnapshot => "loaded snapshot",
             Self::ForgetsProducer => "forgotten producer",
+            Self::DeniesProducer => "unknown producer ID",
             Self::AppendsForeignRecord => "record of another producer",
             Self::ChangesLimit => "changed size limit",
             Self::LosesLastBatch => "lost batch",
@@ -133,6 +136,9 @@ impl Broker {
         }
         if strikes(Fault::LacksReplicas) {
             return Some((ErrorCode::NotEnoughReplicas, -1));
+        }
+        if strikes(Fault::DeniesProducer) {
+            return Some((ErrorCode::UnknownProducerId, -1));
         }
         if strikes(Fault::FailsBeforeAppend) {
             return Some((ErrorCode::UnknownServerError, -1));
@@ -253,7 +259,10 @@ impl Run {
 /// Each entry strikes once, at the first attempt of its tag after the entry before it.
 fn script(steps: &[(u64, &[Fault])]) -> Schedule {
     let mut steps: VecDeque<(u64, Vec<Fault>)> = steps.iter().map(|(tag, it)| (*tag, it.to_vec())).collect();
-    Box::new(move |tag| steps.pop_front_if(|(due, _)| *due == tag).map(|(_, it)| it).unwrap_or_default())
+    Box::new(move |tag| {
+        let is_due = steps.front().is_some_and(|(due, _)| *due == tag);
+        if is_due { steps.pop_front().unwrap().1 } else { Vec::new() }
+    })
 }
 
 /// Runs 40 records for each seed, and requires each of `faults` to take effect.
@@ -284,7 +293,10 @@ fn a_broker_that_remembers_the_producer_stores_nothing_twice_or_out_of_order() {
 
 #[test]
 fn reports_are_true_if_the_broker_forgets_the_producer() {
-    check_random_schedules(&[&TRANSIENT[..], &[Fault::ForgetsProducer]].concat(), true);
+    check_random_schedules(
+        &[&TRANSIENT[..], &[Fault::ForgetsProducer, Fault::DeniesProducer]].concat(),
+        true,
+    );
 }
 
 #[test]
