@@ -384,10 +384,20 @@ impl Processor<'_> {
         match outcome {
             Ok(()) => self.state.assigned.advance(partition, batch, true, self.clock.elapsed()),
             Err(reason) => {
-                if self.producer.abort().await.is_err() {
+                let is_unknown = matches!(reason, AbortReason::Cluster(TransactionError::Unknown(_)));
+                let may_be_open = self.producer.abort().await.is_err() || is_unknown;
+                if may_be_open {
                     self.producer.take_over();
                 }
+                let resumes = matches!(reason, AbortReason::Cluster(_));
                 self.handle_abort(partition, batch, reason)?;
+                // This ends a transaction that is still open, and would hide the group's offset until its timeout.
+                if may_be_open
+                    && resumes
+                    && let Err(error) = self.producer.begin().await
+                {
+                    self.output.warn(format_args!("cannot end the transaction before its timeout: {error}"));
+                }
             }
         }
         Ok(())
