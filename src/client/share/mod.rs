@@ -161,9 +161,9 @@ impl ShareConsumer {
         }
     }
 
-    /// How long the member has had no records.
+    /// How long the member has had no records, although its leaders have responded.
     pub fn idle_for(&self) -> Duration {
-        self.clock.elapsed().saturating_sub(self.idle_since)
+        self.clock.elapsed().saturating_sub(self.idle_since).min(self.drained_for())
     }
 
     /// How long all leaders have returned empty fetches, regardless of the records that are already locked.
@@ -199,6 +199,7 @@ impl ShareConsumer {
     async fn leave(&mut self) -> bool {
         let cluster = self.member.group.cluster().clone();
         let deadline = self.clock.elapsed() + cluster.options().request_timeout;
+        let mut failure = None;
         loop {
             if !self.leaves_uncounted {
                 self.locks.release_rest();
@@ -207,7 +208,8 @@ impl ShareConsumer {
             if !(is_in_flight || self.locks.has_verdicts()) || self.clock.elapsed() >= deadline {
                 break;
             }
-            if self.step(0).await.is_err() {
+            if let Err(error) = self.step(0).await {
+                failure = Some(error);
                 break;
             }
         }
@@ -219,6 +221,11 @@ impl ShareConsumer {
                 self.start(leader, CLOSE, Vec::new(), None);
                 counting += 1;
             }
+        }
+        if let Some(error) = failure
+            && self.events.iter().any(|event| matches!(event, ShareEvent::Unconfirmed(_)))
+        {
+            self.events.push_front(ShareEvent::Unconfirmed(error.to_string()));
         }
         self.member.epoch = LEAVE;
         self.start_heartbeat();
