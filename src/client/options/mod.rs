@@ -119,7 +119,7 @@ impl ClientOptions {
         }
     }
 
-    pub(crate) fn read_timeout(&self) -> Duration {
+    pub fn read_timeout(&self) -> Duration {
         self.read_timeout.unwrap_or(self.api_timeout)
     }
 

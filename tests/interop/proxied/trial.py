@@ -175,6 +175,9 @@ class Trial:
             self.problems.append(f"its exit code is {run.process.returncode}")
         elif not self.hits:
             self.problems.append("it fails")
+        elif self.may_repeat and "failed to commit" in run.said and "UNKNOWN_MEMBER_ID" in run.said:
+            # The session has ended during the fault. Java's commitSync fails then too.
+            return
         elif self.must_finish:
             self.problems.append("it gives up, where Kafka's client goes on")
         else:

@@ -609,13 +609,15 @@ impl Member<'_> {
         }
     }
 
-    fn last_commit_timeout(&self) -> Duration {
+    /// A member that has done its work outlasts an outage, unless the user is waiting for it to stop.
+    fn last_commit_timeout(&self, has_failed: bool) -> Duration {
         let options = self.cluster.options();
         let least = match self.cluster.bootstrap() {
             // If the process that holds the directory is unresponsive, that is a separate error; this only waits for a
             // busy one.
             Bootstrap::Dial(_) => options.api_timeout,
-            Bootstrap::Addresses(_) => LAST_COMMIT_TIMEOUT,
+            Bootstrap::Addresses(_) if has_failed || self.interrupt.is_set() => LAST_COMMIT_TIMEOUT,
+            Bootstrap::Addresses(_) => options.read_timeout().max(LAST_COMMIT_TIMEOUT),
         };
         least.max(options.bootstrap_timeout)
     }
@@ -632,7 +634,7 @@ impl Member<'_> {
         }
         if self.commit == CommitWhen::After {
             let due = self.positions.to_commit(|_| true);
-            for (partition, why) in self.send_commit(&due, self.last_commit_timeout()) {
+            for (partition, why) in self.send_commit(&due, self.last_commit_timeout(outcome.is_err())) {
                 self.notices.fail();
                 self.output.error(not_committed(&partition, &due, &why));
             }

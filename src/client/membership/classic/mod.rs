@@ -326,7 +326,7 @@ impl Classic {
                 self.lose(now);
             }
             Ok(ErrorCode::IllegalGeneration) => self.lose(now),
-            Ok(code) if code.is_retriable() => {
+            Ok(code) if code.is_retriable() || code == ErrorCode::UnknownServerError => {
                 self.next_heartbeat = self.common.after_failure(now, self.error(code));
             }
             Ok(code) => self.common.failed = Some(self.error(code).into()),
