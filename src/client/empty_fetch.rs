@@ -9,12 +9,13 @@
 //! | Are in remote storage | Never; the read fails at the timeout |
 //! | Are in a compacted topic | After three empty responses in a row |
 //! | Are in a topic that has no cleanup policy of its own, and so was never compacted | Never; the read fails at the timeout |
-//! | Are in another topic, or its settings may not be read | At the timeout, with a warning |
+//! | Are in another topic or in the shippers' positions, or the settings may not be read | At the timeout, with a warning |
 
 use std::ops::Range;
 use std::time::Duration;
 
 use klamm_config::{CLEANUP_POLICY, ConfigSource};
+use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{TopicPartition, print_duration};
 
 use crate::admin::ConfigResource;
@@ -36,6 +37,18 @@ pub struct EmptyFetches {
 }
 
 impl EmptyFetches {
+    fn add(&mut self, offsets: Range<i64>, now: Duration) {
+        if !self.are_at(offsets.start) {
+            *self = Self { offsets, count: 0, since: now, is_reported: false };
+        }
+        self.count = self.count.saturating_add(1);
+    }
+
+    /// True once, when they have lasted long enough to tell the user.
+    fn is_report_due(&mut self, now: Duration) -> bool {
+        now >= self.since + REPORT_FAILURES_AFTER && !std::mem::replace(&mut self.is_reported, true)
+    }
+
     pub fn are_at(&self, offset: i64) -> bool {
         self.count > 0 && self.offsets.start == offset
     }
@@ -78,10 +91,7 @@ impl Cluster {
         }
         let options = self.options();
         let now = self.clock().elapsed();
-        if !earlier.are_at(offsets.start) {
-            *earlier = EmptyFetches { offsets, count: 0, since: now, is_reported: false };
-        }
-        earlier.count += 1;
+        earlier.add(offsets, now);
         if !earlier.count.is_multiple_of(EMPTY_FETCHES_MIN) {
             return Ok(EmptyFetch::Inconclusive);
         }
@@ -94,10 +104,8 @@ impl Cluster {
         let after = now.saturating_sub(earlier.since);
         let timeout = if is_remote { options.api_timeout } else { options.read_timeout() };
         if after < timeout {
-            if after >= REPORT_FAILURES_AFTER && !std::mem::replace(&mut earlier.is_reported, true) {
-                options.report_wait(format_args!(
-                    "{partition}: the broker does not deliver the records at offset {start}; retrying"
-                ));
+            if earlier.is_report_due(now) {
+                self.report_undelivered(partition, start);
             }
             // A broker that answers at once is not asked without a pause.
             self.pause(1).await;
@@ -116,7 +124,31 @@ impl Cluster {
         Ok(EmptyFetch::Gap(end))
     }
 
+    /// For a reader without an end, which passes no offsets. Reports responses that stay empty, unless compaction explains them.
+    pub(crate) async fn watch_empty_fetch(
+        &self,
+        earlier: &mut EmptyFetches,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+    ) {
+        let now = self.clock().elapsed();
+        earlier.add(offsets, now);
+        if earlier.is_report_due(now) && !matches!(self.compaction_of(partition).await, Ok(Compaction::Now)) {
+            self.report_undelivered(partition, earlier.offsets.start);
+        }
+    }
+
+    fn report_undelivered(&self, partition: &TopicPartition, offset: i64) {
+        self.options().report_wait(format_args!(
+            "{partition}: the broker does not deliver the records at offset {offset}; retrying"
+        ));
+    }
+
     async fn compaction_of(&self, partition: &TopicPartition) -> Result<Compaction, ClientError> {
+        // A shipper that missed its last position would send lines again.
+        if partition.topic.as_str() == POSITIONS_TOPIC {
+            return Ok(Compaction::Unknown);
+        }
         let resource = ConfigResource::topic(partition.topic.as_str()).only(&[CLEANUP_POLICY]);
         let Some(settings) = optional(self.configs_of(None, resource).await)? else {
             return Ok(Compaction::Unknown);

@@ -149,7 +149,7 @@ pub(super) fn retry_elsewhere(context: &FetchContext, mut state: PartitionState,
 
 pub(super) fn reroute(context: &FetchContext, state: PartitionState) {
     // The send fails only if the consumer is gone.
-    let _ = context.returned.send(PartitionState { preferred_replica: None, ..state });
+    let _ = context.returned.send(PartitionState { preferred_replica: None, is_rerouted: true, ..state });
 }
 
 fn start_fetch<'a>(
@@ -276,6 +276,12 @@ async fn handle_partition(
     }
     if let Some(damage) = damage {
         return fail(context, state, damage).await;
+    }
+    if is_empty_fetch && state.assignment.end.is_none() && state.position < shown && !is_gap {
+        context
+            .cluster
+            .watch_empty_fetch(&mut state.empty_fetches, &state.assignment.partition, state.position..shown)
+            .await;
     }
     let visible_end = state.assignment.end.filter(|end| (state.position + 1..=shown).contains(end));
     if is_empty_fetch && let Some(end) = visible_end {
@@ -414,6 +420,7 @@ async fn reset_offset(context: &FetchContext, mut state: PartitionState) -> Resu
         Ok(to) => {
             state.position = to;
             state.history.forget();
+            state.recent = None;
             let partition = state.assignment.partition.clone();
             emit(context, ConsumerEvent::PositionReset { partition, from: offset, to }).await?;
             if state.is_at_end() {
@@ -436,8 +443,17 @@ pub(super) async fn rewind(
     mut state: PartitionState,
     agreed: (i32, i64),
 ) -> Result<Next, ConsumerClosed> {
+    let to = state.history.rewind(state.position, agreed);
+    rewind_to(context, state, to).await
+}
+
+pub(super) async fn rewind_to(
+    context: &FetchContext,
+    mut state: PartitionState,
+    to: i64,
+) -> Result<Next, ConsumerClosed> {
     let from = state.position;
-    let to = state.history.rewind(from, agreed);
+    state.recent.iter_mut().for_each(|recent| recent.forget_from(to));
     if to < from && context.options.offset_reset == OffsetReset::None {
         return fail(context, state, ConsumeError::LogTruncated { offset: from, agreed: to }).await;
     }

@@ -15,6 +15,7 @@ mod fetcher;
 mod legacy;
 mod partition_state;
 mod prefilter;
+mod recent;
 mod router;
 mod skipping;
 #[cfg(test)]

@@ -7,6 +7,7 @@ use klamm_types::{BrokerId, Uuid};
 
 use super::Assignment;
 use super::epoch_history::EpochHistory;
+use super::recent::RecentBatches;
 use super::transaction_wait::TransactionWait;
 use crate::empty_fetch::EmptyFetches;
 use crate::error::ClientError;
@@ -31,6 +32,10 @@ pub(super) struct PartitionState {
     pub(super) preferred_replica: Option<(BrokerId, Duration)>,
     /// The leader epoch in which the log was last checked for a truncation, if Fetch does not do that.
     pub(super) checked_epoch: i32,
+    /// Kept only if Fetch does not report a truncation.
+    pub(super) recent: Option<RecentBatches>,
+    /// The log may have changed since `recent` was read.
+    pub(super) is_rerouted: bool,
     /// Consecutive failures, and when the first of those attempts began.
     pub(super) failures: u32,
     pub(super) failing_since: Option<Duration>,
@@ -81,6 +86,8 @@ impl PartitionState {
             preferred_replica: None,
             assignment,
             checked_epoch: -1,
+            recent: None,
+            is_rerouted: false,
             failures: 0,
             failing_since: None,
             last_failure: None,
@@ -164,6 +171,7 @@ impl PartitionState {
         self.history = EpochHistory::default();
         self.preferred_replica = None;
         self.checked_epoch = -1;
+        self.recent = None;
         self.failures = 0;
         self.failing_since = None;
         self.last_failure = None;

@@ -69,6 +69,7 @@ pub(super) fn valid_prefix(
             } else {
                 state.history.read(offset, epoch);
             }
+            state.recent.iter_mut().for_each(|recent| recent.push(batch.header));
             state.position = end;
         }
         if state.is_at_end() {

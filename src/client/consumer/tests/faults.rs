@@ -1,6 +1,7 @@
 //! A consumer against a broker that sends nothing, fails unexpectedly, or is too old to report a truncation.
 
 use std::cell::RefCell;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use klamm_config::ConfigSource;
@@ -124,16 +125,46 @@ async fn an_unknown_error_is_retried_until_the_timeout() {
     }
 }
 
+fn respond_with_fetch_11(requested: &MockRequest) -> MockResponse {
+    let mut versions = api_versions();
+    let fetch = versions.api_keys.iter_mut().find(|api| api.api_key == ApiKey::Fetch.key());
+    fetch.unwrap().max_version = 11;
+    requested.respond(&versions)
+}
+
+#[tokio::test]
+async fn a_truncation_within_one_epoch_is_noticed_after_a_restart() {
+    for (after, expected, events) in [
+        ("abcdefg", "abcdefg", &["ended"][..]),
+        ("abcdXYZ", "abcdeXYZ", &["5->4", "ended"]),
+        ("aUVWXYZ", "abcdeUVWXYZ", &["5->1", "ended"]),
+    ] {
+        let has_restarted = AtomicBool::new(false);
+        let bootstrap = Fake::bootstrap(move |mut requested: MockRequest| match requested.key() {
+            ApiKey::ApiVersions => respond_with_fetch_11(&requested),
+            ApiKey::Metadata => requested.respond(&metadata()),
+            _ => {
+                let offset = requested.read::<FetchRequest>().topics[0].partitions[0].fetch_offset;
+                if offset == 5 && !has_restarted.swap(true, Ordering::SeqCst) {
+                    return MockResponse::Close;
+                }
+                let log = if has_restarted.load(Ordering::SeqCst) { after } else { "abcde" };
+                let partition = records(offset, &[&log[offset as usize..][..1]]);
+                requested
+                    .respond(&one_partition(Uuid::ZERO, PartitionData { high_watermark: 7, ..partition }))
+            }
+        });
+        let (values, reported) = read_from(bootstrap, 7).await;
+        assert_eq!(values.concat(), expected);
+        assert_eq!(reported, events);
+    }
+}
+
 #[tokio::test]
 async fn kip_320_a_truncation_is_noticed_where_fetch_does_not_report_it() {
     let fetches = AtomicUsize::new(0);
     let bootstrap = Fake::bootstrap(move |mut requested: MockRequest| match requested.key() {
-        ApiKey::ApiVersions => {
-            let mut versions = api_versions();
-            let fetch = versions.api_keys.iter_mut().find(|api| api.api_key == ApiKey::Fetch.key());
-            fetch.unwrap().max_version = 11;
-            requested.respond(&versions)
-        }
+        ApiKey::ApiVersions => respond_with_fetch_11(&requested),
         ApiKey::Metadata => {
             let mut metadata = metadata();
             metadata.topics[0].partitions[0].leader_epoch = i32::from(fetches.load(Ordering::SeqCst) >= 2);
