@@ -58,7 +58,11 @@ impl Outages {
         self.0.lock().insert(broker.to_owned(), outage);
     }
 
-    pub(crate) fn end(&self, broker: &str) {
-        self.0.lock().remove(broker);
+    /// If `broker` was given up, the others may be back too.
+    pub(crate) fn end(&self, broker: &str, options: &ClientOptions) {
+        let mut outages = self.0.lock();
+        if outages.remove(broker).is_some_and(|outage| outage.check(broker, options).is_err()) {
+            outages.clear();
+        }
     }
 }

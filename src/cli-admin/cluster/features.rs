@@ -168,6 +168,10 @@ pub(super) fn set(args: &SetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         let (known, _) = describe_features(&cluster).await?;
+        anyhow::ensure!(
+            !known.is_empty(),
+            "the cluster has no features: they need klamm, or a newer Apache Kafka"
+        );
         for (name, _) in &args.features {
             if !known.contains_key(name) {
                 let names: Vec<&str> = known.keys().map(String::as_str).collect();

@@ -242,7 +242,13 @@ async fn plan(
     };
     let mut changes = Vec::new();
     for partition in &partitions {
-        let Some(&bounds) = bounds.get(partition) else { continue };
+        let Some(&bounds) = bounds.get(partition) else {
+            if !some_failed && !args.all_topics {
+                failed = true;
+                output.error(format_args!("{partition} no longer exists"));
+            }
+            continue;
+        };
         let current = committed.get(partition).map(|committed| committed.offset);
         match target_offset(spec, partition, current, bounds, &times) {
             Ok(target_offset) => {

@@ -13,8 +13,7 @@ use klamm_cli_base::partitions::no_such_topic;
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST, Offsets, concurrently};
 use klamm_client::{
-    ClientError, Cluster, Committed, CommittedOffsets, Group, IsolationLevel, Position, ShareOffsets, Topics,
-    Unread,
+    ClientError, Cluster, Committed, CommittedOffsets, Group, IsolationLevel, Position, ShareOffsets, Unread,
 };
 use klamm_directory::groups::StoredGroups;
 use klamm_directory::unread;
@@ -244,7 +243,7 @@ impl Source {
         }
         match self {
             Self::Cluster(cluster) => {
-                let metadata = cluster.metadata(Topics::Named { names: topics, create: false }).await?;
+                let metadata = cluster.checked_metadata(topics).await?;
                 let usable = metadata.topics.iter().filter(|(_, topic)| topic.error == ErrorCode::None);
                 let numbers = usable.map(|(name, topic)| {
                     (name.clone(), topic.partitions.iter().map(|partition| partition.partition).collect())

@@ -11,7 +11,7 @@ use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_client::admin::{LogDir, ReplicaSize};
-use klamm_client::{ClientError, Cluster, ClusterMetadata, Topics};
+use klamm_client::{ClientError, Cluster, ClusterMetadata};
 use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, Clock, SystemClock, TopicPartition};
 use serde_json::json;
@@ -99,7 +99,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 /// Expands the arguments into replicas. The flag is true if a named partition does not exist.
 async fn plan(args: &Args, cluster: &Cluster, output: &mut Output) -> anyhow::Result<(Vec<Move>, bool)> {
     let names: Vec<&str> = args.moves.iter().map(|spec| spec.partitions.topic.as_str()).collect();
-    let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
+    let metadata = cluster.checked_metadata(&names).await?;
     let of_topic = |topic: &str| {
         let topic = metadata.topics.get(topic)?;
         let partitions: Vec<i32> = topic.partitions.iter().map(|partition| partition.partition).collect();

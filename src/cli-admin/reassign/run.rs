@@ -91,7 +91,13 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let exit = block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
         execute(args, &cluster, requested, &has_started, output).await
-    })?;
+    });
+    if exit.is_err() && has_started.get() {
+        output.warn(
+            "moves may have begun, and continue in the cluster; run the same command again to finish them",
+        );
+    }
+    let exit = exit?;
     if exit == Exit::Interrupted && has_started.get() {
         output.info(if args.max_moving.is_some() {
             "the moves that have begun continue in the cluster; run the same command again to start the others and remove \

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_client::admin::{LogDir, Reassignment};
-use klamm_client::{ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
+use klamm_client::{ClientError, Cluster, ClusterMetadata, PartitionMetadata};
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::assignment::Targets;
@@ -127,7 +127,7 @@ impl Snapshot {
         let mut ongoing = cluster.list_reassignments().await?;
         ongoing.retain(|partition, _| topics.contains(partition.topic.as_str()));
         let names: Vec<&str> = topics.iter().map(String::as_str).collect();
-        let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
+        let metadata = cluster.checked_metadata(&names).await?;
         let concerned: BTreeSet<i32> =
             ongoing.values().flat_map(|one| one.replicas.iter().copied()).collect();
         let alive = metadata.brokers.keys().copied().filter(|broker| concerned.contains(&broker.0));

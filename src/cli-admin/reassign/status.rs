@@ -8,7 +8,6 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::expand_in_cluster;
 use klamm_cli_base::selector::{self, TopicSelector};
-use klamm_client::Topics;
 use klamm_types::{BrokerId, ByteSize, TopicPartition};
 use serde_json::json;
 
@@ -70,7 +69,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let (topics, targets, complete) = if has_plan {
             let topics: BTreeSet<String> = requested.topics().into_iter().collect();
             let names: Vec<&str> = topics.iter().map(String::as_str).collect();
-            let metadata = cluster.metadata(Topics::Named { names: &names, create: false }).await?;
+            let metadata = cluster.checked_metadata(&names).await?;
             let (targets, complete) = requested.resolve(&metadata, output)?;
             (topics, targets, directories.check(&cluster, output).await && complete)
         } else {

@@ -9,6 +9,7 @@ use std::str::FromStr;
 use klamm_client::admin::{ConfigChange, ConfigOperation, ConfigResource, Configs};
 use klamm_client::{BrokerError, ClientError, Cluster, Topics};
 use klamm_config::ConfigSource;
+use klamm_protocol::ApiKey;
 use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition};
 
 /// Indexed by side: 0 is the leader, 1 the follower.
@@ -212,10 +213,16 @@ pub(super) async fn set(
             lists[side].extend(missing.map(|&id| entry(&one.partition, id)));
         }
     }
+    // Another command may be adding entries, so a list is replaced only if that is necessary.
+    let is_old = cluster.lacks(ApiKey::DescribeClientQuotas).await?;
     let changes = changes.iter().map(|(topic, lists)| {
-        let append =
-            |side: usize| ConfigChange::new(REPLICAS[side], ConfigOperation::Append, &lists[side].join(","));
-        (ConfigResource::topic(topic), (0..2).filter(|&side| !lists[side].is_empty()).map(append).collect())
+        let add = |side: usize| {
+            // Kafka 2.4 fails to append to a list that is not set.
+            let is_unset = there.list(topic, side).is_empty();
+            let operation = if is_unset && is_old { ConfigOperation::Set } else { ConfigOperation::Append };
+            ConfigChange::new(REPLICAS[side], operation, &lists[side].join(","))
+        };
+        (ConfigResource::topic(topic), (0..2).filter(|&side| !lists[side].is_empty()).map(add).collect())
     });
     cluster.alter_configs(None, &changes.collect::<Vec<_>>(), false).await?;
     for &broker in concerned.intersection(&alive) {

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::str::FromStr;
 
-use anyhow::bail;
+use anyhow::{Context as _, bail};
 use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
@@ -67,8 +67,16 @@ pub(super) fn terminate(args: &TerminateArgs, output: &mut Output) -> anyhow::Re
         }
         if let Some(cluster) = source.cluster().filter(|_| args.execute) {
             for one in &mut selected {
-                cluster.fence_producer(&one.id, one.timeout_ms).await?;
-                if let Some(now) = source.describe(&one.id).await? {
+                match cluster.fence_producer(&one.id, one.timeout_ms).await {
+                    Err(error) if !error.is_refusal() => {
+                        return Err(error).context(format!("it is unknown whether {} is terminated", one.id));
+                    }
+                    fenced => fenced?,
+                }
+                let described = source.describe(&one.id).await;
+                if let Some(now) = described
+                    .with_context(|| format!("{} is terminated, but its state is unknown", one.id))?
+                {
                     *one = now;
                 }
             }

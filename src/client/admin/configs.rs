@@ -11,7 +11,7 @@ use klamm_protocol::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig, IncrementalAlterConfigsRequest,
 };
 use klamm_protocol::messages::list_config_resources_request::ListConfigResourcesRequest;
-use klamm_protocol::{ApiKey, ErrorCode, Str};
+use klamm_protocol::{ErrorCode, Str};
 use klamm_types::BrokerId;
 
 use crate::cluster::{Cluster, Destination};
@@ -273,7 +273,7 @@ impl Cluster {
         }
         let to = broker.map_or(Destination::Controller, Destination::Broker);
         let attempts = self.request::<IncrementalAlterConfigsRequest, _>(to, i16::MAX, |_| &request).await;
-        let response = self.changed(ApiKey::IncrementalAlterConfigs, attempts)?.response;
+        let response = attempts.outcome?;
         for result in &response.responses {
             let about = || ConfigResource::new(result.resource_type, &result.resource_name).to_string();
             BrokerError::check(result.error_code, about, result.error_message.as_deref())?;

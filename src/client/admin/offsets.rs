@@ -250,7 +250,13 @@ impl Cluster {
                 Ok(starts)
             }
         };
-        self.at_leaders(partitions, send).await
+        let starts = self.at_leaders(partitions, send).await;
+        let may_be_applied =
+            |error: &ClientError| error.code().is_none_or(|code| code == ErrorCode::RequestTimedOut);
+        if starts.values().any(|start| start.as_ref().is_err_and(may_be_applied)) {
+            self.warn_if_change(ApiKey::DeleteRecords);
+        }
+        starts
     }
 }
 

@@ -67,7 +67,16 @@ impl Cluster {
     /// The metadata of topics, including their errors, with the operations on each.
     pub async fn describe_topics(&self, names: &[&str]) -> Result<Vec<AuthorizedTopic>, ClientError> {
         let request = topics_request(&self.await_any_connection().await?, names)?;
-        Ok(topics_of(&self.any_metadata(&request).await?))
+        let briefly = self.briefly();
+        let mut retry = briefly.retry();
+        loop {
+            let topics = topics_of(&self.any_metadata(&request).await?);
+            let error = topics.iter().find_map(|topic| topic.metadata.passing_error());
+            match error {
+                Some(error) if retry.continues_after(&error).await => {}
+                _ => return Ok(topics),
+            }
+        }
     }
 }
 

@@ -76,7 +76,7 @@ impl Cluster {
     ) -> Result<Changed<R::Response>, ClientError> {
         let deadline = self.clock().elapsed() + self.options().api_timeout;
         let first = self.request::<R, R>(Destination::Controller, i16::MAX, &request).await;
-        let Changed { mut response, mut is_repeated } = self.changed(R::KEY, first)?;
+        let Changed { mut response, mut is_repeated } = first.changed()?;
         loop {
             let names = R::throttled(&response);
             let throttle_time = R::throttle_time(&response).max(self.options().backoff.first);
@@ -89,8 +89,7 @@ impl Cluster {
                 rest.retain_topics(&names);
                 rest
             };
-            let later =
-                self.changed(R::KEY, self.request::<R, R>(Destination::Controller, i16::MAX, rest).await)?;
+            let later = self.request::<R, R>(Destination::Controller, i16::MAX, rest).await.changed()?;
             is_repeated |= later.is_repeated;
             R::update(&mut response, later.response);
         }

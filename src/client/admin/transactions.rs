@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
 pub use klamm_protocol::messages::describe_producers_response::ProducerState;
 use klamm_protocol::messages::describe_transactions_request::DescribeTransactionsRequest;
@@ -14,6 +13,7 @@ pub use klamm_protocol::messages::list_transactions_response::TransactionState a
 use klamm_protocol::messages::write_txn_markers_request::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
+use klamm_protocol::{ApiKey, ErrorCode};
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::{ByPartition, by_topic, named};
@@ -175,6 +175,10 @@ impl Cluster {
             let code = result.map_or(ErrorCode::UnknownServerError.code(), |result| result.error_code);
             Ok(BrokerError::check(code, || partition.to_string(), None)?)
         };
-        self.retrying(attempt).await
+        let outcome = self.retrying(attempt).await;
+        if outcome.as_ref().is_err_and(ClientError::is_retriable) {
+            self.warn_if_change(ApiKey::WriteTxnMarkers);
+        }
+        outcome
     }
 }

@@ -1,8 +1,9 @@
 //! Looks up the metadata of brokers, topics and partition leaders, and keeps it.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use klamm_net::outgoing::ConnectionError;
+use klamm_net::outgoing::{Connection, ConnectionError};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::metadata_response::MetadataResponse;
@@ -13,6 +14,11 @@ use super::{Cluster, Destination};
 use crate::address::Bootstrap;
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::{ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
+
+/// The first Metadata version with topic IDs.
+const TOPIC_IDS_FROM: i16 = 10;
+/// With ZooKeeper, a broker that starts learns of the brokers before it learns of the topics.
+const STARTING_MAX: Duration = Duration::from_secs(10);
 
 impl Cluster {
     /// Requests metadata from any broker. Per-topic errors are in [`TopicMetadata::error`].
@@ -28,7 +34,10 @@ impl Cluster {
             let mut topic_retry = briefly.retry();
             loop {
                 let outcome = once.request_metadata(&request).await;
-                let continues = match outcome.as_ref().map(|metadata| passing_error(metadata)) {
+                let continues = match outcome
+                    .as_ref()
+                    .map(|it| it.topics.values().find_map(|topic| topic.passing_error()))
+                {
                     Ok(None) => false,
                     Ok(Some(error)) => topic_retry.continues_after(&error).await,
                     Err(error) => retry.continues_after(error).await,
@@ -45,6 +54,10 @@ impl Cluster {
         if let Ok(first) = &response
             && self.leave_if_stale(first).await
         {
+            response = self.any_metadata(request).await;
+        }
+        while response.as_ref().is_ok_and(|response| self.may_be_incomplete(request, response)) {
+            self.pause(1).await;
             response = self.any_metadata(request).await;
         }
         let is_disconnected =
@@ -64,6 +77,35 @@ impl Cluster {
         }
         drop(known);
         *self.inner.latest.lock() = Arc::clone(&metadata);
+        Ok(metadata)
+    }
+
+    pub(super) fn note_reconnection(&self, connection: &Connection) {
+        let has_ids = connection.version_of::<MetadataRequest>(i16::MAX).is_ok_and(|it| it >= TOPIC_IDS_FROM);
+        *self.inner.reconnected_at.lock() = (!has_ids).then(|| self.clock().elapsed());
+    }
+
+    /// Whether topics are missing from the response of a broker that may have just started. Without IDs, a topic that returns
+    /// would pass for a new one.
+    fn may_be_incomplete(&self, request: &MetadataRequest, response: &MetadataResponse) -> bool {
+        let reconnected_at = *self.inner.reconnected_at.lock();
+        if reconnected_at.is_none_or(|at| self.clock().elapsed() >= at + STARTING_MAX) {
+            return false;
+        }
+        if request.topics.is_none() {
+            return response.topics.is_empty();
+        }
+        response.topics.iter().any(|topic| ErrorCode::from_wire(topic.error_code).is_unknown_topic())
+    }
+
+    /// Like [`Self::metadata`], but fails if a topic has another error than that it does not exist.
+    pub async fn checked_metadata(&self, names: &[&str]) -> Result<Arc<ClusterMetadata>, ClientError> {
+        let metadata = self.metadata(Topics::Named { names, create: false }).await?;
+        for topic in metadata.topics.values() {
+            if !topic.error.is_unknown_topic() && topic.error != ErrorCode::InvalidTopicException {
+                BrokerError::check(topic.error.code(), || format!("topic {}", topic.name), None)?;
+            }
+        }
         Ok(metadata)
     }
 
@@ -208,11 +250,12 @@ impl Cluster {
     }
 }
 
-/// The error of a topic that exists, or is being created, and that the broker cannot describe yet.
-fn passing_error(metadata: &ClusterMetadata) -> Option<ClientError> {
-    let topic = metadata
-        .topics
-        .values()
-        .find(|topic| topic.error.is_retriable() && !topic.error.is_unknown_topic())?;
-    Some(BrokerError { code: topic.error, about: format!("topic {}", topic.name), message: None }.into())
+impl TopicMetadata {
+    /// The error of a topic that exists, or is being created, and that the broker cannot describe yet.
+    pub(crate) fn passing_error(&self) -> Option<ClientError> {
+        if !self.error.is_retriable() || self.error.is_unknown_topic() {
+            return None;
+        }
+        Some(BrokerError { code: self.error, about: format!("topic {}", self.name), message: None }.into())
+    }
 }

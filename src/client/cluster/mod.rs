@@ -80,6 +80,8 @@ struct Inner {
     compared_at: Mutex<Option<Duration>>,
     /// Since when the search for any broker has found only another cluster.
     replaced_since: Mutex<Option<Duration>>,
+    /// When the connection to any broker was last replaced, if its metadata has no topic IDs.
+    reconnected_at: Mutex<Option<Duration>>,
 }
 
 impl Cluster {
@@ -107,6 +109,7 @@ impl Cluster {
             bootstrap_time: Mutex::default(),
             compared_at: Mutex::default(),
             replaced_since: Mutex::default(),
+            reconnected_at: Mutex::default(),
         };
         let cluster = Self::of(Arc::new(inner));
         let began = cluster.clock().elapsed();
@@ -349,7 +352,7 @@ impl Cluster {
 
     fn record_success(&self, peer: &str) {
         if let Some(key) = self.outage_key(peer) {
-            self.inner.outages.end(key);
+            self.inner.outages.end(key, self.options());
         }
     }
 
@@ -519,7 +522,12 @@ impl Cluster {
                     let left = u32::try_from(candidates.len() - tried).unwrap_or(u32::MAX);
                     let share = until.saturating_sub(now) / left;
                     match self.open_any(address, now + share.max(LAST_ATTEMPT)).await {
-                        Ok(connection) => return Ok(any_connection.insert(connection).clone()),
+                        Ok(connection) => {
+                            if any_connection.replace(connection.clone()).is_some() {
+                                self.note_reconnection(&connection);
+                            }
+                            return Ok(connection);
+                        }
                         // Other brokers have the same credentials, and a directory has only one broker.
                         Err(ClientError::Connection(
                             error @ (ConnectionError::Login { .. } | ConnectionError::Directory { .. }),

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_net::outgoing::Connection;
 use klamm_protocol::messages::offset_commit_request::{
@@ -25,6 +26,7 @@ use crate::cluster::coordinator::{Coordinator, Kind, leading_code};
 use crate::cluster::{Changed, Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
+use crate::retry::Retry;
 
 /// The last OffsetCommit and OffsetFetch version that identifies topics by name. Later versions use ids, which prevents
 /// committing to a recreated topic.
@@ -34,6 +36,7 @@ pub(crate) const FETCH_SEVERAL_FROM: i16 = 8;
 /// The first OffsetFetch versions that support "all partitions" and `require_stable`.
 const FETCH_ALL_FROM: i16 = 2;
 const FETCH_STABLE_FROM: i16 = 7;
+const REBALANCE_WAIT: Duration = Duration::from_secs(5);
 
 /// A committed offset, like Kafka's `OffsetAndMetadata`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -118,7 +121,7 @@ impl Group {
         request: impl Fn(i16) -> R,
         code: impl Fn(&R::Response) -> i16,
     ) -> Result<Changed<R::Response>, ClientError> {
-        self.cluster().changed(R::KEY, self.coordinator.attempts(request, i16::MAX, code).await)
+        self.coordinator.attempts(request, i16::MAX, code).await.changed()
     }
 
     /// The committed offsets of `partitions`, or of all partitions. Partitions without one are omitted. With `stable`,
@@ -188,7 +191,17 @@ impl Group {
         topic_ids_read: &BTreeMap<TopicName, Uuid>,
     ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
         let _turn = self.begin_commit(offsets).await;
-        self.send_commit(identity, offsets, topic_ids_read).await
+        // For an admin client, a rebalance may be the end of the last members.
+        let mut retry = Retry::within(self.cluster().options(), REBALANCE_WAIT);
+        loop {
+            let outcomes = self.send_commit(identity, offsets, topic_ids_read).await?;
+            let code = ErrorCode::RebalanceInProgress;
+            if identity.is_member() || retry.time_left().is_zero() || !outcomes.values().any(|it| *it == code)
+            {
+                return Ok(outcomes);
+            }
+            retry.pause(&BrokerError { code, about: self.about(), message: None }.into()).await;
+        }
     }
 
     pub(super) async fn send_commit(

@@ -26,6 +26,32 @@ const BUSY: [ErrorCode; 6] = [
     ErrorCode::CoordinatorLoadInProgress,
 ];
 
+/// The requests of admin commands that change something. A producer reports its own outcomes.
+const CHANGES: [ApiKey; 22] = [
+    ApiKey::AddRaftVoter,
+    ApiKey::AlterClientQuotas,
+    ApiKey::AlterPartitionReassignments,
+    ApiKey::AlterReplicaLogDirs,
+    ApiKey::AlterShareGroupOffsets,
+    ApiKey::AlterUserScramCredentials,
+    ApiKey::CreateAcls,
+    ApiKey::CreatePartitions,
+    ApiKey::CreateTopics,
+    ApiKey::DeleteAcls,
+    ApiKey::DeleteGroups,
+    ApiKey::DeleteRecords,
+    ApiKey::DeleteShareGroupOffsets,
+    ApiKey::DeleteTopics,
+    ApiKey::ElectLeaders,
+    ApiKey::IncrementalAlterConfigs,
+    ApiKey::OffsetCommit,
+    ApiKey::OffsetDelete,
+    ApiKey::RemoveRaftVoter,
+    ApiKey::UnregisterBroker,
+    ApiKey::UpdateFeatures,
+    ApiKey::WriteTxnMarkers,
+];
+
 pub(crate) fn is_busy(code: ErrorCode) -> bool {
     BUSY.contains(&code)
 }
@@ -44,6 +70,12 @@ pub(crate) struct Attempts<T> {
     pub(crate) outcome: Result<T, ClientError>,
     /// An attempt may have been applied, although it has failed.
     pub(crate) is_in_doubt: bool,
+}
+
+impl<T> Attempts<T> {
+    pub(crate) fn changed(self) -> Result<Changed<T>, ClientError> {
+        Ok(Changed { response: self.outcome?, is_repeated: self.is_in_doubt })
+    }
 }
 
 /// The response to a request that changes something.
@@ -88,20 +120,17 @@ impl Cluster {
 
     /// Has the controller make a change. Making it twice must be harmless.
     pub(crate) async fn change<R: Request>(&self, request: &R) -> Result<Changed<R::Response>, ClientError> {
-        let attempts = self.request::<R, _>(Destination::Controller, i16::MAX, |_| request).await;
-        self.changed(R::KEY, attempts)
+        self.request::<R, _>(Destination::Controller, i16::MAX, |_| request).await.changed()
     }
 
-    /// Warns if a change that has failed may have been made.
-    pub(crate) fn changed<T>(&self, api: ApiKey, attempts: Attempts<T>) -> Result<Changed<T>, ClientError> {
-        let Attempts { outcome, is_in_doubt } = attempts;
-        if outcome.is_err() && is_in_doubt {
+    /// For a request that has failed, and may have been applied.
+    pub(crate) fn warn_if_change(&self, api: ApiKey) {
+        if CHANGES.contains(&api) {
             let name = api.name();
             (self.options().warn)(&format!(
-                "the outcome of a {name} request is unknown: it may have been applied"
+                "the outcome of the {name} request is unknown: it may have been applied"
             ));
         }
-        Ok(Changed { response: outcome?, is_repeated: is_in_doubt })
     }
 
     /// For what a command can do without, such as a hint. Warns that `what` is unknown after a failure, unless the cluster
@@ -142,11 +171,20 @@ impl Cluster {
             let (outcome, error) = match call.attempt(version_max, &request).await {
                 Ok((connection, response, codes)) => match passing_error(&response, codes) {
                     Some(code) => (Ok(response), call.on_passing_error(&connection, code)),
-                    None => return Attempts { outcome: Ok(response), is_in_doubt: call.is_in_doubt },
+                    None => {
+                        if codes.contains(ErrorCode::UnknownServerError) {
+                            self.warn_if_change(R::KEY);
+                        }
+                        return Attempts { outcome: Ok(response), is_in_doubt: call.is_in_doubt };
+                    }
                 },
                 Err(error) => (Err(error.clone()), error),
             };
             if !call.continues_after(&error).await {
+                // A caller with a loop of its own goes on.
+                if call.is_in_doubt && !self.timeout.is_zero() {
+                    self.warn_if_change(R::KEY);
+                }
                 return Attempts { outcome, is_in_doubt: call.is_in_doubt };
             }
         }

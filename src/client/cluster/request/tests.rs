@@ -11,6 +11,7 @@ use klamm_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponseTopic,
 };
 
+use klamm_test_support::mock_broker::api_versions;
 use klamm_types::Backoff;
 use parking_lot::Mutex;
 
@@ -100,4 +101,26 @@ async fn an_existing_topic_counts_as_created_only_after_an_attempt_in_doubt() {
         let exists = ErrorCode::TopicAlreadyExists;
         assert_eq!(changed.code(exists.code(), exists) == 0, is_lost);
     }
+}
+
+#[tokio::test]
+async fn a_topic_without_an_id_is_not_missing_just_because_its_broker_is_starting() {
+    let requests = AtomicUsize::new(0);
+    let bootstrap = Fake::bootstrap(move |request: MockRequest| {
+        if request.key() == ApiKey::ApiVersions {
+            let mut versions = api_versions();
+            let api = versions.api_keys.iter_mut().find(|api| api.api_key == ApiKey::Metadata.key());
+            api.unwrap().max_version = 9;
+            return request.respond(&versions);
+        }
+        let mut response = metadata();
+        match requests.fetch_add(1, Ordering::SeqCst) {
+            1 => return MockResponse::Close,
+            2 => response.topics[0].error_code = ErrorCode::UnknownTopicOrPartition.code(),
+            _ => {}
+        }
+        request.respond(&response)
+    });
+    let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
+    assert_eq!(cluster.checked_metadata(&["t"]).await.unwrap().topics["t"].error, ErrorCode::None);
 }
