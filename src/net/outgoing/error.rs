@@ -44,7 +44,7 @@ pub enum ConnectionError {
     #[error("{} cannot be sent in version {version}: {source}", .api.name())]
     Encode { api: ApiKey, version: i16, source: EncodeError },
     /// The broker supports no version of the API that klamm supports.
-    #[error("{peer} supports no version of {} that klamm supports (it {theirs}; klamm {ours})", .api.name())]
+    #[error("{peer} supports no version of {} that klamm supports (it {theirs}; klamm {ours}); this may need a newer broker", .api.name())]
     UnsupportedVersion { peer: Arc<str>, api: ApiKey, theirs: String, ours: String },
     /// SASL authentication failed, of either side.
     #[error("authentication failed at {peer} {by}: {why}")]
