@@ -56,7 +56,7 @@ class Image:
                 with tarfile.open(fileobj=part(layer), mode="r:gz") as files:
                     files.extractall(self.root, filter="fully_trusted")
         users = [line.split(":") for line in (self.root / "etc/passwd").read_text().splitlines()]
-        self.user = next(f"{user[2]}:{user[3]}" for user in users if user[0] == self.config["User"])
+        self.user = next(f"{user[2]}:{user[3]}" for user in users if user[2] == self.config["User"])
 
 
 class Container:
