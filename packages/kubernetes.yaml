@@ -31,6 +31,7 @@ metadata:
   name: klamm
 spec:
   serviceName: klamm
+  # Further pods are only brokers. Move their replicas away before you lower this.
   replicas: 3
   # No node becomes ready alone.
   podManagementPolicy: Parallel
@@ -52,8 +53,8 @@ spec:
       automountServiceAccountToken: false
       # The variables of a Service named kafka-… would be read as settings.
       enableServiceLinks: false
-      # A stopping node hands over its partitions and syncs its logs.
-      terminationGracePeriodSeconds: 300
+      # Four minutes for the stop hook, and five in which the node hands over its partitions and syncs its logs.
+      terminationGracePeriodSeconds: 540
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -88,13 +89,15 @@ spec:
             - {name: KAFKA_INTER_BROKER_LISTENER_NAME, value: CLIENTS}
             - {name: KAFKA_CONTROLLER_LISTENER_NAMES, value: CONTROLLER}
             - {name: KAFKA_KLAMM_METRICS_LISTENER, value: ":9404"}
+            # A node that gave up waiting for the others would be restarted ever more rarely, and might never meet them.
+            - {name: KAFKA_INITIAL_BROKER_REGISTRATION_TIMEOUT_MS, value: "2147483647"}
             - {name: KAFKA_DEFAULT_REPLICATION_FACTOR, value: "3"}
             - {name: KAFKA_MIN_INSYNC_REPLICAS, value: "2"}
             # Otherwise a client that comes before the third node would get fewer.
             - {name: KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR, value: "3"}
             - {name: KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR, value: "3"}
             - {name: KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR, value: "3"}
-            # For commands in 'kubectl exec'.
+            # For the stop hook, and for commands in 'kubectl exec'.
             - {name: KLAMM_CLIENT_CONFIG, value: /var/lib/kafka/data/client.properties}
           ports:
             - {name: clients, containerPort: 9092}
@@ -113,6 +116,42 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
+          # A rollout stops a pod even while another is down. This hook then delays the stop, for up to four minutes.
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - bash
+                  - -c
+                  - |
+                    exec &> /dev/null
+                    get() { printf 'GET /%s HTTP/1.0\r\n\r\n' "$2" | nc -w 3 "$1" 9404; }
+                    passes() { get "$@" | grep '^HTTP/1.. 200'; }
+                    # While this port is open, the other pods know that this one is about to stop.
+                    { nc -6 -lk 9405 || nc -lk 9405; } &
+                    stays() { ! nc -z -w 2 "klamm-$1.$DOMAIN" 9405 && passes "klamm-$1.$DOMAIN" ready; }
+                    # Clients may have a pod's old address for 30 seconds.
+                    is_back() {
+                      passes "klamm-$1.$DOMAIN" in-sync && get "klamm-$1.$DOMAIN" metrics |
+                        awk '/^process_start_time_seconds/ { age = systime() - $2 } END { exit age < 30 }'
+                    }
+                    is_my_turn() {
+                      # Other failures than 4, such as a wrong password, leave the decision to the probes.
+                      klamm cluster wait --allow-downtime --timeout 5s
+                      (($? != 4)) || return
+                      for ((n = 0; n < 3 || n < KAFKA_NODE_ID; n++)); do
+                        ((n == KAFKA_NODE_ID)) || is_back $n || return
+                        # Of two pods that are about to stop, the lower one goes first.
+                        ((n >= KAFKA_NODE_ID)) || stays $n || return
+                      done
+                    }
+                    # Nothing depends on a broker without replicas.
+                    ((KAFKA_NODE_ID >= 3)) && get localhost metrics | grep '_replicamanager_partitioncount 0$' && exit
+                    # A broken pod does not wait, nor do all voters together. The pause lets a pod leave that has just taken its turn.
+                    while ((SECONDS < 240)) && passes localhost in-sync && sleep 2 && { stays 0 || stays 1 || stays 2; }; do
+                      is_my_turn && break
+                    done
+                    exit 0
           resources:
             requests: {cpu: 250m, memory: 512Mi}
           securityContext:
