@@ -1,6 +1,8 @@
 """A StatefulSet without Kubernetes: its pods in namespaces, on a bridge that leads nowhere else, with a name server.
 
 A pod gets the manifest's command, variables, user, volumes and probes. Its files are the binary and this machine's /usr.
+Each test plays the controller: Kubernetes starts the pods any time apart, and a rollout may stop one while another is down.
+`kubelets.py` has the real thing.
 """
 
 import contextlib
@@ -119,7 +121,7 @@ class Pod:
         if owner.link_rate:
             configure(f"tc qdisc add dev {self.link} root tbf rate {owner.link_rate} burst 32k latency 200ms")
         with self.process.stdin as volumes:
-            volumes.writelines(["ro /usr /usr\n", *mounts])
+            volumes.writelines(["ro /usr /usr\n", "ro /etc/alternatives /etc/alternatives\n", *mounts])
         owner.names.point(full_name, address)
 
     def as_user(self) -> list[str]:
@@ -144,6 +146,10 @@ class Pod:
             raise Mismatch(f"{line}: exit {done.returncode}\n    {shorten(done.stdout + done.stderr)}")
         return done.stdout
 
+    def run_stop_hook(self) -> None:
+        """Returns when the kubelet would send SIGTERM. It needs netcat."""
+        self.run(shlex.join(self.container["lifecycle"]["preStop"]["exec"]["command"]))
+
     def probe(self, kind: str) -> tuple[bool, str]:
         """Whether the probe passes, and what it said."""
         probe = self.container[kind]
@@ -157,7 +163,7 @@ class Pod:
                 return False, str(error)
 
     def is_ready(self) -> bool:
-        """Fails where Kubernetes would restart the container."""
+        """Fails where Kubernetes would restart the container, because it does that ever more rarely."""
         expect(f"the exit code of {self.name}", self.process.poll(), None)
         liveness = self.container["livenessProbe"]
         if self.probe("livenessProbe")[0]:
@@ -238,7 +244,8 @@ class StatefulSet:
             wait_until(f"{self.pods[ordinal].name} is ready", self.pods[ordinal].is_ready, 240)
 
     def roll(self, with_claims: bool = False) -> None:
-        """Goes on at the first probe that passes, even before `initialDelaySeconds`."""
+        """One undisturbed rollout that only the probe holds back: it runs no stop hook, and goes on even before
+        `initialDelaySeconds`."""
         for ordinal in reversed(self.ordinals):
             self.delete(ordinal, with_claims=with_claims)
             self.create(ordinal)

@@ -1,4 +1,5 @@
-"""packages/kubernetes.yaml: valid for Kubernetes, and no acknowledged record is lost when only its probe holds back a rollout."""
+"""The manifests in an imitation of Kubernetes: they are valid, and no acknowledged record is lost when only the probe holds back a
+rollout. The suite `kubectl` runs them on the real thing."""
 
 import base64
 import contextlib
@@ -8,38 +9,45 @@ import re
 import signal
 import subprocess
 import tempfile
+import time
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 from typing import Any
 
 from harness import HERE, PEERS_HOME, ROOT, Book, KlammBroker, Mismatch, World, expect, expect_in, shorten, wait_until
 from pods import StatefulSet, own_network
 
-MANIFEST = ROOT / "packages/kubernetes.yaml"
+MANIFESTS = [ROOT / "packages/kubernetes.yaml", ROOT / "packages/kubernetes-backup.yaml"]
 # The first with the label of a pod's ordinal, and the latest.
 VERSIONS = ["1.28", "1.37"]
 IPV4, IPV6 = "192.0.2.0/24", "2001:db8::/64"
 PARTITIONS = 3
 
 
-def objects(file: Path, versions: list[str]) -> dict[str, Any]:
+def joined_manifests() -> str:
+    return "---\n".join(file.read_text() for file in MANIFESTS)
+
+
+def objects(text: str, versions: list[str]) -> dict[str, Any]:
     """The objects of a manifest that is valid for these versions, by their kind. Their schemas take long to install."""
     python = subprocess.check_output([HERE / "peers/clients", "kubernetes" if versions else "yaml"], text=True).strip()
-    done = subprocess.run([python, HERE / "drivers/manifest.py", file, *versions], capture_output=True, text=True)
+    done = subprocess.run([python, HERE / "drivers/manifest.py", "/dev/stdin", *versions], input=text, capture_output=True, text=True)
     if done.returncode != 0:
         raise Mismatch(shorten(done.stderr, 4000))
     found = json.loads(done.stdout)
-    expect("the kinds", [one["kind"] for one in found], ["Service", "PodDisruptionBudget", "StatefulSet"])
+    expect("the kinds", [one["kind"] for one in found],
+           ["Service", "PodDisruptionBudget", "StatefulSet", "PersistentVolumeClaim", "CronJob"])
     return {one["kind"]: one for one in found}
 
 
 def manifest(world: World) -> dict[str, Any]:
-    return world.once("manifest", lambda: objects(MANIFEST, []))
+    return world.once("manifest", lambda: objects(joined_manifests(), []))
 
 
 def has_what_pods_assume(world: World) -> None:
     """What only Kubernetes itself would act on."""
-    service, budget, nodes = (one["spec"] for one in manifest(world).values())
+    service, budget, nodes, _, backup = (one["spec"] for one in manifest(world).values())
     pod, labels = nodes["template"]["spec"], nodes["template"]["metadata"]["labels"]
     apart, = pod["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
     expect("the selectors", [budget["selector"], nodes["selector"], apart["labelSelector"]], [{"matchLabels": labels}] * 3)
@@ -49,14 +57,19 @@ def has_what_pods_assume(world: World) -> None:
     expect("ports of the machine", [word for word in ("hostPort", "hostNetwork") if word in json.dumps(pod)], [])
     probes = {kind: probe["httpGet"]["path"] for kind, probe in pod["containers"][0].items() if kind.endswith("Probe")}
     expect("the probes", probes, {"readinessProbe": "/in-sync", "livenessProbe": "/health"})
+    hook = pod["containers"][0]["lifecycle"]["preStop"]["exec"]["command"][-1]
+    expect("the stop hook's syntax errors", subprocess.run(["bash", "-nc", hook], capture_output=True, text=True).stderr, "")
+    hook_seconds, = map(int, re.findall(r"SECONDS < (\d+)", hook))
+    expect("the seconds for a stop after the hook", pod["terminationGracePeriodSeconds"] - hook_seconds, 300)
+    job_labels = backup["jobTemplate"]["spec"]["template"]["metadata"]["labels"]
+    expect("the nodes' labels on the backup's pods", job_labels.items() & labels.items(), set())
+    expect("overlapping backups", backup["concurrencyPolicy"], "Forbid")
 
 
-def is_valid(world: World) -> None:
-    objects(MANIFEST, VERSIONS)
-    file = world.folder / "misspelled.yaml"
-    file.write_text(MANIFEST.read_text().replace("fsGroup:", "fsGruop:"))
+def is_valid() -> None:
+    objects(joined_manifests(), VERSIONS)
     try:
-        objects(file, VERSIONS)
+        objects(joined_manifests().replace("fsGroup:", "fsGruop:"), VERSIONS)
     except Mismatch as error:
         expect_in("the validator's message", "fsGruop", str(error))
     else:
@@ -94,14 +107,18 @@ def under_load(nodes: StatefulSet) -> Iterator[None]:
     expect("the number of records", len(stored), len(acknowledged))
 
 
-def scenario(world: World, act: Callable[[StatefulSet], None], network: str = IPV4, stale_seconds: float = 1) -> None:
+def scenario(world: World, act: Callable[[StatefulSet], None], network: str = IPV4, stale_seconds: float = 1,
+             late_seconds: float = 0) -> None:
+    """The other pods start `late_seconds` after the first."""
     described, folder = manifest(world)["StatefulSet"], Path(tempfile.mkdtemp(dir=world.folder))
     KlammBroker(folder / "unused", f"--tls={folder}/tls", "--user", "admin").stop()
-    secrets = {"klamm-tls": [folder / "tls/authority.pem", folder / "tls/cluster.secret"]}
+    secrets = {"klamm-tls": [folder / "tls" / name for name in ("authority.pem", "cluster.secret", "client.properties")]}
     with own_network(), contextlib.closing(StatefulSet(described, folder, secrets, network)) as nodes:
         try:
             nodes.names.stale_seconds = stale_seconds
-            nodes.create(*nodes.ordinals)
+            nodes.create(0)
+            time.sleep(late_seconds)
+            nodes.create(*nodes.ordinals[1:])
             nodes.await_ready(*nodes.ordinals)
             wait_until("the nodes have their user", lambda: all("ready node=" in pod.log.read_text() for pod in nodes.pods.values()))
             with under_load(nodes):
@@ -138,6 +155,19 @@ def exchanged_addresses(nodes: StatefulSet) -> None:
     nodes.await_ready(*nodes.ordinals)
 
 
+def second_rollout(nodes: StatefulSet) -> None:
+    """It stops the last pod while the first rollout has stopped another."""
+    nodes.delete(1)
+    with ThreadPoolExecutor() as pool:
+        hook = pool.submit(nodes.pods[2].run_stop_hook)
+        expect("the hooks that end while a pod is down", wait([hook], 40).done, set())
+        nodes.create(1)
+        hook.result()
+    expect("whether the other pod is ready after the hook", nodes.pods[1].is_ready(), True)
+    nodes.delete(2)
+    nodes.create(2)
+
+
 def offline_partition(nodes: StatefulSet) -> None:
     nodes.pods[0].run("klamm topics create single -p 3 -r 1")
     nodes.delete(2, with_claims=True)
@@ -153,13 +183,16 @@ def offline_partition(nodes: StatefulSet) -> None:
 def cases(world: World, book: Book) -> None:
     book.case("pods start together, keep their names while unready, and expose nothing", has_what_pods_assume, world)
     if not world.sample:
-        book.case("the schemas accept the manifest, but no misspelled field", is_valid, world)
+        book.case("the schemas accept the manifests, but no misspelled field", is_valid)
     if world.target != "klamm" or subprocess.run(["unshare", "--mount", "--net", "ip", "link"], capture_output=True).returncode != 0:
         print("SKIPPED  the manifest's pods: they need klamm, root and iproute2", flush=True)
         return
     book.case("a parallel start and a rollout with reused addresses", scenario, world, StatefulSet.roll)
     if world.sample:
         return
+    subprocess.run([HERE / "peers/clients", "netcat"], check=True)
+    book.case("a pod waits for the others to start, and before it stops", scenario, world, second_rollout, late_seconds=75)
+    book.case("a pod waits before it stops, with only IPv6", scenario, world, second_rollout, IPV6)
     book.case("the defaults and a new user, with only IPv6", scenario, world, defaults_and_users, IPV6)
     book.case("a rollout with names that are stale for 30 seconds", scenario, world, StatefulSet.roll, stale_seconds=30)
     book.case("a rollout with empty volumes and slow links", scenario, world, empty_volumes, stale_seconds=5)
