@@ -63,7 +63,7 @@ class Book:
 
     def __init__(self, only: list[str]) -> None:
         self.only = only
-        self.passed = 0
+        self.passed = self.skipped = 0
         self.failures: list[str] = []
         self.suite = ""
         self.lock = threading.Lock()
@@ -80,8 +80,7 @@ class Book:
         try:
             result = call(*args, **named)
         except Skipped as reason:
-            with self.lock:
-                print(f"SKIPPED  {full}: {reason}", flush=True)
+            self.skip(name, reason)
             return None
         except Exception as error:  # noqa: BLE001 a case fails by raising anything
             where = "" if isinstance(error, (Mismatch, DriverError)) else traceback.format_exc(limit=-3)
@@ -91,6 +90,11 @@ class Book:
             self.passed += 1
             print(f"ok      {full} ({time.monotonic() - began:.1f} s)", flush=True)
         return result if result is not None else True
+
+    def skip(self, name: str, reason: Skipped) -> None:
+        with self.lock:
+            self.skipped += 1
+            print(f"SKIPPED  {self.suite}: {name}: {reason}", flush=True)
 
     def fail(self, full: str, why: str) -> None:
         with self.lock:
