@@ -11,6 +11,7 @@ use klamm_storage::Disk;
 use klamm_storage::disk::{create_dir_durably, read_small, replace_file};
 use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
 
+use super::super::segments::segments;
 use super::logs::{History, Template, entries_in};
 use super::{assert_intact, harm};
 use crate::support::random::{Random, is_whole};
@@ -93,6 +94,26 @@ fn the_repair_of_damaged_segments_can_be_repeated() {
         super::repair(folder.parent().unwrap(), &[]);
         (0..3).for_each(|_| _ = harm(folder, random));
     });
+}
+
+#[test]
+fn a_damaged_marker_of_an_earlier_repair_is_restored() {
+    check(|folder, _| {
+        damage_first_marker(folder);
+        super::repair(folder.parent().unwrap(), &[]);
+        damage_first_marker(folder);
+    });
+}
+
+fn damage_first_marker(folder: &Path) {
+    let all = segments(folder);
+    let mut batches =
+        all.iter().flat_map(|segment| segment.batches.iter().map(move |batch| (segment, batch)));
+    let (segment, marker) = batches.find(|(_, batch)| batch.is_marker).unwrap();
+    let path = folder.join(format!("{}.log", segment.stem));
+    let mut bytes = fs::read(&path).unwrap();
+    bytes[marker.bytes.end - 2] ^= 0x40;
+    fs::write(path, bytes).unwrap();
 }
 
 #[test]

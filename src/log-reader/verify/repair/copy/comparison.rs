@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klamm_record::{Batch, BatchHeader, DecompressionLimits, Record};
+use klamm_storage::fillers::stands_for_loss;
 use klamm_storage::gaps::shows_compaction;
 use klamm_storage::producer_snapshot::SnapshotEntry;
 use klamm_storage::{StorageError, epoch_at};
@@ -180,6 +181,7 @@ impl Comparison<'_> {
 /// Damage that has changed both the CRC and the timestamp would have changed the count of offsets between them too.
 fn is_other_batch(damaged: &BatchHeader, other: &BatchHeader) -> bool {
     damaged.base_offset == other.base_offset
+        && !stands_for_loss(damaged)
         && !is_rewritten(damaged)
         && !is_rewritten(other)
         && damaged.crc != other.crc
