@@ -277,22 +277,8 @@ async fn handle_partition(
     if let Some(damage) = damage {
         return fail(context, state, damage).await;
     }
-    if is_empty_fetch && state.assignment.end.is_none() && state.position < shown && !is_gap {
-        context
-            .cluster
-            .watch_empty_fetch(&mut state.empty_fetches, &state.assignment.partition, state.position..shown)
-            .await;
-    }
-    let visible_end = state.assignment.end.filter(|end| (state.position + 1..=shown).contains(end));
-    if is_empty_fetch && let Some(end) = visible_end {
-        // An empty response ends the partition's failures, so those of the lookups need their own deadline.
-        let cluster = context.cluster.retrying_for(context.cluster.options().read_timeout());
-        let PartitionState { empty_fetches, assignment, position, .. } = &mut state;
-        match cluster.judge_empty_fetch(empty_fetches, &assignment.partition, *position..end, is_gap).await {
-            Ok(EmptyFetch::Gap(end)) => state.position = end,
-            Ok(EmptyFetch::Inconclusive | EmptyFetch::Remote) => {}
-            Err(error) => return fail(context, state, error.into()).await,
-        }
+    if is_empty_fetch && let Err(error) = handle_empty_fetch(context, &mut state, shown, is_gap).await {
+        return fail(context, state, error.into()).await;
     }
     if state.is_at_end() {
         emit(context, ConsumerEvent::Ended(state.assignment.partition)).await?;
@@ -303,6 +289,27 @@ async fn handle_partition(
         return Ok(Next::Removed);
     }
     Ok(Next::Continue(state))
+}
+
+/// Passes offsets without records below `shown` where the assignment has an end, and otherwise warns of them.
+async fn handle_empty_fetch(
+    context: &FetchContext,
+    state: &mut PartitionState,
+    shown: i64,
+    is_gap: bool,
+) -> Result<(), ClientError> {
+    let PartitionState { empty_fetches, assignment, position, .. } = state;
+    if assignment.end.is_none() && *position < shown && !is_gap {
+        context.cluster.watch_empty_fetch(empty_fetches, &assignment.partition, *position..shown).await;
+    }
+    let Some(end) = assignment.end.filter(|end| (*position + 1..=shown).contains(end)) else { return Ok(()) };
+    // An empty response ends the partition's failures, so those of the lookups need their own deadline.
+    let cluster = context.cluster.retrying_for(context.cluster.options().read_timeout());
+    match cluster.judge_empty_fetch(empty_fetches, &assignment.partition, *position..end, is_gap).await? {
+        EmptyFetch::Gap(end) => *position = end,
+        EmptyFetch::Inconclusive | EmptyFetch::Remote => {}
+    }
+    Ok(())
 }
 
 /// Handles a partition that a response leaves out, as Kafka does while the records would exceed a quota. A batch may be larger

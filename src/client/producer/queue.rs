@@ -126,15 +126,6 @@ pub(super) enum Outcome {
     Rejected { maybe_written: bool },
 }
 
-/// What became of a batch after a response.
-#[derive(Debug)]
-pub(super) enum Verdict {
-    /// It succeeded or failed permanently, and must be reported.
-    Completed(Batch),
-    /// It stays in the queue.
-    Kept,
-}
-
 #[derive(Debug)]
 struct InFlightBatch {
     batch: Batch,
@@ -330,7 +321,14 @@ impl Queue {
     }
 
     /// Handles the result of one attempt.
-    pub(super) fn on_response(&mut self, id: u64, outcome: Outcome, rules: &Rules, now: Duration) -> Verdict {
+    /// Returns the batch if it has succeeded or failed for good, and must be reported.
+    pub(super) fn on_response(
+        &mut self,
+        id: u64,
+        outcome: Outcome,
+        rules: &Rules,
+        now: Duration,
+    ) -> Option<Batch> {
         let Some(index) = self.in_flight.iter().position(|in_flight_batch| in_flight_batch.batch.id == id)
         else {
             unreachable!("each attempt completes once");
@@ -365,7 +363,7 @@ impl Queue {
                 self.in_flight[index].batch.last_failure = Some(why);
                 if self.can_next_batch_confirm() {
                     self.unconfirmed.extend(self.in_flight.pop_front().map(|it| it.batch));
-                    return Verdict::Kept;
+                    return None;
                 }
                 self.on_wrong_sequence(index, rules)
             }
@@ -375,20 +373,20 @@ impl Queue {
         verdict
     }
 
-    fn on_written(&mut self, index: usize) -> Verdict {
+    fn on_written(&mut self, index: usize) -> Option<Batch> {
         self.is_established = true;
         self.failures = 0;
         // Either these failed batches are in the log after all, or the broker has forgotten the producer.
         for earlier in self.in_flight.iter_mut().take(index) {
             earlier.batch.maybe_written = true;
         }
-        let Some(InFlightBatch { batch, .. }) = self.in_flight.remove(index) else { return Verdict::Kept };
+        let InFlightBatch { batch, .. } = self.in_flight.remove(index)?;
         self.acknowledged_id = self.acknowledged_id.max(Some(batch.id));
         self.gap_id.take_if(|gap_id| *gap_id < batch.id);
-        Verdict::Completed(batch)
+        Some(batch)
     }
 
-    fn on_wrong_sequence(&mut self, index: usize, rules: &Rules) -> Verdict {
+    fn on_wrong_sequence(&mut self, index: usize, rules: &Rules) -> Option<Batch> {
         // A new producer id could duplicate its records, or would belong to another transaction.
         if index == 0 && (rules.is_transactional || self.stays_uncertain(&self.in_flight[0].batch)) {
             return self.give_up(index);
@@ -495,11 +493,11 @@ impl Queue {
         self.waiting.drain(..)
     }
 
-    fn give_up(&mut self, index: usize) -> Verdict {
-        let Some(InFlightBatch { batch, .. }) = self.in_flight.remove(index) else { return Verdict::Kept };
+    fn give_up(&mut self, index: usize) -> Option<Batch> {
+        let InFlightBatch { batch, .. } = self.in_flight.remove(index)?;
         self.note_unrepeatable(&batch);
         self.reclaim_sequence(&batch);
-        Verdict::Completed(batch)
+        Some(batch)
     }
 
     /// Reuses the sequence number of an unwritten batch, if no later batch has one. Otherwise the broker rejects the
@@ -512,10 +510,10 @@ impl Queue {
         }
     }
 
-    fn fail(&mut self, index: usize, state: State) -> Verdict {
+    fn fail(&mut self, index: usize, state: State) -> Option<Batch> {
         self.in_flight[index].state = state;
         self.is_recovering = true;
-        Verdict::Kept
+        None
     }
 
     /// Once all in-flight batches have a response, moves the failed ones back to the front.

@@ -12,7 +12,7 @@ use klamm_types::{BrokerId, duration_of_ms};
 
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
 use super::super::error_codes::{classify, is_being_restored, is_disk_full, is_stale_metadata};
-use super::super::queue::{Batch, Outcome, Verdict};
+use super::super::queue::{Batch, Outcome};
 use super::halt::Halt;
 use super::{Sender, Topic};
 use crate::address::Bootstrap;
@@ -225,8 +225,7 @@ impl Sender {
             _ => {}
         }
         let now = self.now();
-        if let Verdict::Completed(batch) = self.routes[queue].queue.on_response(id, outcome, &self.rules, now)
-        {
+        if let Some(batch) = self.routes[queue].queue.on_response(id, outcome, &self.rules, now) {
             self.report_delivery(queue, batch, end);
         } else if self.routes[queue].queue.is_empty() {
             self.active.remove(&queue);
