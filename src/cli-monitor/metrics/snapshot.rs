@@ -8,15 +8,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_client::admin::{ConfigResource, CoordinatedGroup, EARLIEST, LATEST, Offsets};
+use klamm_client::admin::{ConfigResource, CoordinatedGroup, CoordinatedGroups, EARLIEST, LATEST, Offsets};
 use klamm_client::{
-    ClientError, Cluster, ClusterMetadata, IsolationLevel, Position, TopicMetadata, Topics, Unread,
+    ClientError, Cluster, ClusterMetadata, IsolationLevel, Position, Retry, TopicMetadata, Topics, Unread,
 };
 use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, Order as _, TopicName, TopicPartition};
 use tokio::task::JoinSet;
 
 use super::Chosen;
+
+/// A scrape outlasts a broken connection or a change of leader, but does not wait for a broker that is down.
+const RETRY_TIME: Duration = Duration::from_millis(500);
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
@@ -32,6 +35,21 @@ pub(super) struct Snapshot {
     pub(super) ages: BTreeMap<(TopicPartition, i64), Duration>,
     /// The errors of failed requests.
     pub(super) troubles: BTreeSet<String>,
+}
+
+async fn groups_of(
+    cluster: &Cluster,
+    broker: BrokerId,
+    chosen: &Chosen,
+) -> Result<CoordinatedGroups, ClientError> {
+    let mut retry = Retry::within(cluster.options(), RETRY_TIME);
+    loop {
+        let found = cluster.groups_of(broker, |name| chosen.has_group(name)).await?;
+        match found.errors.first() {
+            Some(error) if retry.continues_after(error).await => {}
+            _ => return Ok(found),
+        }
+    }
 }
 
 impl Snapshot {
@@ -62,9 +80,7 @@ impl Snapshot {
         for &broker in self.cluster.brokers.keys() {
             let cluster = cluster.clone();
             let chosen = chosen.clone();
-            running.spawn(
-                async move { (broker, cluster.groups_of(broker, |name| chosen.has_group(name)).await) },
-            );
+            running.spawn(async move { (broker, groups_of(&cluster, broker, &chosen).await) });
         }
         for (broker, found) in running.join_all().await {
             match found {
@@ -102,14 +118,8 @@ impl Snapshot {
         for partitions in by_leader.into_values() {
             let cluster = cluster.clone();
             running.spawn(async move {
-                // A zero timeout looks up the current leader once and does not retry.
                 let at = |point| {
-                    cluster.offsets_within(
-                        &partitions,
-                        point,
-                        IsolationLevel::ReadUncommitted,
-                        Duration::ZERO,
-                    )
+                    cluster.offsets_within(&partitions, point, IsolationLevel::ReadUncommitted, RETRY_TIME)
                 };
                 tokio::join!(at(EARLIEST), at(LATEST))
             });

@@ -8,7 +8,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{EARLIEST, FoundOffset, LATEST};
-use klamm_client::{Cluster, IsolationLevel, PartitionMetadata, TopicMetadata, Topics};
+use klamm_client::{ClientError, Cluster, IsolationLevel, PartitionMetadata, TopicMetadata, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, TopicName, TopicPartition};
 
@@ -133,6 +133,23 @@ async fn offsets(
 
 type ReplicaStarts = BTreeMap<TopicPartition, Result<i64, ErrorCode>>;
 
+/// Asks again for a moment if a replica has an error that may pass.
+async fn starts_at(
+    cluster: &Cluster,
+    broker: BrokerId,
+    partitions: &[TopicPartition],
+) -> Result<ReplicaStarts, ClientError> {
+    let briefly = cluster.briefly();
+    let mut retry = briefly.retry();
+    loop {
+        let starts = cluster.local_start_offsets(broker, partitions).await?;
+        let Some(code) = starts.values().find_map(|start| start.err()) else { return Ok(starts) };
+        if !retry.continues_after(&ClientError::of_read(code, format!("broker {broker}"))).await {
+            return Ok(starts);
+        }
+    }
+}
+
 /// The start offsets of each broker's replicas, or the broker's error.
 struct Starts {
     found: BTreeMap<BrokerId, Result<ReplicaStarts, String>>,
@@ -159,7 +176,7 @@ impl Starts {
             pending.spawn(async move {
                 let clock = Arc::clone(&cluster.options().clock);
                 let starts = tokio::select! {
-                    starts = cluster.local_start_offsets(broker, &partitions) => {
+                    starts = starts_at(&cluster, broker, &partitions) => {
                         starts.map_err(|error| error.to_string())
                     }
                     () = clock.wait(RESPONSE_TIMEOUT) => Err("the broker does not answer".to_owned()),
