@@ -99,8 +99,8 @@ impl MirrorTarget {
 
     async fn prepare_topics(&mut self, description: &Description) -> Result<Prepared, CopyError> {
         self.demote().await?;
-        let deleted = self.deleted_since_promotion().await?;
-        let description = description.without_topics(|name| deleted.contains(name));
+        let still_promoted = self.still_promoted().await?;
+        let description = description.without_topics(|name| still_promoted.contains(name));
         let mut prepared = self.inner.prepare(&description).await?;
         let present = describe(&self.mirrors, prepared.rejected.iter().map(|(name, _)| name)).await?;
         self.copies_nothing = prepared.rejected.len() == description.topics.len();
@@ -134,15 +134,16 @@ impl MirrorTarget {
             left_behind.extend(kinds.map(|kind| SkippedItem::warning(kind, "", &why)));
         }
         prepared.skipped.extend_from_slice(self.left_behind.get_or_insert(left_behind));
-        prepared.promoted.extend(deleted);
+        prepared.promoted.extend(still_promoted);
         self.promoted.clone_from(&prepared.promoted);
         Ok(prepared)
     }
 
-    /// The promoted topics that the target no longer has. They are the target's own, so they are not copied again.
-    async fn deleted_since_promotion(&self) -> Result<BTreeSet<TopicName>, ClientError> {
+    /// The promoted topics that have not become mirrors again. They are the target's own, so a deleted one is not copied again.
+    async fn still_promoted(&self) -> Result<BTreeSet<TopicName>, ClientError> {
         let present = describe(&self.mirrors, self.promoted.iter()).await?;
-        Ok(self.promoted.iter().filter(|name| !present.contains_key(name.as_str())).cloned().collect())
+        let is_own = |name: &&TopicName| present.get(name.as_str()).is_none_or(is_promoted);
+        Ok(self.promoted.iter().filter(is_own).cloned().collect())
     }
 
     /// Saves the groups, and makes the topics mirrors. If the process is killed before it cuts them, the next one finds
