@@ -3,12 +3,11 @@
 //! `sendfile` blocks on uncached pages even on a non-blocking socket. A blocked runtime thread stalls its own tasks,
 //! and all sockets if the other threads sleep, so it hands its work to another thread first.
 
-use std::fmt;
 use std::fs::File;
 use std::io::IoSliceMut;
 use std::os::fd::AsRawFd as _;
 
-use klamm_workers::{disk_operation, wait_for_disk};
+use klamm_workers::{Operand, disk_operation, wait_for_disk};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 
 /// A reader counts as caught up after this many cached ranges in a row. One hit proves nothing, because the kernel
@@ -40,19 +39,7 @@ impl Backlog {
 
 /// Runs `read`, which reads `file`, as a disk operation.
 pub(super) fn read_of<T>(file: &File, read: impl FnOnce() -> T) -> T {
-    disk_operation("read", &PathOf(file), read)
-}
-
-/// A response knows only the descriptor of its file.
-struct PathOf<'a>(&'a File);
-
-impl fmt::Display for PathOf<'_> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match std::fs::read_link(format!("/proc/self/fd/{}", self.0.as_raw_fd())) {
-            Ok(path) => path.display().fmt(f),
-            Err(_) => f.write_str("a segment"),
-        }
-    }
+    disk_operation("read", Operand::Descriptor(file.as_raw_fd()), read)
 }
 
 /// Also `true` if the system cannot tell.

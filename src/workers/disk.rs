@@ -1,12 +1,10 @@
 //! Runs work that blocks on the disk, or may.
 
-use std::fmt::Display;
-
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
 use crate::runtime::{is_worker, with_thread};
-use crate::stalls::Timer;
+use crate::stalls::{Operand, Timer};
 
 /// Runs `work`, which is expected to block, while another thread serves the runtime.
 pub fn wait_for_disk<T>(work: impl FnOnce() -> T) -> T {
@@ -27,13 +25,13 @@ pub fn wait_for_disk<T>(work: impl FnOnce() -> T) -> T {
 }
 
 /// Runs an operation that is usually too quick for [`wait_for_disk`], and reports it if it stalls.
-pub fn disk_operation<T>(name: &str, path: &dyn Display, operation: impl FnOnce() -> T) -> T {
-    let timer = Timer::start();
+pub fn disk_operation<T>(name: &'static str, file: Operand<'_>, operation: impl FnOnce() -> T) -> T {
+    let timer = Timer::start(name, file);
     let on_worker = OnWorker::begin();
     let result =
         if on_worker.as_ref().is_some_and(|it| it.is_last) { wait_for_disk(operation) } else { operation() };
     drop(on_worker);
-    timer.stop(name, path);
+    drop(timer);
     result
 }
 

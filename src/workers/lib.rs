@@ -16,6 +16,6 @@ mod turn;
 pub use disk::{disk_operation, wait_for_disk};
 pub use mutex::DiskMutex;
 pub use runtime::serving_runtime;
-pub use stalls::{Stalls, stalls};
+pub use stalls::{Operand, Stalls, stalls};
 pub use syncs::{SyncException, SyncScope, checked_sync};
 pub use turn::{Turn, wake};

@@ -188,7 +188,7 @@ fn park_counts(runtime: &Handle) -> Vec<u64> {
 
 /// Also makes the process report disk stalls. The watchdog lasts as long as the process.
 pub fn serving_runtime(processors: usize, threads_max: usize) -> io::Result<Runtime> {
-    stalls::enable();
+    stalls::enable()?;
     let watchdog = Arc::new(Watchdog { workers: processors + SPARE_WORKERS, ..Watchdog::default() });
     let shared = Arc::clone(&watchdog);
     let runtime = Builder::new_multi_thread()

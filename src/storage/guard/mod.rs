@@ -18,7 +18,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use garbage::is_refusal;
 pub(crate) use garbage::rename;
-use klamm_workers::{checked_sync, disk_operation};
+use klamm_workers::{Operand, checked_sync, disk_operation};
 pub(crate) use segments::ONE_WRITER;
 use segments::{WatchedSegment, WatchedSegments};
 
@@ -84,9 +84,14 @@ impl DirectoryHealth {
     }
 
     /// Runs a modifying operation. Any error takes the directory offline.
-    fn write_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    fn write_op<T>(
+        &self,
+        what: &'static str,
+        path: &Path,
+        op: impl FnOnce() -> io::Result<T>,
+    ) -> io::Result<T> {
         self.check()?;
-        disk_operation(what, &path.display(), op)
+        disk_operation(what, Operand::Path(path), op)
             .inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
     }
 
@@ -96,23 +101,33 @@ impl DirectoryHealth {
     }
 
     /// Like [`Self::write_op`], for an operation that may need space and can be repeated.
-    fn allocating_op<T>(&self, what: &str, path: &Path, op: impl FnMut() -> io::Result<T>) -> io::Result<T> {
+    fn allocating_op<T>(
+        &self,
+        what: &'static str,
+        path: &Path,
+        op: impl FnMut() -> io::Result<T>,
+    ) -> io::Result<T> {
         self.write_op(what, path, || self.budget.with_reserve(op))
     }
 
     /// Like [`Self::write_op`], but garbage that is still in use leaves the directory online.
     fn removing_op(&self, path: &Path, op: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
         self.check()?;
-        match disk_operation("remove", &path.display(), op) {
+        match disk_operation("remove", Operand::Path(path), op) {
             Err(error) if is_refusal(&error) && garbage::is_garbage(path) => Err(error),
             removed => self.write_op("remove", path, || removed),
         }
     }
 
     /// Runs a read-only operation. Only EIO takes the directory offline.
-    fn read_op<T>(&self, what: &str, path: &Path, op: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    fn read_op<T>(
+        &self,
+        what: &'static str,
+        path: &Path,
+        op: impl FnOnce() -> io::Result<T>,
+    ) -> io::Result<T> {
         self.check()?;
-        disk_operation(what, &path.display(), op).inspect_err(|error| {
+        disk_operation(what, Operand::Path(path), op).inspect_err(|error| {
             if error.raw_os_error() == Some(nix::libc::EIO) {
                 self.fail(&format!("{what} {}: {error}", path.display()));
             }
@@ -156,7 +171,7 @@ struct GuardedFile {
 
 impl GuardedFile {
     /// `change` returns the file's new length, given the old one.
-    fn change(&self, what: &str, mut change: impl FnMut(u64) -> io::Result<u64>) -> io::Result<()> {
+    fn change(&self, what: &'static str, mut change: impl FnMut(u64) -> io::Result<u64>) -> io::Result<()> {
         let mut change = |len| self.health.budget.with_reserve(|| change(len));
         self.health.write_op(what, &self.path, || match &self.segment {
             Some(segment) => segment.change(&*self.health.disk, &self.path, &*self.inner, change),

@@ -3,7 +3,9 @@
 import contextlib
 import os
 import re
+import urllib.error
 import urllib.request
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness import Book, KlammBroker, World, expect, expect_in, klamm, klamm_out, wait_until
@@ -25,6 +27,29 @@ def stall(world: World) -> None:
     with urllib.request.urlopen(f"http://{broker.metrics}/metrics", timeout=10) as response:
         raised = re.findall(r"^(klamm_disk_stall\w+) [1-9]", response.read().decode(), re.MULTILINE)
     expect("the metrics", raised, ["klamm_disk_stalls_total", "klamm_disk_stall_seconds_total"])
+
+
+def page(broker: KlammBroker, path: str) -> str:
+    try:
+        with urllib.request.urlopen(f"http://{broker.metrics}{path}", timeout=3) as response:
+            return str(response.read().decode())
+    except urllib.error.HTTPError as error:
+        return error.read().decode()
+
+
+def hang(world: World) -> None:
+    disk = SlowDisk(world.folder)
+    broker = KlammBroker(world.folder / "hang", "--metrics", "127.0.0.1:0", "--set", "broker.session.timeout.ms=3000", env=disk.env)
+    world.running.append(broker)
+    segment = f"/slow-0/{0:020}.log"
+    with disk.delaying(Delay(WRITE, 10, segment, calls_max=1)), ThreadPoolExecutor() as pool:
+        produced = pool.submit(klamm_out, "produce", "slow", "-b", broker.bootstrap, given="line\n")
+        wait_until("it is logged", lambda: f"write {broker.directory}{segment} has not finished" in log_of(broker))
+        expect_in("the metrics", "\nklamm_disk_stalls_total 1\n", page(broker, "/metrics"))
+        wait_until("the probe fails", lambda: "a disk operation has been hanging" in page(broker, "/in-sync"))
+        expect("the write has ended", produced.done(), False)
+    expect("the probe", page(broker, "/in-sync"), "in sync\n")
+    expect_in("the metrics", "\nklamm_disk_stalls_total 1\n", page(broker, "/metrics"))
 
 
 def open_files(broker: KlammBroker, topic: str) -> int:
@@ -56,4 +81,5 @@ def idle_files(world: World) -> None:
 def cases(world: World, book: Book) -> None:
     if world.target == "klamm":
         book.case("a write that stalls is logged and counted", stall, world)
+        book.case("a write that hangs is reported while it lasts", hang, world)
         book.case("near the limit of open files, idle logs close theirs", idle_files, world)
