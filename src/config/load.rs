@@ -250,6 +250,7 @@ fn add_flags(
         let listeners = fixed.get("listeners").cloned().unwrap_or_else(|| default_text("listeners"));
         fixed.extend(quorum::from_flag(quorum, node_id, &listeners, is_dedicated)?);
     }
+    quorum::derive_broker_role(fixed);
     fixed.extend(from_flags(listen, protocol, advertise, fixed)?);
     // An empty value only served to override the file's.
     fixed.retain(|name, value| name != "advertised.listeners" || !value.is_empty());

@@ -1,5 +1,7 @@
 //! The controller quorum's settings: voters, bootstrap servers and timeouts.
 
+use std::collections::BTreeMap;
+
 use super::error::ConfigError;
 use super::layers::BrokerLayers;
 use super::listeners::{ListenAddress, Listener};
@@ -179,6 +181,34 @@ pub(super) fn from_flag(
     Ok(settings)
 }
 
+/// Without `process.roles`, a node that is not among the voters is only a broker, and opens no controller listener. So the same
+/// settings serve all nodes of a cluster.
+pub(super) fn derive_broker_role(fixed: &mut BTreeMap<String, String>) {
+    let items = |name: &str| -> Vec<String> {
+        let text = fixed.get(name).map_or("", String::as_str);
+        text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+    };
+    let id = fixed.get("node.id").or_else(|| fixed.get("broker.id"));
+    let Some(id) = id.and_then(|id| id.trim().parse::<i32>().ok()) else { return };
+    let voters = items("controller.quorum.voters");
+    let is_other = |voter: &String| parse_voter(voter).is_ok_and(|(other, _)| other != id);
+    if fixed.contains_key("process.roles") || voters.is_empty() || !voters.iter().all(is_other) {
+        return;
+    }
+    let controller_names = items("controller.listener.names");
+    let is_controller = |listener: &str| {
+        let name = listener.split("://").next().unwrap_or_default();
+        controller_names.iter().any(|other| other.eq_ignore_ascii_case(name))
+    };
+    let mut changes = vec![("process.roles".to_owned(), "broker".to_owned())];
+    for key in ["listeners", "advertised.listeners"].into_iter().filter(|key| fixed.contains_key(*key)) {
+        let mut listeners = items(key);
+        listeners.retain(|listener| !is_controller(listener));
+        changes.push((key.to_owned(), listeners.join(",")));
+    }
+    fixed.extend(changes);
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -200,6 +230,29 @@ mod tests {
         assert_eq!(load("controller, broker", 2), ("broker,controller".to_owned(), 0));
         assert_eq!(load("broker", 2), ("broker,controller".to_owned(), 1));
         assert_eq!(load("controller", 3), ("broker".to_owned(), 1));
+    }
+
+    #[test]
+    fn a_node_that_is_no_voter_is_a_broker_unless_its_roles_are_set() {
+        let load = |node: i32, roles: Option<&str>| {
+            let settings = [
+                ("controller.quorum.voters", "0@a:9093,1@b:9093"),
+                ("listeners", "PLAINTEXT://:9092,CONTROLLER://:9093"),
+                ("controller.listener.names", "CONTROLLER"),
+            ];
+            let settings = settings.into_iter().chain(roles.map(|roles| ("process.roles", roles)));
+            let flags = settings.map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+            let loaded = BrokerConfig::load(super::super::load::Layers {
+                flags,
+                node: Some(node),
+                ..Default::default()
+            });
+            loaded.map(|(config, _)| (config.quorum.unwrap().is_controller, config.listeners.len()))
+        };
+        assert_eq!((load(1, None).unwrap(), load(2, None).unwrap()), ((true, 2), (false, 1)));
+        assert!(
+            load(2, Some("broker,controller")).unwrap_err().to_string().contains("does not include node 2")
+        );
     }
 
     #[test]

@@ -102,8 +102,7 @@ impl StartError {
     pub(crate) fn with_way_out(self, dirs: &[PathBuf]) -> Self {
         let place = Place { dirs: dirs.to_vec(), ..Place::default() };
         let way_out = match &self {
-            Self::NoLeader(_)
-            | Self::Controller(ControllerError::OtherVoters { .. } | ControllerError::OtherBrokers { .. }) => {
+            Self::Controller(ControllerError::OtherVoters { .. } | ControllerError::OtherBrokers { .. }) => {
                 rescue::after_lost_majority(dirs)
             }
             Self::Incomplete(

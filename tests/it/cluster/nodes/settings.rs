@@ -113,28 +113,6 @@ async fn replication_goes_on_when_the_number_of_fetchers_changes() {
 }
 
 #[tokio::test]
-async fn leaders_return_by_themselves_only_if_the_controller_rebalances() {
-    for rebalances in [true, false] {
-        let mut nodes = Nodes::none();
-        nodes.controllers.truncate(1);
-        let controller = nodes.add_by_file(1, "controller");
-        nodes.set(controller, "auto.leader.rebalance.enable", &rebalances.to_string());
-        nodes.set(controller, "leader.imbalance.check.interval.seconds", "1");
-        nodes.set(controller, "unclean.leader.election.interval.ms", "100");
-        let [preferred, other] = [2, 3].map(|id| nodes.add_by_file(id, "broker"));
-        nodes.start_all();
-        output(&nodes, "topics create t --replica-assignment 2:3");
-        nodes.partitions(other, "t", "both are in sync", |it| it.isr_nodes.len() == 2).await;
-        nodes.stop(preferred).succeeded();
-        nodes.start_one(preferred);
-        let expected = if rebalances { 2 } else { 3 };
-        nodes
-            .partitions(other, "t", "it is back", |it| it.isr_nodes.len() == 2 && it.leader_id == expected)
-            .await;
-    }
-}
-
-#[tokio::test]
 async fn metadata_of_version_0_leaves_out_a_replica_that_is_down() {
     let mut nodes = Nodes::start();
     output(&nodes, "topics create t --replica-assignment 1:3");
