@@ -53,11 +53,15 @@ pub(super) fn handle_unclean_shutdown(cluster: ClusterState<'_>, broker: i32) ->
     })
 }
 
-/// Moves leadership to preferred replicas that are in sync. Returns the records, and whether more moves remain.
-pub(super) fn balance(cluster: ClusterState<'_>) -> (Vec<MetadataRecord>, bool) {
+/// Moves leadership to preferred replicas that are in sync, unless their broker `is_new`. Returns the records, and whether more
+/// moves remain.
+pub(super) fn balance(
+    cluster: ClusterState<'_>,
+    is_new: impl Fn(i32) -> bool,
+) -> (Vec<MetadataRecord>, bool) {
     let away = |_: &Topic, _: i32, partition: &PartitionRegistration| {
         partition.leader != NO_LEADER
-            && partition.replicas.first().is_some_and(|first| *first != partition.leader)
+            && partition.replicas.first().is_some_and(|first| *first != partition.leader && !is_new(*first))
     };
     let mut records = changes(cluster, away, |change| change.election = Election::Preferred);
     let has_more = records.len() > BALANCED_MAX;

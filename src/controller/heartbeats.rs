@@ -146,6 +146,7 @@ fn unfence_broker(context: &mut Context<'_>, broker: i32) -> Result<Vec<Metadata
     let mut records = vec![unfence(broker, epoch)];
     records.extend(arrive(context.cluster(), broker));
     context.apply(&records)?;
+    context.sessions.note_unfenced(broker, context.elapsed_ms);
     Ok(records)
 }
 
@@ -199,7 +200,8 @@ fn run_periodic_elections(context: &mut Context<'_>) -> Vec<MetadataRecord> {
         return Vec::new();
     }
     if settings.rebalance_enable {
-        let (mut balanced, has_more) = balance(context.cluster());
+        let is_new = |broker: i32| context.sessions.is_new(broker, context.elapsed_ms);
+        let (mut balanced, has_more) = balance(context.cluster(), is_new);
         if context.apply(&balanced).is_ok() {
             records.append(&mut balanced);
         }

@@ -9,12 +9,17 @@ use klamm_metadata::Image;
 
 use super::leaderless::LeaderlessPartitions;
 
+/// DNS caches may give the earlier address of a restarted broker for about half of this.
+const NEW_BROKER_MS: i64 = 60_000;
+
 /// The soft state of the active controller.
 #[derive(Clone, Debug, Default)]
 pub struct BrokerSessions {
     timeout_ms: i64,
     colocated: Option<i32>,
     contacts: BTreeMap<i32, BrokerSession>,
+    /// When each broker was unfenced or, if this controller does not know that, when it became active.
+    unfenced_ms: BTreeMap<i32, i64>,
     /// When the periodic leader elections run next.
     pub(super) next_election_check_ms: Option<i64>,
     pub(super) leaderless: LeaderlessPartitions,
@@ -36,7 +41,17 @@ impl BrokerSessions {
     pub fn new(image: &Image, timeout_ms: i64, colocated: Option<i32>, now_ms: i64) -> Self {
         let contact = BrokerSession { last_ms: Some(now_ms), metadata_offset: -1, shutdown_offset: None };
         let contacts = image.brokers().keys().map(|broker| (*broker, contact)).collect();
-        Self { timeout_ms, colocated, contacts, ..Self::default() }
+        let unfenced_ms = image.brokers().keys().map(|broker| (*broker, now_ms)).collect();
+        Self { timeout_ms, colocated, contacts, unfenced_ms, ..Self::default() }
+    }
+
+    pub(super) fn note_unfenced(&mut self, broker: i32, now_ms: i64) {
+        self.unfenced_ms.insert(broker, now_ms);
+    }
+
+    /// Whether clients may not be able to reach the broker yet.
+    pub(super) fn is_new(&self, broker: i32, now_ms: i64) -> bool {
+        self.unfenced_ms.get(&broker).is_some_and(|since_ms| now_ms < since_ms + NEW_BROKER_MS)
     }
 
     /// Whether this is a standalone node's own broker, which needs no heartbeats.
@@ -60,6 +75,7 @@ impl BrokerSessions {
     /// Removes the session of an unregistered broker.
     pub(super) fn forget(&mut self, broker: i32) {
         self.contacts.remove(&broker);
+        self.unfenced_ms.remove(&broker);
     }
 
     /// Expires a session immediately.

@@ -32,6 +32,8 @@ pub(super) struct Shared {
     pub leader: watch::Sender<Leader>,
     pub voter_state: watch::Sender<VoterState>,
     pub hears_leader: watch::Sender<bool>,
+    /// See [`super::Controller::heard_quorum_at`].
+    pub heard_quorum_ms: AtomicI64,
     /// 0 with static voters, 1 with voters stored in the log.
     pub kraft_version: AtomicI16,
     pub voter_ids: Mutex<Vec<i32>>,
@@ -54,6 +56,7 @@ impl Shared {
             leader: watch::Sender::default(),
             voter_state: watch::Sender::default(),
             hears_leader: watch::Sender::default(),
+            heard_quorum_ms: AtomicI64::new(0),
             kraft_version: AtomicI16::new(kraft_version),
             voter_ids: Mutex::default(),
             tally: ControllerMetrics::default(),
@@ -124,8 +127,6 @@ pub struct QuorumDescription {
     /// Whether this node is the leader. Only the leader knows the progress of other replicas.
     pub leads: bool,
     pub leader_id: Option<i32>,
-    /// Whether this node is the leader, or has fetched from it within the fetch timeout.
-    pub hears_leader: bool,
     pub epoch: i32,
     pub role: Option<RoleName>,
     /// The node that it voted for in this epoch.

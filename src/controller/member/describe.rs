@@ -13,7 +13,6 @@ pub(super) fn describe(quorum: &Quorum<ReplicaLog>, now_ms: i64) -> QuorumDescri
     QuorumDescription {
         leads: quorum.role() == RoleName::Leader,
         leader_id: quorum.leader_id(),
-        hears_leader: quorum.hears_leader(),
         epoch: quorum.epoch().0,
         role: Some(quorum.role()),
         voted_for: quorum.voted_for(),

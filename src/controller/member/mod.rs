@@ -179,7 +179,8 @@ impl Member {
         let now_ms = self.now_ms();
         let quorum_ms = self.quorum.deadline_ms(now_ms);
         let active_ms = self.active_deadline_ms();
-        if self.has_failed() || quorum_ms.min(active_ms) == i64::MAX {
+        // The only voter of a cluster must keep showing that it runs.
+        if self.has_failed() || (self.is_standalone() && quorum_ms.min(active_ms) == i64::MAX) {
             return None;
         }
         let wait_ms = quorum_ms.saturating_sub(now_ms).min(active_ms.saturating_sub(self.clock.elapsed_ms()));
@@ -236,6 +237,7 @@ impl Member {
         self.shared.voter_state.send_if_modified(|known| std::mem::replace(known, state) != state);
         let hears = self.quorum.hears_leader();
         self.shared.hears_leader.send_if_modified(|known| std::mem::replace(known, hears) != hears);
+        self.shared.heard_quorum_ms.store(self.quorum.heard_quorum_ms() - self.epoch_ms, Ordering::Relaxed);
     }
 
     fn send_outputs(&mut self) {

@@ -1,8 +1,10 @@
 //! Starts the controller as a member of a cluster's quorum, or standalone as a quorum of one.
 
 use std::collections::HashMap;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak, mpsc};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use klamm_metadata::{BrokerEndpoint, Promises};
 use klamm_net::outgoing::ConnectionOptions;
@@ -250,6 +252,12 @@ impl Controller {
     /// Whether this node leads, or its leader answers. [`Self::leader`] also names a leader that was lost.
     pub fn hears_leader(&self) -> tokio::sync::watch::Receiver<bool> {
         self.shared.hears_leader.subscribe()
+    }
+
+    /// When this node last heard the quorum's leader or, as the leader, a majority, by [`klamm_types::Clock::elapsed`]. Unlike
+    /// the states above, it shows a controller thread that hangs.
+    pub fn heard_quorum_at(&self) -> Duration {
+        duration_of_ms(self.shared.heard_quorum_ms.load(Ordering::Relaxed))
     }
 
     /// Handles another node's request, which arrived on `listener`. `None` if this node accepts no other nodes, or has

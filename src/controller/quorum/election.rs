@@ -102,16 +102,6 @@ impl<L: QuorumLog> Quorum<L> {
         leadership: &Leadership,
         granted: bool,
     ) -> Result<(), LogFailure> {
-        // If the leader had failed, the other voter would have noticed by now.
-        let is_cut_off = now_ms > self.heard_leader_ms + 2 * self.settings.fetch_timeout_ms;
-        if is_cut_off
-            && vote.pre_vote
-            && !granted
-            && error == ErrorCode::None
-            && leadership.leader_id.is_some()
-        {
-            self.is_caught_up = false;
-        }
         self.learn(now_ms, leadership)?;
         if vote.epoch != self.state.epoch {
             return Ok(());

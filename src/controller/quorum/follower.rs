@@ -33,6 +33,7 @@ impl<L: QuorumLog> Quorum<L> {
             && self.calls.prolong(following.leader_id, call, now_ms + self.settings.request_timeout_ms)
         {
             following.fetch_deadline_ms = now_ms + self.settings.fetch_timeout_ms;
+            self.heard_quorum_ms = now_ms;
         }
     }
 
@@ -130,6 +131,7 @@ impl<L: QuorumLog> Quorum<L> {
             return Ok(());
         }
         following.fetch_deadline_ms = now_ms + self.settings.fetch_timeout_ms;
+        self.heard_quorum_ms = now_ms;
         following.has_fetched = true;
         match fetched.content {
             Content::Diverging(end) => self.truncate_to_divergence(end)?,
@@ -227,6 +229,7 @@ impl<L: QuorumLog> Quorum<L> {
             return Ok(());
         }
         following.fetch_deadline_ms = now_ms + self.settings.fetch_timeout_ms;
+        self.heard_quorum_ms = now_ms;
         let next = part.position + part.bytes.len() as u64;
         following.download =
             (!part.bytes.is_empty() || next >= part.size).then_some((request.snapshot, next));

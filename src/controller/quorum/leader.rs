@@ -91,6 +91,7 @@ impl<L: QuorumLog> Quorum<L> {
         let epoch_start = self.log.end_offset();
         self.state.leader_id = Some(self.local.id);
         self.store()?;
+        self.heard_quorum_ms = now_ms;
         let begin = self.first_batch(now_ms, granting)?;
         self.change_role(Role::Leader(Box::new(LeaderState {
             epoch_start,
@@ -175,6 +176,7 @@ impl<L: QuorumLog> Quorum<L> {
         let Role::Leader(leader_state) = &mut self.role else { return Ok(()) };
         if alone {
             leader_state.quorum_deadline_ms = i64::MAX;
+            self.heard_quorum_ms = now_ms;
         } else if leader_state.quorum_deadline_ms == i64::MAX {
             leader_state.quorum_deadline_ms =
                 now_ms + self.settings.fetch_timeout_ms * CHECK_QUORUM_HALVES / 2;
@@ -270,6 +272,7 @@ impl<L: QuorumLog> Quorum<L> {
             if leader_state.heard.len() + usize::from(leads_as_voter) >= majority {
                 leader_state.heard.clear();
                 leader_state.quorum_deadline_ms = now_ms + check_quorum_ms;
+                self.heard_quorum_ms = now_ms;
             }
         }
         self.update_high_watermark(now_ms)

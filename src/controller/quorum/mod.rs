@@ -180,10 +180,10 @@ pub struct Quorum<L> {
     met: std::collections::BTreeMap<i32, ReplicaKey>,
     role: Role,
     high_watermark: Option<Offset>,
-    /// Whether the log had all committed records when this process last fetched or led, and the quorum has not gone on without it.
+    /// Whether the log had all committed records when this process last fetched or led.
     is_caught_up: bool,
-    /// When [`Self::hears_leader`] last held.
-    heard_leader_ms: i64,
+    /// See [`Self::heard_quorum_ms`].
+    heard_quorum_ms: i64,
     random: SeededRandom,
     calls: Calls,
     /// A further limit on the size of a fetch, which is low after a slow response.
@@ -212,7 +212,7 @@ impl<L: QuorumLog> Quorum<L> {
             role: Role::Unattached { election_deadline_ms: 0 },
             high_watermark: None,
             is_caught_up: false,
-            heard_leader_ms: now_ms,
+            heard_quorum_ms: now_ms,
             random: SeededRandom::new(options.seed),
             calls: Calls::default(),
             link_bytes_max: usize::MAX,
@@ -356,9 +356,6 @@ impl<L: QuorumLog> Quorum<L> {
 
     /// Runs the timers that are due.
     pub fn tick(&mut self, now_ms: i64) -> Result<(), LogFailure> {
-        if self.hears_leader() {
-            self.heard_leader_ms = now_ms;
-        }
         self.calls.expire(now_ms, self.settings.retry_backoff_ms);
         match &self.role {
             Role::Unattached { .. } => self.tick_unattached(now_ms),
@@ -451,6 +448,11 @@ impl<L: QuorumLog> Quorum<L> {
             Role::Follower(following) => following.has_fetched,
             _ => false,
         }
+    }
+
+    /// When this node last heard the leader or, as the leader, a majority. It starts as the time of [`Self::open`].
+    pub fn heard_quorum_ms(&self) -> i64 {
+        self.heard_quorum_ms
     }
 
     /// The node that this one voted for in the current epoch.

@@ -319,3 +319,25 @@ fn leaderships_go_back_to_the_preferred_replicas_by_themselves() {
     assert_eq!(cluster.leader_isr_elr("t"), (1, vec![2, 1], vec![]));
     assert!(passed_ms > 200_000);
 }
+
+#[test]
+fn the_periodic_election_leaves_a_broker_alone_for_a_minute_after_it_was_unfenced() {
+    for (rebalances, expected) in [("true", Some(60)), ("false", None)] {
+        let mut cluster = Cluster::with_brokers(2);
+        let flags =
+            [("leader.imbalance.check.interval.seconds", "1"), ("auto.leader.rebalance.enable", rebalances)];
+        let flags = flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec();
+        cluster.config = Arc::new(BrokerConfig::load(Layers { flags, ..Layers::default() }).unwrap().0);
+        cluster.create("t", &[&[1, 2]], &[]);
+        cluster.kill(1);
+        cluster.start(1);
+        cluster.set_isr("t", &[2, 1]);
+        let moved_after = (1..90).find(|_| {
+            cluster.beat(1);
+            cluster.beat(2);
+            cluster.pass(1_000);
+            cluster.leader_isr_elr("t").0 == 1
+        });
+        assert_eq!(moved_after, expected);
+    }
+}

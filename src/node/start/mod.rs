@@ -201,7 +201,8 @@ async fn run_controller(
     if let Some(metrics_listener) = &metrics_listener {
         let controller = controller.clone();
         let certificates = Arc::clone(&certificates);
-        let source = MetricsSource::of_controller(node_id, cluster_id, controller, directories, certificates);
+        let source =
+            MetricsSource::of_controller(node_id, cluster_id, controller, directories, certificates, &config);
         metrics_listener.show(source);
     }
     let observing = observer::watch(controller.clone(), Arc::clone(&config), node_id, Arc::clone(&clock));

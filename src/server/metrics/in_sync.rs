@@ -1,12 +1,14 @@
 //! The probe `/in-sync`: whether this node has all that it should have, so that the next one may be stopped.
 //!
 //! It looks only at this node. A replica in the ISR takes over from a leader that fails, so a partition is offline only if
-//! this node's replica was behind already. A node that has lost the quorum judges by the metadata that it has, unless
-//! another voter tells it that the leader is alive.
+//! this node's replica was behind already. The node's metadata counts only while the node hears the quorum.
+
+use std::time::Duration;
 
 use klamm_controller::quorum::VoterState;
 use klamm_metadata::Image;
-use klamm_types::{abbreviated_to, plural};
+use klamm_types::{abbreviated_to, plural, print_duration};
+use klamm_workers::stalls;
 
 use super::MetricsSource;
 
@@ -14,8 +16,15 @@ use super::MetricsSource;
 const NAMED_MAX: usize = 10;
 
 /// What the node lacks, one line each.
-pub(super) fn missing(node: &MetricsSource) -> Vec<String> {
+pub(super) fn missing(node: &MetricsSource, now: Duration) -> Vec<String> {
     let mut lines = Vec::new();
+    if let Some(silence) = node.quorum_silence(now) {
+        lines.push(format!("the node has not heard from the quorum for {}", print_duration(silence)));
+    }
+    let stalled_for = stalls().longest_ongoing;
+    if stalled_for >= node.silence_max {
+        lines.push(format!("a disk operation has been hanging for {}", print_duration(stalled_for)));
+    }
     if node.controller.is_member() {
         match *node.controller.voter_state().borrow() {
             VoterState::CatchingUp => lines.push("the metadata log has not caught up".to_owned()),

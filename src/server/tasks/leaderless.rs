@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_config::{BrokerConfig, ControllerAddress, QuorumConfig};
+use klamm_config::{BrokerConfig, ControllerAddress};
 use klamm_controller::Controller;
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ConnectionOptions};
 use klamm_storage::rescue;
@@ -18,9 +18,14 @@ const WAY_OUT_LINE: usize = 2;
 /// How long a controller may take to respond before it counts as unreachable.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
+const SLOW_DISKS: &str = "A majority of the voters is reachable. If their disks are slow, raise controller.quorum.election.timeout.ms, \
+    controller.quorum.fetch.timeout.ms and controller.quorum.request.timeout.ms on every node";
+
 /// Runs until the controller thread ends. Returns immediately on a standalone node.
 pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: ConnectionOptions) {
-    let Some(quorum) = &config.quorum else { return };
+    if config.quorum.is_none() {
+        return;
+    }
     let clock = Arc::clone(&calls.clock);
     let mut leader = controller.hears_leader();
     let mut lines = 0;
@@ -38,25 +43,54 @@ pub async fn watch(controller: Controller, config: Arc<BrokerConfig>, calls: Con
             changed = leader.changed() => if changed.is_err() { return },
             () = clock.wait(PAUSES[PAUSES.len().min(lines + 1) - 1]) => {
                 lines += 1;
-                match silent(&controller, quorum, config.node_id, &calls).await {
-                    names if names.is_empty() => warn!("waiting for the quorum to elect a leader; all controllers are reachable"),
-                    names => warn!("waiting for the quorum: {}", names.join("; ")),
-                }
-                if lines == WAY_OUT_LINE && quorum.is_broker {
-                    warn!("the quorum still has no leader. {}", rescue::after_lost_majority(&config.all_dirs()));
+                let probed = probe(&controller, &config, &calls).await;
+                probed.warn();
+                if lines == WAY_OUT_LINE && let Some(advice) = probed.advice(&config) {
+                    warn!("the quorum still has no leader. {advice}");
                 }
             }
         }
     }
 }
 
-/// The unreachable controllers, each with its error.
-async fn silent(
-    controller: &Controller,
-    quorum: &QuorumConfig,
-    own: Option<i32>,
-    calls: &ConnectionOptions,
-) -> Vec<String> {
+/// What a node sees of the controllers.
+#[derive(Debug, Default)]
+pub struct Probed {
+    /// Each with its error.
+    unreachable: Vec<String>,
+    /// A controller runs, but TLS or the login fails.
+    is_rejected: bool,
+    has_majority: bool,
+}
+
+impl Probed {
+    fn warn(&self) {
+        if self.unreachable.is_empty() {
+            warn!("waiting for the quorum to elect a leader; all controllers are reachable");
+        } else {
+            warn!("waiting for the quorum: {}", self.unreachable.join("; "));
+        }
+    }
+
+    /// What to do if no leader comes. A restore is advised only if a majority may be lost.
+    pub fn advice(&self, config: &BrokerConfig) -> Option<String> {
+        if self.is_rejected {
+            let unreachable = self.unreachable.join("; ");
+            return Some(format!(
+                "A controller runs, but TLS or the login fails: {unreachable}. Give all nodes the same authority and credentials"
+            ));
+        }
+        if self.has_majority {
+            return Some(SLOW_DISKS.to_owned());
+        }
+        let is_broker = config.quorum.as_ref().is_some_and(|quorum| quorum.is_broker);
+        is_broker.then(|| rescue::after_lost_majority(&config.all_dirs()))
+    }
+}
+
+pub async fn probe(controller: &Controller, config: &BrokerConfig, calls: &ConnectionOptions) -> Probed {
+    let Some(quorum) = &config.quorum else { return Probed::default() };
+    let own = config.node_id;
     let named = quorum.voters.iter().filter(|(id, _)| Some(*id) != own);
     let mut controllers: Vec<(Option<i32>, &ControllerAddress)> =
         named.map(|(id, address)| (Some(*id), address)).collect();
@@ -69,17 +103,21 @@ async fn silent(
         request_timeout: TIMEOUT,
         ..calls.clone()
     };
-    let mut silent = Vec::new();
+    let mut probed = Probed::default();
     for (id, ControllerAddress { host, port }) in controllers {
         let address = Address::Tcp { host: host.clone(), port: *port };
         let options =
             ConnectionOptions { expected: id.map(|id| controller.expected_node(id)), ..options.clone() };
         if let Err(error) = Connection::connect(&address, &options).await {
             let id = id.map(|id| format!("{id}@")).unwrap_or_default();
-            silent.push(format!("{id}{host}:{port} is unreachable ({})", reason(error)));
+            probed.is_rejected |=
+                matches!(error, ConnectionError::Security { .. } | ConnectionError::Login { .. });
+            probed.unreachable.push(format!("{id}{host}:{port} is unreachable ({})", reason(error)));
         }
     }
-    silent
+    // The voters of a dynamic quorum are not in the configuration.
+    probed.has_majority = probed.unreachable.len() * 2 < quorum.voters.len();
+    probed
 }
 
 /// Describes a connection error without repeating the address.

@@ -62,7 +62,11 @@ async fn it_waits_for_this_nodes_replicas_and_ignores_other_nodes() {
     probes.until(2, PASSES);
     (0..2).for_each(|index| nodes.kill(index));
     assert_ne!(nodes.klamm(&["cluster", "quorum", "--fail-above", "0", "--timeout", "1s"], "").code, Some(0));
-    assert_eq!(probes.ask(2), PASSES);
+    eventually_blocking("the silence", || {
+        probes.ask(2).starts_with("503 the node has not heard from the quorum")
+    });
+    assert_eq!(get(&probes.0[2], "/ready").0, "200");
+    assert!(get(&probes.0[2], "/metrics").1.contains("\nklamm_quorum_has_leader 0\n"));
 }
 
 #[tokio::test]
