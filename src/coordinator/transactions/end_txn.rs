@@ -199,6 +199,8 @@ fn check_end_txn_v2(known: &Transaction, producer: (i64, i16), commits: bool) ->
         Status::Ongoing => Ok(Outcome::Prepare),
         Status::CompleteCommit if is_retry && commits => Ok(Outcome::AlreadyCompleted),
         Status::CompleteAbort if is_retry && !commits => Ok(Outcome::AlreadyCompleted),
+        // The transaction has timed out. Kafka Streams recovers from this error (KAFKA-20785).
+        Status::CompleteAbort if is_retry => Err(ErrorCode::ProducerFenced),
         // An abort without an ongoing transaction is valid: nothing was written, or nothing that this coordinator knows
         // of.
         _ if !is_retry && !commits => Ok(Outcome::Prepare),

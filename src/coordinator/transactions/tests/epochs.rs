@@ -215,7 +215,7 @@ fn kip_890_end_txn_v2_distinguishes_a_retry_from_the_next_transaction() {
     type Outcome = Result<i16, ErrorCode>;
     let table: [(Status, [Outcome; 4]); 3] = [
         (Status::Empty, [Err(ProducerFenced), Ok(1), Err(ProducerFenced), Err(InvalidTxnState)]),
-        (Status::CompleteAbort, [Ok(0), Ok(1), Err(InvalidTxnState), Err(InvalidTxnState)]),
+        (Status::CompleteAbort, [Ok(0), Ok(1), Err(ProducerFenced), Err(InvalidTxnState)]),
         (Status::CompleteCommit, [Err(InvalidTxnState), Ok(1), Ok(0), Err(InvalidTxnState)]),
     ];
     for (status, outcomes) in table {
