@@ -133,6 +133,11 @@ impl State {
         let member = group.classic_member(&request.member_id, request.group_instance_id.as_ref())?;
         check_generation(member, request.generation_id)?;
         group.renew_classic_session(step, member);
+        // The group may have no member of the consumer protocol, whose heartbeats would do this.
+        self.refresh_metadata(step, &request.group_id, false);
+        self.assign_if_due(step, &request.group_id)?;
+        let group = self.consumer_group(&request.group_id).ok_or(ErrorCode::UnknownMemberId)?;
+        let member = group.classic_member(&request.member_id, request.group_instance_id.as_ref())?;
         let can_progress = match member.state {
             MemberState::UnrevokedPartitions => true,
             MemberState::UnreleasedPartitions => !group.waits_for_others(member),
@@ -162,7 +167,7 @@ impl ConsumerGroup {
             );
             return Err(ApiError::new(ErrorCode::InconsistentGroupProtocol, message));
         }
-        self.check_size(step, member_id)?;
+        self.check_size(step, member_id, request.group_instance_id.as_ref())?;
         // The record stores the subscription twice: raw and parsed.
         let sent = request.protocols.iter().map(|protocol| protocol.name.len() + protocol.metadata.len());
         check_record_size(step, "subscription", sent.sum::<usize>() * 2)?;

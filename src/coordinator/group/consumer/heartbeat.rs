@@ -123,11 +123,15 @@ impl State {
                 return Err(ApiError::new(ErrorCode::GroupIdNotFound, message));
             }
             None => {}
-            Some(Group::Consumer(group)) => group.check_size(step, &request.member_id)?,
+            Some(Group::Consumer(group)) => {
+                group.check_size(step, &request.member_id, request.instance_id.as_ref())?;
+            }
             Some(Group::Classic(group)) if joins && group.members.is_empty() => {}
             Some(Group::Classic(group)) if joins => {
                 group.check_upgrade(step)?;
-                let is_member = group.members.contains_key(&request.member_id);
+                let is_static =
+                    request.instance_id.as_ref().is_some_and(|id| group.static_members.contains_key(id));
+                let is_member = is_static || group.members.contains_key(&request.member_id);
                 check_size(step, group.members.len(), is_member)?;
             }
             Some(Group::Classic(_) | Group::Share(_) | Group::Streams(_)) => {
@@ -207,6 +211,13 @@ impl State {
         };
         let Some(group) = self.consumer_group(group_id) else { return false };
         let bump = bump || assignor_before.is_some_and(|before| before != group.assignor(step));
+        self.refresh_metadata(step, group_id, bump);
+        topics_changed || pattern != PatternChange::None
+    }
+
+    /// Bumps the group epoch if `bump` is set, or a subscribed topic has changed.
+    pub(super) fn refresh_metadata(&mut self, step: &mut Step<'_>, group_id: &Str, bump: bool) {
+        let Some(group) = self.consumer_group(group_id) else { return };
         let has_old_record = group.has_partition_metadata;
         if bump || group.metadata_is_stale {
             self.bump_epoch_if(step, group_id, bump);
@@ -214,7 +225,6 @@ impl State {
                 self.write(step, records::partition_metadata_tombstone(group_id));
             }
         }
-        topics_changed || pattern != PatternChange::None
     }
 
     /// Computes a new target assignment if one is due, then reconciles the member.
@@ -226,6 +236,11 @@ impl State {
         has_changed: bool,
         owned: Option<&Partitions>,
     ) -> Result<Member, ApiError> {
+        self.assign_if_due(step, group_id)?;
+        self.reconcile(step, group_id, member_id, has_changed, owned)
+    }
+
+    pub(super) fn assign_if_due(&mut self, step: &mut Step<'_>, group_id: &Str) -> Result<(), ApiError> {
         let group = self.consumer_group(group_id).ok_or(ErrorCode::UnknownServerError)?;
         if group.target_is_due(step) {
             let target = group.next_target(step).map_err(|error| {
@@ -237,7 +252,7 @@ impl State {
                 self.write(step, record);
             }
         }
-        self.reconcile(step, group_id, member_id, has_changed, owned)
+        Ok(())
     }
 
     /// Moves a member one step toward its target assignment.
@@ -289,8 +304,15 @@ impl State {
 }
 
 impl ConsumerGroup {
-    pub(super) fn check_size(&self, step: &Step<'_>, member_id: &str) -> Result<(), ApiError> {
-        check_size(step, self.members.len(), self.members.contains_key(member_id))
+    /// A static member that returns takes its own place (KAFKA-20601).
+    pub(super) fn check_size(
+        &self,
+        step: &Step<'_>,
+        member_id: &str,
+        instance_id: Option<&Str>,
+    ) -> Result<(), ApiError> {
+        let is_static = instance_id.is_some_and(|id| self.static_member(id).is_some());
+        check_size(step, self.members.len(), is_static || self.members.contains_key(member_id))
     }
 
     pub(super) fn dynamic_member(&self, member_id: &Str, may_be_new: bool) -> Result<MemberLookup, ApiError> {

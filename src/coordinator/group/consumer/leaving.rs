@@ -128,8 +128,13 @@ impl State {
         }
         let Some(group) = self.consumer_group(&group_id) else { return };
         let hash = metadata_hash::of_group(group.topics.names(), step.image);
-        let record = records::epoch(&group_id, group.group_epoch + 1, hash);
-        self.write(step, record);
+        let epoch = group.group_epoch + 1;
+        let is_empty = group.members.is_empty();
+        self.write(step, records::epoch(&group_id, epoch, hash));
+        if is_empty {
+            // No timestamp, so that the next member does not wait for the assignment interval.
+            self.write(step, records::target_epoch(&group_id, epoch, 0));
+        }
     }
 
     /// Writes the tombstones of one member.
@@ -163,8 +168,11 @@ impl State {
     pub(crate) fn consumer_groups_loaded(&mut self, step: &mut Step<'_>) {
         for group in self.groups.values() {
             let Group::Consumer(group) = group else { continue };
-            let session_ends_ms = step.now.timer_ms + i64::from(group.settings(step).session_timeout_ms);
+            let timeout_ms = group.settings(step).session_timeout_ms;
             for member in group.members.values() {
+                let timeout_ms =
+                    member.classic.as_ref().map_or(timeout_ms, |classic| classic.session_timeout_ms);
+                let session_ends_ms = step.now.timer_ms + i64::from(timeout_ms);
                 step.timers.set(&group.id, Timer::Session(member.id.clone()), session_ends_ms);
                 if member.state == MemberState::UnrevokedPartitions {
                     let at_ms = step.now.timer_ms + i64::from(member.rebalance_timeout_ms);

@@ -23,7 +23,7 @@ enum Phase {
     Syncs(Vec<(Str, Bytes)>),
     WaitsToSync(Token),
     Member,
-    /// Another process took its place.
+    /// Another process took its place, or the migration policy keeps it out.
     Fenced,
 }
 
@@ -135,7 +135,7 @@ impl Classic {
             }
             ErrorCode::MemberIdRequired => self.id = response.member_id.to_string(),
             ErrorCode::UnknownMemberId => self.id.clear(),
-            ErrorCode::FencedInstanceId => self.phase = Phase::Fenced,
+            ErrorCode::FencedInstanceId | ErrorCode::InconsistentGroupProtocol => self.phase = Phase::Fenced,
             ErrorCode::RebalanceInProgress => {}
             other => panic!("{other:?}: {response:?}"),
         }

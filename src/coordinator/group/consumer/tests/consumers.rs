@@ -65,6 +65,8 @@ pub(super) struct Consumer {
     pub(super) sends_full_request: bool,
     /// The owned partitions changed since they were last reported.
     pub(super) owned_changed: bool,
+    /// The migration policy keeps it out of a classic group.
+    pub(super) is_refused: bool,
 }
 
 impl Consumer {
@@ -72,6 +74,7 @@ impl Consumer {
         Self {
             id,
             instance,
+            is_refused: false,
             epoch: 0,
             owned: BTreeSet::new(),
             assigned: None,

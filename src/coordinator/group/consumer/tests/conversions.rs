@@ -83,6 +83,16 @@ fn classic_group(fixture: &mut Fixture) -> Str {
 }
 
 #[test]
+fn kafka_21303_a_classic_member_keeps_its_session_timeout_across_a_reload() {
+    let mut fixture = Fixture::new();
+    classic_group(&mut fixture);
+    fixture.heartbeat(join("m2", &["a"]));
+    fixture.reload();
+    fixture.pass(30_001);
+    assert_eq!(describe(&mut fixture).members.len(), 1);
+}
+
+#[test]
 fn a_group_changes_its_protocol_under_its_member_and_back() {
     let mut fixture = Fixture::new();
     let classic = classic_group(&mut fixture);
@@ -197,7 +207,10 @@ fn the_policy_decides_about_conversions() {
     fixture.heartbeat(request("m1", -1));
     assert!(matches!(fixture.group(), Some(Group::Consumer(_))), "no downgrade: it goes on as it is");
     fixture.pass(1_001);
-    assert_eq!(heartbeat(&mut fixture, &member.member_id, member.generation_id), ErrorCode::None);
+    assert_eq!(
+        heartbeat(&mut fixture, &member.member_id, member.generation_id),
+        ErrorCode::RebalanceInProgress
+    );
     let leave = LeaveGroupRequest {
         group_id: GROUP,
         members: vec![MemberIdentity { member_id: member.member_id, ..MemberIdentity::default() }],

@@ -128,6 +128,15 @@ fn a_target_is_made_no_sooner_than_its_interval_allows() {
 }
 
 #[test]
+fn a_group_that_was_just_left_assigns_at_once() {
+    let mut fixture = Fixture::new();
+    fixture.create_topic("a", 2);
+    fixture.heartbeat(join("m1", &["a"]));
+    fixture.heartbeat(request("m1", -1));
+    assert_eq!(assignment(&fixture.heartbeat(join("m2", &["a"]))).1, Some(vec![0, 1]));
+}
+
+#[test]
 fn a_lost_response_may_be_retried_and_other_stale_epochs_are_fenced() {
     let mut fixture = Fixture::new();
     let a = fixture.create_topic("a", 2);
@@ -169,8 +178,9 @@ fn session_and_rebalance_timeouts_fence_the_member() {
 }
 
 #[test]
-fn static_members_keep_their_place_while_they_are_away() {
+fn static_members_keep_their_place_while_they_are_away_also_in_a_full_group() {
     let mut fixture = Fixture::new();
+    fixture.settings.consumer_max_size = 1;
     fixture.create_topic("a", 2);
     let with_instance = |request: ConsumerGroupHeartbeatRequest| ConsumerGroupHeartbeatRequest {
         instance_id: Some("i1".into()),
@@ -183,6 +193,7 @@ fn static_members_keep_their_place_while_they_are_away() {
     assert_eq!(assignment(&fixture.heartbeat(with_instance(request("m1", -2)))), (-2, None));
     let back = fixture.heartbeat(with_instance(join("m1-again", &["a"])));
     assert_eq!(assignment(&back), (2, Some(vec![0, 1])), "no rebalance");
+    fixture.settings.consumer_max_size = 2;
     assert_eq!(code(&fixture.heartbeat(with_instance(request("m1", 2)))), ErrorCode::FencedInstanceId);
     let unknown = ConsumerGroupHeartbeatRequest { instance_id: Some("i9".into()), ..request("m1", 2) };
     assert_eq!(code(&fixture.heartbeat(unknown)), ErrorCode::UnknownMemberId);

@@ -2,15 +2,16 @@
 //! while topics are created, grown and deleted and the coordinator is reloaded from its log, compacted or not.
 //!
 //! The invariants: a partition never has two owners among the current members; only an owner's commit is accepted; the
-//! group converges, with every subscribed partition owned by a subscriber; and replay reproduces the state.
+//! group converges under every migration policy, with every subscribed partition owned by a subscriber; and replay reproduces the state.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_protocol::Str;
+use klamm_config::MigrationPolicy;
 use klamm_protocol::messages::offset_commit_request::{
     OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
-use klamm_test_support::simulation::{Simulation, count};
+use klamm_protocol::{ErrorCode, Str};
+use klamm_test_support::simulation::{Simulation, count, count_if};
 
 use super::classic::Classic;
 use super::consumers::{Consumer, PATTERNS, Partition, Random, Subscription, reads};
@@ -37,7 +38,10 @@ pub(super) struct Run {
 #[test]
 fn members_converge_and_no_partition_has_two_owners() {
     let faults = ["leaves", "crashes", "reloads", "compactions", "lost requests", "lost responses"];
-    Simulation::with_seeds(60, 1_000).requiring(&faults).run(|seed| Run::new(seed, None).run());
+    Simulation::with_seeds(60, 1_000)
+        .requiring(&faults)
+        .requiring(&["only classic members in a consumer group", "refused members"])
+        .run(|seed| Run::new(seed, None).run());
 }
 
 impl Run {
@@ -54,6 +58,9 @@ impl Run {
             }
         }
         let is_mixed = random.one_in(2);
+        // The seeds take the four policies in turn.
+        fixture.settings.consumer_migration =
+            MigrationPolicy { upgrade: seed & 1 == 0, downgrade: seed & 2 == 0 };
         Self {
             fixture,
             random,
@@ -73,6 +80,7 @@ impl Run {
         self.converge();
         self.check_converged();
         self.change_after_convergence();
+        self.roll_back();
     }
 
     fn step(&mut self) {
@@ -179,6 +187,7 @@ impl Run {
         }
         let request = member.request();
         let reports_owned = request.topic_partitions.is_some();
+        let request_epoch = request.member_epoch;
         if with_faults && self.random.one_in(12) {
             count("lost requests");
             member.on_timeout(reports_owned);
@@ -191,6 +200,14 @@ impl Run {
             return;
         }
         member.on_response(&response);
+        member.is_refused = request_epoch == 0 && response.error_code == ErrorCode::GroupIdNotFound.code();
+    }
+
+    /// Those that the migration policy keeps out, or that another process has replaced, exit.
+    fn remove_failed(&mut self) {
+        count_if("refused members", self.members.iter().any(|member| member.is_refused));
+        self.members.retain(|member| !member.is_refused);
+        self.classic.retain(|member| !member.is_fenced());
     }
 
     fn leave(&mut self) {
@@ -365,12 +382,26 @@ impl Run {
                 self.classic[at].beat(&mut self.fixture, false);
                 self.check();
             }
-            self.classic.retain(|member| !member.is_fenced());
+            self.remove_failed();
             self.fixture.pass(3_000);
         }
         for member in &mut self.members {
             member.apply_assignment();
         }
+    }
+
+    /// The members of the consumer protocol leave. Without a downgrade, the classic ones stay in a consumer group.
+    fn roll_back(&mut self) {
+        while !self.members.is_empty() {
+            self.leave();
+        }
+        self.converge();
+        self.check_converged();
+        count_if(
+            "only classic members in a consumer group",
+            !self.classic.is_empty() && self.fixture.consumer_group().is_some(),
+        );
+        self.change_after_convergence();
     }
 
     /// A topic change triggers a rebalance only if a member subscribes to the topic.
