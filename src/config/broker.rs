@@ -204,7 +204,7 @@ impl BrokerConfig {
 
     /// Whether the configuration names no other node, so that only the metadata can show if there are any.
     pub fn may_run_alone(&self) -> bool {
-        self.quorum.is_none() || self.layers().accepts_nodes
+        self.layers().is_standalone
     }
 
     /// The partitions and the replication factor of a topic that this broker creates. Each is -1, for the controller's
@@ -229,7 +229,7 @@ impl BrokerConfig {
         self.layers.text(name).ok().flatten()
     }
 
-    pub(super) fn build(layers: BrokerLayers) -> Result<Self, ConfigError> {
+    pub(super) fn build(mut layers: BrokerLayers) -> Result<Self, ConfigError> {
         layers.check_values()?;
         let resolved = resolve_listeners(&layers)?;
         let inter_broker_listener = inter_broker_listener(&layers, &resolved.advertised)?;
@@ -239,11 +239,10 @@ impl BrokerConfig {
         let (max_connections_per_ip, max_connections_per_ip_overrides) = per_ip_limits(&layers)?;
         let node_id = node_id(&layers)?;
         let quorum = QuorumConfig::resolve(&layers, node_id, &resolved.listeners)?;
-        let sasl_client = match &quorum {
-            // A standalone node connects to no other node.
-            None => BTreeMap::new(),
-            Some(_) => sasl::client_mechanisms(&layers, &resolved, inter_broker_listener.as_deref())?,
-        };
+        layers.is_standalone = quorum.is_none() || layers.accepts_nodes;
+        // A node without a quorum connects to no other node.
+        let mechanisms = || sasl::client_mechanisms(&layers, &resolved, inter_broker_listener.as_deref());
+        let sasl_client = if quorum.is_some() { mechanisms()? } else { BTreeMap::new() };
         Ok(Self {
             node_id,
             rack: layers.text("broker.rack")?,

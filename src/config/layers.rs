@@ -8,6 +8,9 @@ use super::key::{ConfigKey, Fallback, Scope, Value};
 use super::memory::{MEMORY_LIMIT, MemoryLimit, MemorySource, divisor_of};
 use super::table;
 
+/// Members that one program starts together still get one assignment.
+const STANDALONE_REBALANCE_DELAY_MS: i64 = 250;
+
 /// Where a value comes from. Kafka's names and numbers.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum ConfigSource {
@@ -69,6 +72,8 @@ pub(super) struct BrokerLayers {
     pub kept_for_cluster: Vec<&'static str>,
     /// Other nodes may connect, even if this one is configured as the only voter.
     pub accepts_nodes: bool,
+    /// The configuration names no other node.
+    pub is_standalone: bool,
     /// The default of `klamm.memory.limit.bytes`.
     pub system_memory: MemoryLimit,
     /// Dynamic, for all brokers.
@@ -130,8 +135,11 @@ impl BrokerLayers {
         })
     }
 
-    /// The most that the default of a key may be under the memory limit; `None` if it does not depend on that.
+    /// The most that the default of a key may be on this node; `None` if that is the same on all.
     fn default_max(&self, name: &str) -> Option<i64> {
+        if name == "group.initial.rebalance.delay.ms" && self.is_standalone {
+            return Some(STANDALONE_REBALANCE_DELAY_MS);
+        }
         let divisor = divisor_of(name)?;
         let bytes = i64::try_from(self.memory_limit().ok()?.bytes() / divisor).ok()?;
         if name == "log.cleaner.dedupe.buffer.size" {

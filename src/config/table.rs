@@ -311,7 +311,7 @@ pub static KEYS: &[ConfigKey] = &[
     broker("group.coordinator.threads", Int, is("4"), AtLeast(1), High, ReadOnly, NoEffect(THREADS),
         "Threads of Kafka's group coordinator."),
     broker("group.initial.rebalance.delay.ms", Int, is("3000"), Any, Medium, ReadOnly, Applies,
-        "How long the first rebalance of an empty classic group waits for more members."),
+        "How long the first rebalance of an empty classic group waits for more members. On a standalone node, the default is 250."),
     broker("group.max.session.timeout.ms", Int, is("1800000"), Any, Medium, ReadOnly, Applies,
         "The maximum session timeout that a classic group member may request."),
     broker("group.max.size", Int, is("2147483647"), AtLeast(1), Medium, ReadOnly, Applies,

@@ -8,6 +8,7 @@ use klamm_config::{BrokerConfig, DescribedConfig, Layers, properties};
 
 /// Where our defaults differ on purpose, and with them what is said.
 const OURS: &[&str] = &[
+    "group.initial.rebalance.delay.ms",
     "listeners",
     "max.connections",
     "offsets.topic.replication.factor",

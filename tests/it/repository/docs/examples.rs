@@ -102,7 +102,7 @@ fn run_page(page: &Page) -> Result<(), String> {
     let stdout = if page.path == Path::new("README.md") { Stdout::Terminal } else { Stdout::Pipe };
     let mut shell = Shell::start(&localize("127.0.0.1:9092"), stdout);
     for example in page.blocks.iter().filter(|block| is_run(block)).flat_map(examples) {
-        let command = localize(&without_rebalance_delay(&with_explicit_listener(&example.command)));
+        let command = localize(&with_explicit_listener(&example.command));
         let shown = example.output.iter().map(|line| localize(line)).collect();
         run_example(&mut shell, &command, shown).map_err(|failure| {
             format!("{}:{}: {command}\n{failure}\n{}", page.path.display(), example.line, shell.logs())
@@ -122,11 +122,6 @@ fn with_explicit_listener(command: &str) -> String {
     command
         .replace("klamm serve ", "klamm serve --listen 127.0.0.1:9092 ")
         .replace("klamm registry ", "klamm registry --listen 127.0.0.1:8081 ")
-}
-
-/// A reader's broker lets each new group wait three seconds for more members, which changes no output.
-fn without_rebalance_delay(command: &str) -> String {
-    command.replace("klamm serve ", "klamm serve --set group.initial.rebalance.delay.ms=0 ")
 }
 
 fn run_example(shell: &mut Shell, command: &str, mut shown: Vec<String>) -> Result<(), String> {
