@@ -53,6 +53,15 @@ impl<const N: usize> IndexFile<N> {
         Ok(Self::over(file, 0, 0, false))
     }
 
+    /// Continues an active index whose file has nothing but valid entries.
+    pub(super) fn whole(file: Arc<dyn DiskFile>) -> io::Result<Self> {
+        let file_len = file.len()?;
+        let entries = u32::try_from(file_len / N as u64).map_err(io::Error::other)?;
+        let mut index = Self::over(file, entries, file_len, false);
+        index.fill_tail()?;
+        Ok(index)
+    }
+
     /// Loads an existing index; `None` if its length is not a multiple of the entry size.
     ///
     /// Trailing zeros are preallocated space that was not trimmed, and are ignored.

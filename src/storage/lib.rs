@@ -40,6 +40,7 @@ mod partition_dir;
 pub mod producer_snapshot;
 mod producer_state;
 mod recovery;
+mod recovery_snapshot;
 pub mod rescue;
 mod reserved_space;
 pub mod scan;

@@ -17,7 +17,9 @@ pub const CLEANED_SUFFIX: &str = ".cleaned";
 pub const SWAP_SUFFIX: &str = ".swap";
 /// An empty file in a partition directory. A repair has put batches into the log, and has yet to rebuild its other files.
 pub const UNFINISHED_REPAIR_FILE: &str = "unfinished-repair";
-/// Follows the offset of a replica's gap checkpoint. Programs that do not know the file remove it, because of its ending.
+/// Where the recovery of a log begins. Programs that do not know the file remove it, because of its ending.
+pub const RECOVERY_SNAPSHOT_FILE: &str = "recovery-snapshot.deleted";
+/// Follows the offset of a replica's gap checkpoint, which has that ending for the same reason.
 const GAP_CHECKPOINT_SUFFIX: &str = ".gaps.deleted";
 
 /// What follows the 20 digits of a file name.

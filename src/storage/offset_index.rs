@@ -44,6 +44,10 @@ impl OffsetIndex {
         Ok(Self { base, file: IndexFile::empty(file)? })
     }
 
+    pub(super) fn whole(base: Offset, file: Arc<dyn DiskFile>) -> io::Result<Self> {
+        Ok(Self { base, file: IndexFile::whole(file)? })
+    }
+
     /// Returns `None` if the file cannot be the index of a log of `log_size` bytes.
     pub(super) fn load(
         base: Offset,

@@ -32,11 +32,10 @@ pub struct SnapshotEntry {
     pub transaction_first_offset: Option<Offset>,
 }
 
-pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> {
-    let mut out = Vec::with_capacity(HEADER_SIZE + entries.len() * ENTRY_SIZE);
+pub fn render(entries: impl Iterator<Item = SnapshotEntry>) -> Vec<u8> {
+    let mut out = Vec::with_capacity(HEADER_SIZE + entries.size_hint().0 * ENTRY_SIZE);
     out.extend(VERSION.to_be_bytes());
-    out.extend([0; 4]);
-    out.extend((entries.len() as i32).to_be_bytes());
+    out.resize(HEADER_SIZE, 0);
     for entry in entries {
         out.extend(entry.producer_id.0.to_be_bytes());
         out.extend(entry.epoch.0.to_be_bytes());
@@ -47,6 +46,8 @@ pub fn render(entries: impl ExactSizeIterator<Item = SnapshotEntry>) -> Vec<u8> 
         out.extend(entry.coordinator_epoch.to_be_bytes());
         out.extend(entry.transaction_first_offset.unwrap_or(Offset::UNKNOWN).0.to_be_bytes());
     }
+    let count = ((out.len() - HEADER_SIZE) / ENTRY_SIZE) as i32;
+    out[CRC_FROM..HEADER_SIZE].copy_from_slice(&count.to_be_bytes());
     let crc = klamm_record::crc32c(&out[CRC_FROM..]);
     out[2..CRC_FROM].copy_from_slice(&crc.to_be_bytes());
     out

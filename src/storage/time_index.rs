@@ -46,6 +46,10 @@ impl TimeIndex {
         Ok(Self { base, file: IndexFile::empty(file)? })
     }
 
+    pub(super) fn whole(base: Offset, file: Arc<dyn DiskFile>) -> io::Result<Self> {
+        Ok(Self { base, file: IndexFile::whole(file)? })
+    }
+
     /// Returns `None` if the file cannot be the time index of a segment with this base offset.
     pub(super) fn load(base: Offset, file: Arc<dyn DiskFile>, sealed: bool) -> io::Result<Option<Self>> {
         let Some(file) = IndexFile::load(file, sealed)? else { return Ok(None) };

@@ -226,6 +226,7 @@ impl Logs {
             high_watermark: Some(point.high_watermark),
             cleaner_point: point.cleaner_point,
             topic_id: None,
+            trusts_recovery_snapshot: false,
         };
         let partition = point.partition.clone();
         let context = self.directory.context();

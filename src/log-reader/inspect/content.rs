@@ -6,7 +6,9 @@ use klamm_storage::checkpoint::{
 };
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::last_command::LAST_COMMAND_FILE;
-use klamm_storage::log_files::{CLEANED_SUFFIX, DELETED_SUFFIX, parse_gap_checkpoint};
+use klamm_storage::log_files::{
+    CLEANED_SUFFIX, DELETED_SUFFIX, RECOVERY_SNAPSHOT_FILE, parse_gap_checkpoint,
+};
 use klamm_types::Offset;
 
 /// The digits before a suffix.
@@ -77,7 +79,8 @@ impl Content {
 
     /// Whether this is a file that klamm keeps in a log directory for its next start, and that has no records.
     pub fn is_for_next_start(name: &str) -> bool {
-        [klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE, LAST_COMMAND_FILE].contains(&name)
+        [klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE, LAST_COMMAND_FILE, RECOVERY_SNAPSHOT_FILE]
+            .contains(&name)
             || parse_gap_checkpoint(name).is_some()
     }
 

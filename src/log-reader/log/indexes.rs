@@ -91,7 +91,11 @@ impl LogReader {
             },
         )?;
         let Some((batch, bytes)) = largest else { return Ok(None) };
-        match record_in(&bytes, &batch, &|record| record.timestamp_ms >= batch.max_timestamp_ms) {
+        let start = self.log_start_offset()?;
+        let is_newest = |record: &TimestampOffset| {
+            record.timestamp_ms >= batch.max_timestamp_ms && record.offset >= start
+        };
+        match record_in(&bytes, &batch, &is_newest) {
             None => newest_before(batch.max_timestamp_ms, |time_ms| self.offset_for_timestamp(time_ms)),
             found => Ok(found),
         }

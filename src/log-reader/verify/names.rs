@@ -10,8 +10,8 @@ use klamm_storage::disk::Disk;
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::listing::{Listing, Role};
 use klamm_storage::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, UNFINISHED_REPAIR_FILE, file_name, parse_file_name,
-    parse_gap_checkpoint,
+    CLEANED_SUFFIX, DELETED_SUFFIX, RECOVERY_SNAPSHOT_FILE, SWAP_SUFFIX, Suffix, UNFINISHED_REPAIR_FILE,
+    file_name, parse_file_name, parse_gap_checkpoint,
 };
 use klamm_types::{Offset, Order as _};
 
@@ -121,8 +121,8 @@ impl Names {
             LEADER_EPOCH_FILE | PARTITION_METADATA_FILE | MIRROR_FILE | quorum::STATE_FILE
         ) {
             // These are checked separately.
-        } else if parse_gap_checkpoint(name).is_some() {
-            // It has no content.
+        } else if name == RECOVERY_SNAPSHOT_FILE || parse_gap_checkpoint(name).is_some() {
+            // Recovery checks the former, and the latter has no content.
         } else if name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX) {
             self.note_cleaning(path, state, findings);
         } else if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") || name.ends_with(".part") {

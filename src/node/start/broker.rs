@@ -109,6 +109,10 @@ fn write_first_checkpoints(directories: &LogDirectories) {
         if OffsetCheckpoints::are_missing(&*directory.context().disk, directory.path()).unwrap_or(false) {
             // An I/O error takes the directory offline.
             let _ = directory.write_checkpoint(Checkpoint::HighWatermark, &[]);
+            if !directory.context().disk.flushes_early() {
+                // Recovery snapshots count only beside this one.
+                let _ = directory.write_checkpoint(Checkpoint::RecoveryPoint, &[]);
+            }
         }
     }
 }
@@ -125,12 +129,17 @@ async fn register(opened: &Opened) -> Result<Option<Registration>, StartError> {
         registration.previous_broker_epoch = -1;
     }
     let Opened { controller, config, clock, calls, .. } = opened;
-    tokio::select! {
-        registered = lifecycle::register(controller, &registration, config, &**clock) => registered?,
+    let registered = tokio::select! {
+        registered = lifecycle::register(controller, &registration, config, &**clock) => registered,
         () = leaderless::watch(controller.clone(), Arc::clone(config), calls.controllers.clone()) => {
             return Err(StartError::Internal("the controller thread has stopped".to_owned()));
         }
     };
+    if let Err(error @ StartError::NoLeader(_)) = registered {
+        let way_out = leaderless::probe(controller, config, &calls.controllers).await.advice(config);
+        return Err(StartError::WithWayOut { error: Box::new(error), way_out: way_out.unwrap_or_default() });
+    }
+    registered?;
     lost.check(&controller.image(), opened.node_id)?;
     Ok(Some(registration))
 }

@@ -218,6 +218,7 @@ impl LogDirectory {
             high_watermark: checkpointed(Checkpoint::HighWatermark),
             cleaner_point: checkpointed(Checkpoint::Cleaner),
             topic_id: None,
+            trusts_recovery_snapshot: false,
         }
     }
 
@@ -422,8 +423,14 @@ impl PlannedLog {
 
     pub fn open(self, options: LogOptions, now_ms: i64) -> Result<(Log, Recovered), StorageError> {
         let hints = self.directory.hints(&self.partition);
-        let hints =
-            OpenHints { topic_id: self.topic_id.get(), clean: hints.clean && !self.was_moved, ..hints };
+        // An operator removes the checkpoint to have every batch checked.
+        let has_checkpoint = self.directory.context.checkpoints.has(Checkpoint::RecoveryPoint);
+        let hints = OpenHints {
+            topic_id: self.topic_id.get(),
+            clean: hints.clean && !self.was_moved,
+            trusts_recovery_snapshot: has_checkpoint && !self.was_moved,
+            ..hints
+        };
         let opened = Log::open(&self.directory.context, &self.dir, self.partition, options, hints, now_ms)?;
         self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
         let (mut log, recovered) = opened;

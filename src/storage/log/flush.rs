@@ -1,14 +1,15 @@
 //! Flushes a log with group commit: one sync serves all batches appended before it.
 //!
 //! The owner takes a [`FlushTicket`] under the lock, calls [`FlushTicket::sync`] without it, and then
-//! [`Log::mark_flushed`] under the lock. Batches appended in between belong to the next ticket. Only the `.log` file of
-//! the active segment is synced: its indexes are rebuilt after a crash, and synced when it is sealed.
+//! [`Log::mark_flushed`] under the lock. Batches appended in between belong to the next ticket. Usually only the `.log` file
+//! of the active segment is synced: its indexes are rebuilt after a crash, and synced when it is sealed.
 
 use std::sync::Arc;
 
 use klamm_types::Offset;
 
 use super::Log;
+use super::recovery_snapshots::PendingSnapshot;
 use crate::checkpoint::PARTITION_METADATA_FILE;
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
@@ -45,6 +46,7 @@ pub struct FlushTicket {
     indexes: Vec<Offset>,
     /// Written before the flush completes, because recovery does not scan below the recovery point.
     epochs: Option<LeaderEpochs>,
+    recovery_snapshot: Option<PendingSnapshot>,
     dir_changes: u64,
     active_base: Offset,
     /// The partition's directory has new entries.
@@ -90,6 +92,9 @@ impl FlushTicket {
         } else if self.needs_dir_sync {
             self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
         }
+        if let Some(snapshot) = &self.recovery_snapshot {
+            snapshot.write(&self.location, &self.generation);
+        }
         Ok(true)
     }
 }
@@ -104,7 +109,7 @@ impl Log {
             && !self.has_unsynced_topic_id
             && self.unsynced_snapshots.is_empty()
             && self.unsynced_indexes.is_empty();
-        if is_flushed && !needs_dir_sync && is_metadata_synced {
+        if is_flushed && !needs_dir_sync && is_metadata_synced && !self.is_recovery_snapshot_due() {
             return Ok(None);
         }
         let mut files = Vec::with_capacity(1);
@@ -123,14 +128,10 @@ impl Log {
         let limit = rest.unwrap_or(Offset(i64::MAX));
         let snapshots: Vec<Offset> =
             self.unsynced_snapshots.iter().copied().filter(|offset| *offset <= limit).collect();
-        for offset in &snapshots {
-            let path = self.location.file(*offset, Suffix::Snapshot);
-            // Truncation and retention may have removed it again.
-            if self.producers.snapshots().contains(offset) {
-                files.push(
-                    self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?,
-                );
-            }
+        files.extend(self.snapshot_files(&snapshots)?);
+        let recovery_snapshot = if rest.is_none() { self.take_recovery_snapshot()? } else { None };
+        if recovery_snapshot.is_some() && self.syncs_indexes_for_snapshots() {
+            self.segments[self.segments.len() - 1].indexes_to_sync(&self.location, &mut files)?;
         }
         if self.has_unsynced_topic_id {
             files.extend(self.topic_id_files()?);
@@ -145,8 +146,20 @@ impl Log {
             needs_parent_sync: !self.is_dir_synced && !is_flushed,
             has_topic_id: self.has_unsynced_topic_id,
             epochs: self.has_unstored_epochs.then(|| self.epochs.clone()),
+            recovery_snapshot,
             ..self.entries_ticket()
         }))
+    }
+
+    fn snapshot_files(&self, offsets: &[Offset]) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {
+        let mut files = Vec::new();
+        // Truncation and retention may have removed some again.
+        for offset in offsets.iter().filter(|offset| self.producers.snapshots().contains(offset)) {
+            let path = self.location.file(*offset, Suffix::Snapshot);
+            files
+                .push(self.location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
+        }
+        Ok(files)
     }
 
     /// A ticket that makes only the entries of the partition's directory durable, and the topic id of a replica.
@@ -184,6 +197,7 @@ impl Log {
             snapshots: Vec::new(),
             indexes: Vec::new(),
             epochs: None,
+            recovery_snapshot: None,
             dir_changes: self.dir_changes,
             active_base: self.active_segment_base_offset(),
             needs_dir_sync: self.has_unsynced_dir_changes(),

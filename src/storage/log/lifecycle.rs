@@ -9,6 +9,7 @@ use klamm_types::{Offset, TopicPartition, Uuid};
 use klamm_workers::SyncException;
 
 use super::aborted::AbortChecks;
+use super::recovery_snapshots::SnapshotState;
 use super::{CopyMode, FlushKind, Log};
 use crate::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use crate::damage::{Damage, DamageKind};
@@ -90,6 +91,7 @@ impl Log {
             unsynced_snapshots: Vec::new(),
             unsynced_indexes: Vec::new(),
             has_unsynced_topic_id: false,
+            recovery_snapshot: None,
             unflushed_since_ms: None,
             flush_request: None,
             has_flusher: false,
@@ -184,6 +186,7 @@ impl Log {
             unsynced_indexes: loaded.unsynced_indexes,
             // Any earlier flush has synced it.
             has_unsynced_topic_id: loaded.topic_id.is_some() && hints.recovery_point == Offset::ZERO,
+            recovery_snapshot: loaded.recovery_snapshot.map(SnapshotState::at),
             unflushed_since_ms: (loaded.flushed_offset < loaded.log_end_offset).then_some(now_ms),
             flush_request: needs_flush.then_some(FlushKind::Background),
             has_flusher: false,

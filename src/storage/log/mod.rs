@@ -26,6 +26,7 @@ mod mirror;
 mod producer_history;
 mod producers;
 mod read;
+mod recovery_snapshots;
 mod relocate;
 mod retention;
 mod roll;
@@ -98,6 +99,7 @@ pub struct Log {
     /// Base offsets of sealed or recovered segments, whose indexes the next flush also syncs.
     unsynced_indexes: Vec<Offset>,
     has_unsynced_topic_id: bool,
+    recovery_snapshot: Option<Box<recovery_snapshots::SnapshotState>>,
     /// When the oldest unflushed batch was appended.
     unflushed_since_ms: Option<i64>,
     /// See [`Log::take_flush_request`].

@@ -215,14 +215,15 @@ impl Log {
     /// The first record with the log's largest timestamp.
     pub fn max_timestamp(&self) -> Result<Option<TimestampOffset>, StorageError> {
         let mut newest = None;
-        for segment in self.segments.iter().filter(|segment| segment.size > 0) {
+        let segments = &self.segments[self.segment_slot(self.log_start_offset)..];
+        for segment in segments.iter().filter(|segment| segment.size > 0) {
             let largest = segment.largest(&self.location)?.timestamp_ms;
             if largest >= 0 && newest.is_none_or(|(timestamp_ms, _)| timestamp_ms < largest) {
                 newest = Some((largest, segment));
             }
         }
         let Some((largest_ms, segment)) = newest else { return Ok(None) };
-        match segment.find_largest(&self.location)? {
+        match segment.find_largest(&self.location)?.filter(|found| found.offset >= self.log_start_offset) {
             None => newest_before(largest_ms, |time_ms| self.offset_for_timestamp(time_ms)),
             found => Ok(found),
         }

@@ -1,7 +1,7 @@
 //! Truncates a follower's log that has diverged from its leader's, or restarts it at a new offset.
 //!
-//! The checkpoints are lowered first. Otherwise recovery after a power failure would start above batches that were
-//! appended after the truncation and never synced.
+//! The recovery snapshot is removed and the checkpoints are lowered first. Otherwise recovery after a power failure would start
+//! above batches that were appended after the truncation and never synced.
 
 use std::slice;
 
@@ -45,6 +45,7 @@ impl Log {
             return Ok(true);
         }
         self.generation.advance();
+        self.remove_recovery_snapshot()?;
         self.checkpoints.lower(&*self.location.disk, &self.partition, offset)?;
         self.abort_cleaning();
         self.cleaner_point = self.cleaner_point.map(|point| point.min(offset));
@@ -114,6 +115,7 @@ impl Log {
     /// Leaves the log without a segment.
     pub(super) fn remove_all_records(&mut self, now_ms: i64) -> Result<(), StorageError> {
         self.generation.advance();
+        self.remove_recovery_snapshot()?;
         self.checkpoints.forget(&*self.location.disk, slice::from_ref(&self.partition))?;
         self.abort_cleaning();
         self.complete_swap()?;

@@ -6,7 +6,7 @@ use klamm_types::Offset;
 use super::{BatchMetadata, Producer, ProducerStateManager, RETRY_WINDOW_MS};
 use crate::disk::{Access, read_small, replace_file};
 use crate::error::StorageError;
-use crate::log_files::{LogLocation, Suffix};
+use crate::log_files::{LogLocation, RECOVERY_SNAPSHOT_FILE, Suffix};
 use crate::producer_snapshot::{self, SnapshotEntry};
 
 impl ProducerStateManager {
@@ -81,7 +81,8 @@ impl ProducerStateManager {
     }
 
     fn load_entry(&mut self, entry: &SnapshotEntry) {
-        let mut producer = Producer::new(entry.epoch);
+        let fresh = || Box::new(Producer::new(entry.epoch));
+        let producer = self.producers.entry(entry.producer_id).or_insert_with(fresh);
         if entry.last_offset.0 >= 0 {
             producer.push(BatchMetadata {
                 last_sequence: entry.last_sequence,
@@ -97,7 +98,42 @@ impl ProducerStateManager {
         if let Some(first) = entry.transaction_first_offset {
             self.ongoing.insert(first, entry.producer_id);
         }
-        self.producers.insert(entry.producer_id, Box::new(producer));
+    }
+
+    /// Like a snapshot, with further entries for the batches before each producer's last one.
+    pub(crate) fn render_with_recent_batches(&self) -> Vec<u8> {
+        let entries = self.producers.values().zip(self.entries()).flat_map(|(producer, last)| {
+            let earlier =
+                producer.batches.iter().flatten().filter(move |it| it.last_offset < last.last_offset);
+            let entry_of = move |batch: &BatchMetadata| SnapshotEntry {
+                last_sequence: batch.last_sequence,
+                last_offset: batch.last_offset,
+                offset_delta: batch.offset_delta,
+                timestamp_ms: batch.timestamp_ms,
+                ..last
+            };
+            earlier.map(entry_of).chain([last])
+        });
+        producer_snapshot::render(entries)
+    }
+
+    /// Replaces the producers with those that [`Self::render_with_recent_batches`] has found at `offset`.
+    pub(crate) fn resume(
+        &mut self,
+        location: &LogLocation,
+        offset: Offset,
+        bytes: &[u8],
+    ) -> Result<(), StorageError> {
+        let entries = producer_snapshot::entries(bytes)
+            .map_err(|why| StorageError::corrupt(&location.named(RECOVERY_SNAPSHOT_FILE), why))?;
+        self.clear();
+        for entry in entries {
+            self.load_entry(&entry);
+            self.expire_while_loading();
+        }
+        self.end_offset = offset;
+        self.set_end_offset(offset);
+        Ok(())
     }
 
     /// Writes a snapshot at the end offset, unless one exists. It is not synced: the CRC detects a torn one, and the

@@ -15,8 +15,8 @@ use crate::gaps::has_time_entries;
 use crate::guard::is_refusal;
 use crate::kept::rename_to_kept;
 use crate::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, SWAP_SUFFIX, Suffix, UNFINISHED_REPAIR_FILE, file_name,
-    gap_checkpoint_name, parse_file_name, parse_gap_checkpoint,
+    CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, RECOVERY_SNAPSHOT_FILE, SWAP_SUFFIX, Suffix,
+    UNFINISHED_REPAIR_FILE, file_name, gap_checkpoint_name, parse_file_name, parse_gap_checkpoint,
 };
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
@@ -42,6 +42,7 @@ pub(super) struct Files {
     pub(super) has_metadata: bool,
     pub(super) has_epochs: bool,
     pub(super) has_mirror: bool,
+    pub(super) has_recovery_snapshot: bool,
     has_unfinished_repair: bool,
 }
 
@@ -69,6 +70,8 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
                 remove(&gap_checkpoint_name(other.min(offset)))?;
             }
             files.gap_checkpoint = files.gap_checkpoint.max(Some(offset));
+        } else if name == RECOVERY_SNAPSHOT_FILE {
+            files.has_recovery_snapshot = true;
         } else if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") {
             if let Some((base, Suffix::Log)) = name.strip_suffix(DELETED_SUFFIX).and_then(parse_file_name) {
                 files.deleted.insert(base);
@@ -123,8 +126,19 @@ pub(crate) fn remove_indexes(location: &LogLocation, base: Offset) -> Result<(),
     Ok(())
 }
 
+/// The first segment whose transaction index is unreadable or lost.
+pub(super) fn first_without_aborts(
+    location: &LogLocation,
+    files: &Files,
+    segments: &[Segment],
+) -> Result<Option<Offset>, StorageError> {
+    let unreadable = segments.iter().find(|segment| segment.transactions(location).is_err());
+    let lost = first_with_lost_aborts(location, files, segments)?;
+    Ok(unreadable.map(|segment| segment.base).into_iter().chain(lost).min())
+}
+
 /// The first segment that has an abort marker, and has lost its transaction index together with its offset index.
-pub(super) fn first_with_lost_aborts(
+fn first_with_lost_aborts(
     location: &LogLocation,
     files: &Files,
     segments: &[Segment],

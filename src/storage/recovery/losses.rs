@@ -270,7 +270,7 @@ fn roll_with(
     let slot = loaded.segments.len();
     loaded.segments.push(Segment::existing(base, bytes.len() as u64, false, loader.now_ms));
     let mut newest = LeaderEpoch::UNKNOWN;
-    loader.recover_segment(loaded, slot, &mut newest).map(drop)
+    loader.recover_segment(loaded, slot, None, &mut newest).map(drop)
 }
 
 /// Removes trailing segments whose batches are all below the offset in their name: copies, or renamed files. Records

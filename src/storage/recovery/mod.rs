@@ -5,8 +5,8 @@
 //!    may have been copied or renamed. An index without a `.log` is removed, unless it is that of a lost segment.
 //! 3. After a clean shutdown, the last segment is read from its last index entry on. It must end with a complete batch
 //!    at the recovery point; otherwise it is recovered as after a crash.
-//! 4. After an unclean shutdown, every batch from the last flushed record's segment on is validated. The log is truncated at
-//!    the first batch that is invalid or has a lower leader epoch than an earlier one, and later segments are dropped.
+//! 4. After an unclean shutdown, every batch after the recovery snapshot is validated; without a usable one, every batch from the
+//!    last flushed record's segment on. The log is truncated at the first batch that is invalid or has a lower leader epoch than an earlier one, and later segments are dropped.
 //!    So are segments that do not start where the previous one ends, unless the cleaner may have left the gap. The
 //!    batches after the recovery point are written again: after a failed sync, the page cache has them but no later
 //!    sync would write them.
@@ -20,22 +20,24 @@
 
 mod files;
 mod losses;
+mod replay;
+mod resume;
 mod transactions;
 
 use std::cell::OnceCell;
-use std::io;
 use std::ops::Range;
 
 pub(crate) use files::remove_indexes;
 use files::{Files, list_files};
 use klamm_config::Tiering;
-use klamm_record::BatchRef;
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Uuid};
 pub(crate) use losses::{KnownLosses, LostStart, is_loss};
+use replay::find_first_epochs;
+pub(crate) use replay::{close_stale_transactions, replay_producers, visit_batches};
+use resume::FoundSnapshot;
 use transactions::StateReplay;
 
-use super::checkpoint::{LOG_START_OFFSET_FILE, PARTITION_METADATA_FILE, parse_partition_metadata};
-use super::damage::describe_offsets;
+use super::checkpoint::{PARTITION_METADATA_FILE, parse_partition_metadata};
 use super::deletions::DeletionQueue;
 use super::disk::read_small;
 use super::error::StorageError;
@@ -46,8 +48,9 @@ use super::mirror_checkpoint::MirrorCheckpoint;
 use super::options::LogOptions;
 use super::outcomes::TransactionOutcomes;
 use super::partition_dir::{DirKind, PartitionDir};
-use super::producer_state::{Marker, ProducerStateManager};
-use super::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
+use super::producer_state::ProducerStateManager;
+use super::recovery_snapshot::RecoverySnapshot;
+use super::scan::LOOKUP_WINDOW;
 use super::segment::{RecoveryRules, Segment};
 use super::time_ranges::discard_stale;
 use super::transaction_index::AbortedTransaction;
@@ -67,14 +70,18 @@ pub struct OpenHints {
     pub cleaner_point: Option<Offset>,
     /// From `partition.metadata`, if the caller has already read it.
     pub topic_id: Option<Uuid>,
+    /// Recovery may begin at the log's recovery snapshot. Otherwise that is removed.
+    pub trusts_recovery_snapshot: bool,
 }
 
 /// What recovery did.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Recovered {
-    /// Segments whose batches were all validated.
+    /// Segments whose batches were validated.
     pub segments_checked: usize,
     pub bytes_checked: u64,
+    /// The checks began at the recovery snapshot.
+    pub is_from_snapshot: bool,
     /// Bytes truncated after the last valid batch.
     pub bytes_truncated: u64,
     /// Segments dropped because they followed the truncation point.
@@ -96,6 +103,8 @@ pub(super) struct LoadedLog {
     pub(super) unsynced_snapshots: Vec<Offset>,
     /// Segments whose indexes were rebuilt.
     pub(super) unsynced_indexes: Vec<Offset>,
+    /// The base offset and the position of the recovery snapshot.
+    pub(super) recovery_snapshot: Option<(Offset, u64)>,
     pub(super) recovered: Recovered,
     pub(super) mirror: Option<MirrorCheckpoint>,
     pub(super) losses: KnownLosses,
@@ -150,6 +159,7 @@ pub(super) fn load(
         epochs: epochs.clone(),
         unsynced_snapshots: Vec::new(),
         unsynced_indexes: Vec::new(),
+        recovery_snapshot: None,
         recovered: Recovered { had_no_segment, ..Recovered::default() },
         mirror: files.has_mirror.then(|| MirrorCheckpoint::load(location)).transpose()?,
         losses: KnownLosses::default(),
@@ -159,22 +169,16 @@ pub(super) fn load(
         torn_end: None,
     };
     loaded.producers.set_forget_offset(loaded.mirror.map_or(Offset::UNKNOWN, |it| it.producers_from));
-    let outcomes = OnceCell::new();
-    let loader = LogLoader { location, deletions, options, hints, unsynced_from, now_ms, outcomes };
-    loaded.losses.start = losses::lost_start(&loader, &loaded, &files);
-    losses::log_missing_segments(&loader, &loaded, &files);
-    let unreadable = loaded.segments.iter().find(|segment| segment.transactions(location).is_err());
-    let lost = files::first_with_lost_aborts(location, &files, &loaded.segments)?;
-    let without_aborts = unreadable.map(|segment| segment.base).into_iter().chain(lost).min();
     // Leader epochs and aborted transactions can be rebuilt from the batches.
+    let without_aborts = files::first_without_aborts(location, &files, &loaded.segments)?;
     let rebuild_from = if epochs_are_whole { without_aborts } else { Some(Offset::ZERO) };
-    match loader.end_after_clean_stop(&loaded.segments, &files)?.filter(|_| rebuild_from.is_none()) {
-        Some(end) => {
-            loader.load_clean(&mut loaded, end)?;
-            losses::log_missing_end(&loader, &loaded, &files, false);
-        }
-        None => loader.recover_log(&mut loaded, &files, rebuild_from)?,
-    }
+    let snapshot = FoundSnapshot::read(location, &files, &loaded.segments, hints, rebuild_from.is_some());
+    let synced_to = snapshot.usable.as_ref().map_or(Offset::ZERO, |it| it.next_offset);
+    let hints = &OpenHints { recovery_point: hints.recovery_point.max(synced_to), ..*hints };
+    let unsynced_from = unsynced_from.max(synced_to);
+    let outcomes = OnceCell::new();
+    let loader = LogLoader { location, deletions, options, hints, unsynced_from, snapshot, now_ms, outcomes };
+    loader.load_segments(&mut loaded, &files, rebuild_from)?;
     losses::sort_out_orphans(&loader, &mut loaded, &files)?;
     files::rebuild_missing_indexes(location, &files, &loaded.segments);
     let lost_start = loaded.losses.start.as_ref().map(|lost| lost.offset);
@@ -208,12 +212,32 @@ struct LogLoader<'a> {
     hints: &'a OpenHints,
     /// The batches from this offset on may be only in the page cache.
     unsynced_from: Offset,
+    snapshot: FoundSnapshot,
     now_ms: i64,
     /// Read when a transaction is open at a loss.
     outcomes: OnceCell<TransactionOutcomes>,
 }
 
 impl LogLoader<'_> {
+    fn load_segments(
+        &self,
+        loaded: &mut LoadedLog,
+        files: &Files,
+        rebuild_from: Option<Offset>,
+    ) -> Result<(), StorageError> {
+        loaded.losses.start = losses::lost_start(self, loaded, files);
+        losses::log_missing_segments(self, loaded, files);
+        let Some(end) =
+            self.end_after_clean_stop(&loaded.segments, files)?.filter(|_| rebuild_from.is_none())
+        else {
+            return self.recover_log(loaded, files, rebuild_from);
+        };
+        loaded.recovery_snapshot = self.snapshot.keep_below(self.location, end)?;
+        self.load_clean(loaded, end)?;
+        losses::log_missing_end(self, loaded, files, false);
+        Ok(())
+    }
+
     /// The log end offset after a clean shutdown; `None` after an unclean one, or if the last segment has changed
     /// since.
     fn end_after_clean_stop(
@@ -293,6 +317,9 @@ impl LogLoader<'_> {
         let from = self.recheck_from(loaded).min(rebuild_from.unwrap_or(Offset(i64::MAX)));
         let first = loaded.segments.partition_point(|segment| segment.base <= from).saturating_sub(1);
         let base = loaded.segments[first].base;
+        let mut snapshot = self.snapshot.usable.as_ref().filter(|it| it.base == base);
+        let trusted_to = snapshot.map_or(base, |it| it.next_offset);
+        loaded.recovery_snapshot = self.snapshot.keep_below(self.location, trusted_to)?;
         // The later snapshots show which transactions continue after a loss, so they are removed last.
         let later: Vec<Offset> = files.snapshots.range(base.next()..).copied().collect();
         later.iter().for_each(|offset| _ = loaded.producers.release_snapshot(*offset));
@@ -313,7 +340,7 @@ impl LogLoader<'_> {
                     if slot > first {
                         self.skip_gap(loaded, slot - 1, loaded.segments[slot].base)?;
                     }
-                    (self.recover_segment(loaded, slot, &mut newest)?, slot + 1)
+                    (self.recover_segment(loaded, slot, snapshot.take(), &mut newest)?, slot + 1)
                 }
             };
             if let Some(error) = error {
@@ -413,6 +440,7 @@ impl LogLoader<'_> {
         &self,
         loaded: &mut LoadedLog,
         slot: usize,
+        snapshot: Option<&RecoverySnapshot>,
         newest: &mut LeaderEpoch,
     ) -> Result<Option<String>, StorageError> {
         let LoadedLog {
@@ -427,14 +455,22 @@ impl LogLoader<'_> {
             tolerates_gaps: self.is_sole_log(),
             unsynced_from: self.unsynced_from,
         };
-        let segment = &mut segments[slot];
-        recovered.bytes_checked += segment.size;
-        producers.set_end_offset(segment.base.max(producers.end_offset()));
+        let base = segments[slot].base;
+        recovered.bytes_checked += segments[slot].size - snapshot.map_or(0, |it| it.lengths.log);
+        producers.set_end_offset(base.max(producers.end_offset()));
         producers.repeat_eviction(self.location);
         unsynced_snapshots.extend(producers.take_snapshot(self.location)?);
-        unsynced_indexes.push(segment.base);
+        unsynced_indexes.push(base);
+        if let Some(snapshot) = snapshot {
+            recovered.is_from_snapshot = true;
+            producers.resume(self.location, snapshot.next_offset, &snapshot.producers)?;
+            if rules.end.is_some() {
+                // The segment may have been compacted since.
+                close_stale_transactions(self.location, segments, loaded.log_start_offset, producers)?;
+            }
+        }
         let mut replay = StateReplay { loader: self, rules, producers, epochs, newest };
-        let found = segment.recover(self.location, &rules, &mut replay)?;
+        let found = segments[slot].recover(self.location, &rules, snapshot, &mut replay)?;
         recovered.segments_checked += 1;
         recovered.bytes_truncated += found.bytes_truncated;
         loaded.log_end_offset = found.next_offset;
@@ -537,120 +573,4 @@ fn read_topic_id(location: &LogLocation) -> Result<Option<Uuid>, StorageError> {
             Ok(None)
         }
     }
-}
-
-/// Closes transactions that are open only in the loaded snapshot. The cleaner retains a marker while any batch of its
-/// transaction remains. So if no such batch is left between the log start offset and the snapshot, the transaction has
-/// ended, and its later marker may have been compacted away.
-pub(super) fn close_stale_transactions(
-    location: &LogLocation,
-    segments: &[Segment],
-    log_start_offset: Offset,
-    producers: &mut ProducerStateManager,
-) -> Result<(), StorageError> {
-    let Some((first, mut unseen)) = producers.ongoing() else { return Ok(()) };
-    let from = first.max(log_start_offset);
-    if segments.first().is_some_and(|local| from < local.base) {
-        // Its batches are in the tier, which is not compacted.
-        return Ok(());
-    }
-    let end = producers.end_offset();
-    visit_batches(location, segments, from..end, |_, scanned| {
-        if let Some(header) = scanned.header.filter(|header| header.is_transactional())
-            && !header.is_control()
-        {
-            unseen.remove(&header.producer_id);
-        }
-        Ok(!unseen.is_empty())
-    })?;
-    producers.close_transactions(&unseen);
-    Ok(())
-}
-
-/// Restores the leader epochs of records before the first known epoch. Such records were deleted, but became readable
-/// again when the log start offset checkpoint was lost.
-fn find_first_epochs(location: &LogLocation, loaded: &mut LoadedLog) -> Result<(), StorageError> {
-    let &mut LoadedLog { ref segments, log_start_offset, ref mut epochs, .. } = loaded;
-    let Some(&(known, end)) = epochs.entries().first() else { return Ok(()) };
-    let mut earlier = LeaderEpochs::default();
-    visit_batches(location, segments, log_start_offset..end, |_, scanned| {
-        // Old message formats have no leader epoch.
-        let epoch = scanned.header.map_or(LeaderEpoch::UNKNOWN, |header| header.leader_epoch);
-        let is_known = (LeaderEpoch(0)..=known).contains(&epoch);
-        if is_known {
-            earlier.assign_if_newer(epoch, scanned.base_offset.max(log_start_offset));
-        }
-        Ok(is_known)
-    })?;
-    // No checkpoint has the start of the metadata log, so each restart finds all of its first segment.
-    let is_metadata =
-        PartitionDir::parse(&location.dir).is_some_and(|dir| dir.partition.topic.as_str() == METADATA_TOPIC);
-    if !earlier.entries().is_empty() && !is_metadata {
-        tracing::warn!(
-            "{}: {} before the first leader epoch. Unless their segments were copied in, they were probably \
-             deleted, and are readable again because \
-            {LOG_START_OFFSET_FILE} has lost that: 'klamm offsets trim' deletes them",
-            location.dir.display(),
-            describe_offsets(&(log_start_offset..end))
-        );
-    }
-    epochs.prepend(earlier);
-    Ok(())
-}
-
-/// Visits the header of each batch that overlaps `range`. If `visit` returns `false`, the rest of that segment is
-/// skipped.
-pub(super) fn visit_batches(
-    location: &LogLocation,
-    segments: &[Segment],
-    range: Range<Offset>,
-    mut visit: impl FnMut(&mut Scanner<'_>, &ScannedBatch) -> io::Result<bool>,
-) -> Result<(), StorageError> {
-    if range.is_empty() {
-        return Ok(());
-    }
-    let mut window = Vec::new();
-    let first = segments.partition_point(|segment| segment.base <= range.start).saturating_sub(1);
-    for segment in segments[first..].iter().filter(|segment| segment.size > 0 && segment.base < range.end) {
-        let path = location.file(segment.base, Suffix::Log);
-        window.resize(SCAN_WINDOW, 0);
-        let mut scanner =
-            segment.scan(location, segment.confirmed_position(location, range.start)?, &mut window)?;
-        while let Some(scanned) = segment.next_valid(location, &mut scanner, segment.base)? {
-            if scanned.last_offset < range.start {
-                continue;
-            }
-            if scanned.base_offset >= range.end
-                || !visit(&mut scanner, &scanned).map_err(StorageError::io("read", &path))?
-            {
-                break;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Replays the batches from the producer state's end offset up to `end`.
-pub(super) fn replay_producers(
-    location: &LogLocation,
-    segments: &[Segment],
-    start: Offset,
-    end: Offset,
-    producers: &mut ProducerStateManager,
-) -> Result<(), StorageError> {
-    let from = producers.end_offset().max(start);
-    visit_batches(location, segments, from..end, |scanner, scanned| {
-        let Some(header) = scanned.header.filter(|header| header.has_producer()) else { return Ok(true) };
-        let marker = if header.is_control() {
-            let bytes = scanner.bytes(scanned)?;
-            Marker::read(&BatchRef { header, bytes })
-        } else {
-            None
-        };
-        // The segment's `.txnindex` already has the aborted transactions.
-        producers.update(&header, marker.as_ref());
-        Ok(true)
-    })?;
-    producers.set_end_offset(end);
-    Ok(())
 }

@@ -105,8 +105,8 @@ impl Segment {
     }
 }
 
-/// The first record with the largest timestamp, in a log whose batches still name `gone_ms`, the timestamp of an erased or
-/// compacted record. `first_at` finds the first record at or after a time.
+/// The first record with the largest timestamp, in a log whose batches still name `gone_ms`, the timestamp of an erased, trimmed
+/// or compacted record. `first_at` finds the first record at or after a time.
 pub fn newest_before(
     gone_ms: i64,
     first_at: impl Fn(i64) -> Result<Option<TimestampOffset>, StorageError>,

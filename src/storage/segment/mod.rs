@@ -12,6 +12,7 @@ mod lookup;
 mod rebuild;
 mod recent;
 mod recover;
+mod resume;
 mod seek;
 
 use std::cell::{Cell, OnceCell};
@@ -615,12 +616,21 @@ impl Segment {
         }
         out.push(Arc::clone(self.log_file(location)?));
         if with_indexes {
-            out.push(Arc::clone(self.offset_index(location)?.file()));
-            out.push(Arc::clone(self.time_index(location)?.file()));
-            if !self.transactions(location)?.entries().is_empty() {
-                let path = location.file(self.base, Suffix::TransactionIndex);
-                out.push(location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
-            }
+            self.indexes_to_sync(location, out)?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn indexes_to_sync(
+        &self,
+        location: &LogLocation,
+        out: &mut Vec<Arc<dyn DiskFile>>,
+    ) -> Result<(), StorageError> {
+        out.push(Arc::clone(self.offset_index(location)?.file()));
+        out.push(Arc::clone(self.time_index(location)?.file()));
+        if !self.transactions(location)?.entries().is_empty() {
+            let path = location.file(self.base, Suffix::TransactionIndex);
+            out.push(location.disk.open(&path, Access::Read).map_err(StorageError::io("open", &path))?);
         }
         Ok(())
     }

@@ -15,7 +15,7 @@ use crate::time_index::{TimeEntry, TimeIndex};
 /// Builds indexes from existing batches, with the entries that appending them would have produced.
 pub(super) struct IndexMarks {
     pub(super) largest: TimeEntry,
-    last_entry_position: u64,
+    pub(super) last_entry_position: u64,
 }
 
 impl IndexMarks {

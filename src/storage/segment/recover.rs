@@ -18,6 +18,7 @@ use crate::kept::save_range;
 use crate::log_files::{LogLocation, Suffix};
 use crate::offset_index::OffsetIndex;
 use crate::outcomes::restore_marker;
+use crate::recovery_snapshot::RecoverySnapshot;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use crate::time_index::TimeIndex;
 use crate::transaction_index::{AbortedTransaction, TransactionIndex};
@@ -104,20 +105,20 @@ fn with_expected_base_offset(found: ScannedBatch, expected: Offset, after: Optio
 }
 
 impl Segment {
-    /// Validates every batch, rebuilds the indexes, and truncates the file at the first invalid bytes that `rules` do
-    /// not tolerate.
+    /// Validates every batch, or those after `snapshot`, rebuilds the indexes, and truncates the file at the first invalid bytes
+    /// that `rules` do not tolerate.
     pub(crate) fn recover(
         &mut self,
         location: &LogLocation,
         rules: &RecoveryRules,
+        snapshot: Option<&RecoverySnapshot>,
         replay: &mut dyn Replay,
     ) -> Result<RecoveredSegment, StorageError> {
         self.unseal();
         self.first_timestamp_ms = Cell::new(None);
-        let marks = IndexMarks::new(self.base);
         if self.size == 0 && self.has_empty_indexes(location)? {
             // Fast path: there may be thousands of empty partitions.
-            self.largest = Cell::new(Some(marks.largest));
+            self.largest = Cell::new(Some(IndexMarks::new(self.base).largest));
             let lost_aborts = Vec::new();
             return Ok(RecoveredSegment {
                 next_offset: self.base,
@@ -127,20 +128,7 @@ impl Segment {
                 lost_aborts,
             });
         }
-        let (offsets, times) = self.empty_indexes(location)?;
-        let mut rebuilt = Rebuilt {
-            offsets,
-            times,
-            aborted: Vec::new(),
-            old_aborted: self
-                .transactions(location)
-                .map(|index| index.entries().to_vec())
-                .unwrap_or_default(),
-            unsynced: Rewrite::default(),
-            marks,
-            position: 0,
-            next_offset: self.base,
-        };
+        let mut rebuilt = self.begin_rebuilding(location, snapshot)?;
         let error = self.check_all(location, rules, &mut rebuilt, replay)?;
         self.write_again(location, &mut rebuilt.unsynced)?;
         let Rebuilt {
@@ -170,6 +158,40 @@ impl Segment {
         self.offset_index = OnceCell::from(offsets);
         self.time_index = OnceCell::from(times);
         Ok(RecoveredSegment { next_offset, bytes_truncated, torn_end, error, lost_aborts: old_aborted })
+    }
+
+    fn begin_rebuilding(
+        &self,
+        location: &LogLocation,
+        snapshot: Option<&RecoverySnapshot>,
+    ) -> Result<Rebuilt, StorageError> {
+        let (offsets, times) = match snapshot {
+            Some(snapshot) => self.indexes_at(location, snapshot)?,
+            None => self.empty_indexes(location)?,
+        };
+        let mut rebuilt = Rebuilt {
+            offsets,
+            times,
+            aborted: Vec::new(),
+            old_aborted: self
+                .transactions(location)
+                .map(|index| index.entries().to_vec())
+                .unwrap_or_default(),
+            unsynced: Rewrite::default(),
+            marks: IndexMarks::new(self.base),
+            position: 0,
+            next_offset: self.base,
+        };
+        if let Some(snapshot) = snapshot {
+            let last = rebuilt.offsets.last().map_err(|error| self.read_error(location, error))?;
+            let last_entry_position = last.map_or(0, |entry| entry.position);
+            rebuilt.marks = IndexMarks { largest: snapshot.largest, last_entry_position };
+            let is_before = |entry: &&AbortedTransaction| entry.last_offset < snapshot.next_offset;
+            rebuilt.aborted.extend(rebuilt.old_aborted.iter().filter(is_before));
+            rebuilt.position = snapshot.lengths.log;
+            rebuilt.next_offset = snapshot.next_offset;
+        }
+        Ok(rebuilt)
     }
 
     fn cut_at(

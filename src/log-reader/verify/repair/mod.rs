@@ -147,6 +147,7 @@ fn hints_for(log: &LogOutcome, partition: &TopicPartition, info: Option<&Directo
         high_watermark: listed(|info| &info.high_watermarks),
         cleaner_point: listed(|info| &info.cleaned),
         topic_id: None,
+        trusts_recovery_snapshot: false,
     }
 }
 

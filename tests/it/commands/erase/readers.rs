@@ -58,6 +58,22 @@ fn a_following_reader_changes_to_the_new_file() {
 }
 
 #[test]
+fn kafka_21425_the_largest_timestamp_is_not_that_of_a_trimmed_record() {
+    let home = Home::new();
+    for time_ms in [1_767_225_603_000_i64, 1_767_225_601_000, 1_767_225_602_000] {
+        home.produce(&format!("t --timestamp {time_ms}"), "a");
+    }
+    home.out("offsets trim t:0@1 --execute -d d");
+    let server = home.serve("d");
+    for target in ["-d d".to_owned(), format!("-b {}", server.address())] {
+        assert_eq!(
+            home.run(&format!("offsets get t --at max-timestamp --json {target}")).json()[0]["offset"],
+            2
+        );
+    }
+}
+
+#[test]
 fn lookups_by_time_find_the_remaining_records() {
     let home = Home::new();
     for (time_ms, value) in

@@ -59,6 +59,7 @@ impl Files {
         let options = LogOptions {
             segment_bytes: 500 + random.below(2_000) as u64,
             segment_index_bytes: 240,
+            recovery_step_bytes: 300,
             compact: partition == 0,
             is_replicated: true,
             flush_messages: if scenario.is_durable { 1 } else { i64::MAX },
@@ -75,6 +76,7 @@ impl Files {
             Some(planned) => {
                 let (log, recovered) = planned.open(options, NOW_MS).unwrap();
                 let has_hole = recovered.error.is_some_and(|error| error.ends_with("are missing"));
+                count_if("recoveries from a snapshot", recovered.is_from_snapshot);
                 count_if("holes in compacted logs", has_hole && options.compact);
                 log
             }

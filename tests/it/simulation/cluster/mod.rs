@@ -89,7 +89,10 @@ fn stopped_processes_and_failing_disks_lose_nothing() {
 
 #[test]
 fn power_failures_of_single_nodes_leave_the_same_records_in_all_files() {
-    run(Simulation::with_seeds(3, 500).requiring(&["holes in compacted logs"]), ON_FILES);
+    run(
+        Simulation::with_seeds(3, 500).requiring(&["holes in compacted logs", "recoveries from a snapshot"]),
+        ON_FILES,
+    );
 }
 
 #[test]

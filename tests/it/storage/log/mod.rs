@@ -10,6 +10,7 @@ mod model;
 mod old_formats;
 mod producer_eviction;
 mod producers;
+mod recovery_snapshots;
 mod shortcuts;
 mod truncations;
 mod world;

@@ -69,7 +69,9 @@ impl Run {
         world.options.segment_index_bytes = [60, 240, 10 << 20][random.below(3)];
         world.options.segment_ms = [5_000, 604_800_000][random.below(2)];
         world.options.preallocate = random.one_in(4);
-        let log = world.create();
+        world.options.recovery_step_bytes = 500;
+        let mut log = world.create();
+        log.rely_on_flusher();
         Self { random, world, model: Model::default(), log }
     }
 
@@ -189,6 +191,7 @@ impl Run {
         let (log, recovered) = self.world.open(clean_hints(&self.log));
         assert_eq!(recovered.bytes_truncated, 0);
         self.log = log;
+        self.log.rely_on_flusher();
     }
 
     /// The process dies in the middle of a write, which was not acknowledged.
@@ -205,6 +208,7 @@ impl Run {
         let (log, recovered) = self.world.open(hints);
         assert_eq!(recovered.segments_dropped, 0);
         self.log = log;
+        self.log.rely_on_flusher();
     }
 
     fn check(&mut self) {

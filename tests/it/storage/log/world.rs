@@ -131,6 +131,7 @@ pub fn clean_hints(log: &Log) -> OpenHints {
         high_watermark: Some(point.high_watermark),
         cleaner_point: None,
         topic_id: None,
+        trusts_recovery_snapshot: true,
     }
 }
 

@@ -67,10 +67,11 @@ impl Count {
 
     fn finish(self, what: &str) {
         eprintln!(
-            "{what}: {} workloads, {} cuts, {} restarts, {} broken promises",
+            "{what}: {} workloads, {} cuts, {} restarts, {} from a recovery snapshot, {} broken promises",
             self.workloads,
             self.moments,
             self.restarts,
+            run::RESUMED.get(),
             self.broken.len()
         );
         assert!(self.broken.is_empty(), "{}", self.broken.join("\n"));
@@ -104,6 +105,7 @@ fn every_workload_keeps_its_promises_through_a_power_cut_at_every_call() {
         count.cut_everywhere(name, &run, &moments, seeds(0));
     }
     count.finish("named workloads");
+    assert!(run::RESUMED.get() > 100);
 }
 
 #[test]

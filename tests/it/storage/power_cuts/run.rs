@@ -1,5 +1,6 @@
 //! A node's storage on the hostile disk, without the broker: what a workload is written in.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -25,6 +26,11 @@ pub const NOW: i64 = 1_800_000_000_000;
 /// This broker, and the one that leads where it follows.
 const OWN: i32 = 1;
 const OTHER: i32 = 2;
+
+thread_local! {
+    /// The recoveries that began at a recovery snapshot.
+    pub static RESUMED: Cell<u64> = const { Cell::new(0) };
+}
 
 /// What a node is set up with.
 #[derive(Debug, Clone, Copy)]
@@ -78,6 +84,7 @@ impl Run {
         // Nobody waits there: the workload is the flushing thread.
         run.surroundings.flushes(FlushKind::Background).close();
         run.start();
+        run.checkpoint(Checkpoint::RecoveryPoint);
         run
     }
 
@@ -410,7 +417,8 @@ pub fn open(
             planned.rename_as_stray(Uuid(rand())).map_err(failed)?;
             continue;
         }
-        let (mut log, _) = planned.open(setup.options, NOW).map_err(failed)?;
+        let (mut log, recovered) = planned.open(setup.options, NOW).map_err(failed)?;
+        RESUMED.set(RESUMED.get() + u64::from(recovered.is_from_snapshot));
         log.assign_topic_id(expected.unwrap()).map_err(failed)?;
         log.advance_high_watermark(log.log_end_offset());
         logs.insert(name, log);

@@ -1,0 +1,120 @@
+//! Lets the recovery point follow a broker's log. After each step of bytes, a flush in the background ends by writing a
+//! [`RecoverySnapshot`], at which the next recovery begins. A log that does not grow causes no sync.
+
+use std::sync::Arc;
+
+use klamm_types::Offset;
+use parking_lot::Mutex;
+use tracing::debug;
+
+use super::{FlushKind, Log};
+use crate::error::StorageError;
+use crate::log_files::LogLocation;
+use crate::offset_checkpoints::Generation;
+use crate::recovery_snapshot::RecoverySnapshot;
+
+/// Each snapshot reads the segment's indexes, so the steps grow with the segment.
+const STEPS_PER_SEGMENT: u64 = 32;
+/// With many producers, snapshots are large and therefore rarer.
+const STEP_BYTES_PER_PRODUCER: u64 = 4 << 10;
+
+/// A log has this from when it may have the file.
+#[derive(Debug, Default)]
+pub(super) struct SnapshotState {
+    /// The base offset of the last snapshot's segment, and its position there.
+    base: Offset,
+    position: u64,
+    is_due: bool,
+    /// Held while the file is written or removed.
+    file: Arc<Mutex<()>>,
+}
+
+impl SnapshotState {
+    pub(super) fn at((base, position): (Offset, u64)) -> Box<Self> {
+        Box::new(Self { base, position, ..Self::default() })
+    }
+}
+
+/// A snapshot that becomes true with a flush.
+#[derive(Debug)]
+pub(super) struct PendingSnapshot {
+    snapshot: RecoverySnapshot,
+    file: Arc<Mutex<()>>,
+}
+
+impl PendingSnapshot {
+    /// Recovery is only slower without it, so no flush fails for it.
+    pub(super) fn write(&self, location: &LogLocation, generation: &Generation) {
+        let written = self.snapshot.render(location).and_then(|rendered| {
+            let _file = self.file.lock();
+            if generation.has_ended() { Ok(()) } else { RecoverySnapshot::write(location, &rendered) }
+        });
+        if let Err(error) = written {
+            debug!(directory = %location.dir.display(), "no recovery snapshot was written: {error}");
+        }
+    }
+}
+
+impl Log {
+    /// A command syncs everything at its end, and leaves no snapshot.
+    pub(super) fn request_recovery_snapshot_if_due(&mut self) {
+        let size = self.active_segment_bytes();
+        if size < self.options.recovery_step_bytes || !self.has_flusher || self.location.disk.flushes_early()
+        {
+            return;
+        }
+        let base = self.active_segment_base_offset();
+        let of_producers = self.producer_count() as u64 * STEP_BYTES_PER_PRODUCER;
+        let step = self.options.recovery_step_bytes.max(size / STEPS_PER_SEGMENT).max(of_producers);
+        let state = self.recovery_snapshot.get_or_insert_default();
+        let covered = if state.base == base { state.position } else { 0 };
+        if !state.is_due && size.saturating_sub(covered) >= step {
+            state.is_due = true;
+            self.request_flush(FlushKind::Background);
+        }
+    }
+
+    pub(super) fn is_recovery_snapshot_due(&self) -> bool {
+        self.recovery_snapshot.as_ref().is_some_and(|state| state.is_due)
+    }
+
+    /// The snapshot at the log end offset, if one is due.
+    pub(super) fn take_recovery_snapshot(&mut self) -> Result<Option<PendingSnapshot>, StorageError> {
+        let has_space = self.is_recovery_snapshot_due() && self.has_space_for_replica(0);
+        let Some(state) = self.recovery_snapshot.as_mut().filter(|state| state.is_due) else {
+            return Ok(None);
+        };
+        let slot = self.segments.len() - 1;
+        let active = &mut self.segments[slot];
+        state.is_due = false;
+        state.base = active.base;
+        state.position = active.size;
+        if !has_space || active.size == 0 {
+            return Ok(None);
+        }
+        let snapshot = RecoverySnapshot {
+            base: active.base,
+            next_offset: self.log_end_offset,
+            largest: active.largest(&self.location)?,
+            lengths: active.write_out(&self.location)?,
+            producers: self.producers.render_with_recent_batches(),
+        };
+        Ok(Some(PendingSnapshot { snapshot, file: Arc::clone(&state.file) }))
+    }
+
+    /// Whether the flush for a snapshot also syncs the indexes, so that it holds after a power failure too. Acknowledgements must
+    /// not wait for that.
+    pub(super) fn syncs_indexes_for_snapshots(&self) -> bool {
+        self.options.flush_messages == i64::MAX && !self.partition.topic.is_internal()
+    }
+
+    /// Must follow the end of the generation, which stops a flush in progress from writing one, and precede the truncation.
+    pub(super) fn remove_recovery_snapshot(&mut self) -> Result<(), StorageError> {
+        if let Some(state) = &self.recovery_snapshot {
+            let _file = state.file.lock();
+            RecoverySnapshot::remove(&self.location)?;
+        }
+        self.recovery_snapshot = None;
+        Ok(())
+    }
+}
