@@ -18,6 +18,12 @@ pub fn members<'a>(json: &'a [u8], depth_max: usize, each: impl FnMut(Key<'a>, &
     skip_space(rest).is_empty().then_some(())
 }
 
+/// Like [`members`], for the elements of an array.
+pub fn elements<'a>(json: &'a [u8], depth_max: usize, each: impl FnMut(&'a [u8])) -> Option<()> {
+    let rest = array(skip_space(json).strip_prefix(b"[")?, depth_max, each)?;
+    skip_space(rest).is_empty().then_some(())
+}
+
 #[derive(Debug, Clone, Copy)]
 pub struct Key<'a> {
     pub text: &'a [u8],
@@ -57,7 +63,7 @@ fn other_value(json: &[u8], depth_max: usize) -> Option<&[u8]> {
     match json.split_first()? {
         (b'-', rest) => unsigned_number(rest).ok(),
         (b'{', rest) => object(rest, depth_max.checked_sub(1)?, |_, _| {}),
-        (b'[', rest) => array(rest, depth_max.checked_sub(1)?),
+        (b'[', rest) => array(rest, depth_max.checked_sub(1)?, |_| {}),
         _ => Some(literal(json)?.0),
     }
 }
@@ -94,13 +100,15 @@ fn object<'a>(json: &'a [u8], depth_max: usize, mut each: impl FnMut(Key<'a>, &'
     }
 }
 
-fn array(json: &[u8], depth_max: usize) -> Option<&[u8]> {
+fn array<'a>(json: &'a [u8], depth_max: usize, mut each: impl FnMut(&'a [u8])) -> Option<&'a [u8]> {
     let mut rest = skip_space(json);
     if let [b']', rest @ ..] = rest {
         return Some(rest);
     }
     loop {
-        match skip_space(value(rest, depth_max)?).split_first()? {
+        let after = value(rest, depth_max)?;
+        each(&rest[..rest.len() - after.len()]);
+        match skip_space(after).split_first()? {
             (b',', next) => rest = skip_space(next),
             (b']', rest) => return Some(rest),
             _ => return None,

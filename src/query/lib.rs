@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 pub use diagnosis::{Diagnosis, Explanation};
-use fast_path::{FastPath, Members};
+use fast_path::{FastPath, Members, Program};
 use jaq_core::data::HasLut;
 use jaq_core::load::parse::Def;
 use jaq_core::load::{self, Arena, Error, File, Loader};
@@ -187,6 +187,9 @@ pub struct Query {
     text: String,
     filter: Arc<Filter<Limited>>,
     fast_path: Option<Arc<FastPath>>,
+    program: Option<Arc<Program>>,
+    /// See [`within_budget`].
+    was_long: Arc<AtomicBool>,
     has_variables: bool,
     tests_assignment: bool,
     has_empty_search: bool,
@@ -238,6 +241,7 @@ impl Query {
         let tests_assignment = term.as_ref().is_some_and(mistakes::tests_assignment);
         let has_empty_search = term.as_mut().is_some_and(mistakes::has_empty_search);
         let fast_path = term.as_mut().and_then(FastPath::of).map(Arc::new);
+        let program = term.as_ref().and_then(Program::of).map(Arc::new);
         term.iter_mut().for_each(operators::replace);
         // The loader takes a syntax tree only as a definition. Given text that is not a term, it explains why.
         let code = if term.is_some() { REWRITTEN } else { text };
@@ -273,6 +277,8 @@ impl Query {
             text: text.to_owned(),
             filter: Arc::new(filter),
             fast_path,
+            program,
+            was_long: Arc::default(),
             has_variables,
             tests_assignment,
             has_empty_search,
@@ -340,7 +346,7 @@ impl Query {
         variables: impl Fn() -> [Val; 6] + Sync,
         finish: fn(Results<'_>) -> T,
     ) -> Result<(T, Mixing), QueryError> {
-        within_budget(json.len(), |budget| {
+        within_budget(json.len(), &self.was_long, |budget| {
             let named = scanned.and_then(|(fast_path, members)| fast_path.parse(members));
             let value = named.map_or_else(|| parse(json, budget), Ok)?;
             let mixing = Cell::default();
@@ -375,7 +381,7 @@ impl Query {
         self.on_json(value, record.timestamp_ms.into(), |json| {
             let scanned = self.scan(json);
             if let Some(result) =
-                scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members))
+                scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, record.key))
             {
                 return Ok(if result.is_true() { Outcome::Selected } else { Outcome::Rejected });
             }
@@ -429,7 +435,7 @@ impl Query {
     fn find_in(&self, json: &[u8]) -> Result<Result<Option<Vec<u8>>, String>, QueryError> {
         let scanned = self.scan(json);
         if let Some(text) =
-            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)?.text())
+            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, None)?.text())
         {
             return Ok(Ok(text.map(<[u8]>::to_vec)));
         }

@@ -3,9 +3,11 @@
 //! jaq parses, evaluates, prints and drops values by recursion, and has no limits. So a query runs within a [`Budget`]:
 //! first a small one on the caller's stack, which is enough for almost every record, then a large one on a stack of its own.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::thread;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use rayon_core::{ThreadPool, ThreadPoolBuilder};
 
 use crate::QueryError;
 
@@ -16,9 +18,16 @@ pub(crate) const SMALL_DEPTH_MAX: usize = 64;
 /// How many terms a query may evaluate for one record, and how many more for each byte of its value.
 const STEPS_MAX: u64 = 5_000_000;
 const STEPS_PER_BYTE: u64 = 50;
+/// How many it may evaluate on the caller's stack.
+const SMALL_STEPS_MAX: u64 = 2_000;
 /// Sizes to try for the large stack. It takes address space, and memory only as far as it is used. A query can nest a
 /// value once more with every step, and that value still has to be dropped.
 const LARGE_STACK_BYTES: [usize; 2] = [1 << 30, 64 << 20];
+
+thread_local! {
+    /// Started by the first record that needs it.
+    static LARGE_STACK: OnceCell<Option<ThreadPool>> = const { OnceCell::new() };
+}
 
 /// What one evaluation may use.
 pub(crate) struct Budget {
@@ -65,27 +74,38 @@ pub(crate) fn abandon(error: QueryError) -> ! {
     resume_unwind(Box::new(error))
 }
 
-/// Runs `work` with the small budget, and again with the large one if that is not enough.
+/// Runs `work` with the small budget, and again with the large one if that is not enough. `was_long` says that the query has
+/// exceeded the small budget for the last record, and so will probably do that again.
 pub(crate) fn within_budget<T: Send>(
     value_bytes: usize,
+    was_long: &AtomicBool,
     work: impl Fn(&Budget) -> Result<T, QueryError> + Sync,
 ) -> Result<T, QueryError> {
-    match Budget::new(SMALL_DEPTH_MAX, 2_000, 256 << 10).spend(&work) {
-        Err(QueryError::TooDeep | QueryError::Endless) => {
-            let steps_max = STEPS_MAX + STEPS_PER_BYTE * value_bytes as u64;
-            on_large_stack(|| Budget::new(DEPTH_MAX, steps_max, 32 << 20).spend(&work))?
+    if !was_long.load(Ordering::Relaxed) {
+        match Budget::new(SMALL_DEPTH_MAX, SMALL_STEPS_MAX, 256 << 10).spend(&work) {
+            Err(QueryError::TooDeep | QueryError::Endless) => {}
+            outcome => return outcome,
         }
-        outcome => outcome,
     }
+    let steps_max = STEPS_MAX + STEPS_PER_BYTE * value_bytes as u64;
+    let spend = || {
+        let budget = Budget::new(DEPTH_MAX, steps_max, 32 << 20);
+        let outcome = budget.spend(&work);
+        was_long.store(steps_max - budget.steps_left.get() > SMALL_STEPS_MAX, Ordering::Relaxed);
+        outcome
+    };
+    LARGE_STACK
+        .with(|thread| thread.get_or_init(large_stack).as_ref().ok_or(QueryError::NoStack)?.install(spend))
 }
 
-/// Runs `work` on a thread with a large stack, and waits for it.
-pub(crate) fn on_large_stack<T: Send>(work: impl Fn() -> T + Sync) -> Result<T, QueryError> {
-    thread::scope(|scope| {
-        let spawn = |bytes| thread::Builder::new().stack_size(bytes).spawn_scoped(scope, &work).ok();
-        let worker = LARGE_STACK_BYTES.into_iter().find_map(spawn).ok_or(QueryError::NoStack)?;
-        Ok(worker.join().unwrap_or_else(|panic| resume_unwind(panic)))
-    })
+/// Runs `work` on a new thread with a large stack, and waits for it.
+pub(crate) fn on_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, QueryError> {
+    Ok(large_stack().ok_or(QueryError::NoStack)?.install(work))
+}
+
+fn large_stack() -> Option<ThreadPool> {
+    let start = |bytes| ThreadPoolBuilder::new().num_threads(1).stack_size(bytes).build().ok();
+    LARGE_STACK_BYTES.into_iter().find_map(start)
 }
 
 #[inline(never)]

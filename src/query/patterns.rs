@@ -89,6 +89,10 @@ impl Pattern {
         Ok(())
     }
 
+    pub(crate) fn is_match(&self, text: &str) -> Result<bool, String> {
+        self.regex_for(text).is_match(text).map_err(|why| why.to_string())
+    }
+
     fn regex_for(&self, text: &str) -> &Regex {
         self.before_line_break.as_ref().filter(|_| text.ends_with('\n')).unwrap_or(&self.regex)
     }
@@ -200,7 +204,7 @@ fn run((mut context, input): Cv<'_, Limited>, search: fn(&Pattern, &str) -> Resu
 }
 
 fn test(pattern: &Pattern, text: &str) -> Result<Val, String> {
-    pattern.regex_for(text).is_match(text).map(Val::from).map_err(|why| why.to_string())
+    pattern.is_match(text).map(Val::from)
 }
 
 fn matches(pattern: &Pattern, text: &str) -> Result<Val, String> {

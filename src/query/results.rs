@@ -106,9 +106,13 @@ impl Query {
         input: &Input<'_>,
         each: &mut impl FnMut(Printed<'_>),
     ) -> Result<Result<(), String>, QueryError> {
+        if self.program.as_ref().is_some_and(|program| program.run(json, input.key, each).is_some()) {
+            return Ok(Ok(()));
+        }
         let scanned = self.scan(json);
-        if let Some(only) =
-            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members)?.printed())
+        if let Some(only) = scanned
+            .as_ref()
+            .and_then(|(fast_path, members)| fast_path.evaluate(members, input.key)?.printed())
         {
             each(only);
             return Ok(Ok(()));

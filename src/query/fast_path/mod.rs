@@ -1,0 +1,330 @@
+//! Runs queries without parsing the whole value.
+//!
+//! If a query only reads members that it names, the value is scanned for them, and jaq gets an object of just those.
+//! Paths, literals, `$key`, comparisons, `and`, `or`, `not` and the tests of [`search`] are evaluated on the text itself, and so
+//! are the forms of [`program`]. Whenever a step returns `None`, the caller takes the next more general way, so that results and
+//! errors are always jaq's.
+
+mod program;
+mod search;
+
+use std::cmp::Ordering;
+use std::sync::atomic::AtomicBool;
+
+use jaq_core::load::parse::BinaryOp;
+use jaq_core::ops::Cmp;
+use jaq_core::path::Part;
+use jaq_json::{Map, Val, read};
+use klamm_json::{is_plain_number, scan};
+
+pub(crate) use self::program::Program;
+use self::search::Search;
+use crate::limits::SMALL_DEPTH_MAX;
+use crate::syntax::{Term, constant_string, named_members};
+use crate::{Printed, numbers, operators, raise};
+
+const MEMBERS_MAX: usize = 8;
+/// Expressions are evaluated by recursion, on the caller's stack.
+const EXPRESSION_DEPTH_MAX: usize = 100;
+
+/// The text of each named member's value, by the index of its name.
+pub(crate) type Members<'a> = [Option<&'a [u8]>; MEMBERS_MAX];
+
+pub(crate) struct FastPath {
+    names: Vec<String>,
+    expression: Option<Expression>,
+    /// Whether it has ordered a string against a number.
+    pub(crate) has_ordered_text: AtomicBool,
+}
+
+enum Expression {
+    /// A member, and the keys that lead into it.
+    Path(usize, Vec<String>),
+    Key,
+    Null,
+    Bool(bool),
+    Number(String),
+    String(String),
+    Compare(Box<[Self; 2]>, Cmp),
+    And(Box<[Self; 2]>),
+    Or(Box<[Self; 2]>),
+    Not(Box<Self>),
+    Search(Box<(Self, Search)>),
+    /// A value, and the candidates of `IN`.
+    In(Box<Self>, Vec<Self>),
+}
+
+/// What an expression reads.
+struct Context<'a, 'm> {
+    members: &'m Members<'a>,
+    key: Option<&'a [u8]>,
+    has_ordered_text: &'m AtomicBool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum Scalar<'a> {
+    Null,
+    Bool(bool),
+    Number(&'a [u8]),
+    String(&'a [u8]),
+}
+
+impl FastPath {
+    pub(crate) fn of(term: &mut Term<'_>) -> Option<Self> {
+        let mut names = named_members(term).filter(|names| names.len() <= MEMBERS_MAX)?;
+        let expression = Expression::of(term, &mut names, EXPRESSION_DEPTH_MAX);
+        Some(Self { expression, names, has_ordered_text: AtomicBool::new(false) })
+    }
+
+    pub(crate) fn names(&self) -> &[String] {
+        &self.names
+    }
+
+    /// The member that is the whole query.
+    #[inline]
+    pub(crate) fn only_member(&self) -> Option<&str> {
+        match &self.expression {
+            Some(Expression::Path(index, keys)) if keys.is_empty() => Some(&self.names[*index]),
+            _ => None,
+        }
+    }
+
+    /// Checks all of `object`, and finds the named members.
+    pub(crate) fn scan<'a>(&self, object: &'a [u8]) -> Option<Members<'a>> {
+        find_members(object, &self.names)
+    }
+
+    pub(crate) fn evaluate<'a>(&'a self, members: &Members<'a>, key: Option<&'a [u8]>) -> Option<Scalar<'a>> {
+        self.expression.as_ref()?.evaluate(&Context {
+            members,
+            key,
+            has_ordered_text: &self.has_ordered_text,
+        })
+    }
+
+    /// An object that the query cannot tell from the scanned one.
+    pub(crate) fn parse(&self, members: &Members<'_>) -> Option<Val> {
+        let present = self.names.iter().zip(members).filter_map(|(name, text)| Some((name, (*text)?)));
+        let parsed = present.map(|(name, text)| Some((name.clone().into(), read::parse_single(text).ok()?)));
+        parsed.collect::<Option<Map>>().map(Val::obj)
+    }
+}
+
+/// The last of equal keys counts, as in jq.
+fn find_members<'a>(object: &'a [u8], names: &[String]) -> Option<Members<'a>> {
+    let mut members = Members::default();
+    let mut has_escaped_key = false;
+    scan::members(object, SMALL_DEPTH_MAX - 1, |key, value| {
+        has_escaped_key |= key.has_escapes;
+        if let Some(index) = names.iter().position(|name| name.as_bytes() == key.text) {
+            members[index] = Some(value);
+        }
+    })?;
+    (!has_escaped_key).then_some(members)
+}
+
+impl Expression {
+    /// Adds the members that it reads to `names`.
+    fn of(term: &Term<'_>, names: &mut Vec<String>, depth_max: usize) -> Option<Self> {
+        let depth_max = depth_max.checked_sub(1)?;
+        let mut inner = |term: &Term<'_>| Self::of(term, names, depth_max);
+        Some(match term {
+            Term::Var("$key") => Self::Key,
+            Term::Path(start, path) if matches!(**start, Term::Id) => {
+                let key = |(part, _): &(Part<Term<'_>>, _)| match part {
+                    Part::Index(key) => constant_string(key),
+                    Part::Range(..) => None,
+                };
+                Self::path(&path.0.iter().map(key).collect::<Option<Vec<_>>>()?, names)?
+            }
+            Term::BinOp(left, BinaryOp::Pipe(None), right) => inner(left)?.piped(right, depth_max)?,
+            Term::BinOp(left, operator, right) => {
+                let both = Box::new([inner(left)?, inner(right)?]);
+                match operator {
+                    BinaryOp::Cmp(operator) => Self::Compare(both, *operator),
+                    BinaryOp::And => Self::And(both),
+                    BinaryOp::Or => Self::Or(both),
+                    _ => return None,
+                }
+            }
+            Term::Call("IN", arguments) if arguments.len() == 2 => {
+                Self::In(Box::new(inner(&arguments[0])?), Self::literals(&arguments[1])?)
+            }
+            _ => Self::literal(term)?,
+        })
+    }
+
+    fn path(keys: &[String], names: &mut Vec<String>) -> Option<Self> {
+        let (name, keys) = keys.split_first()?;
+        if !names.contains(name) && names.len() < MEMBERS_MAX {
+            names.push(name.clone());
+        }
+        Some(Self::Path(names.iter().position(|known| known == name)?, keys.to_vec()))
+    }
+
+    fn literal(term: &Term<'_>) -> Option<Self> {
+        Some(match term {
+            Term::Num(digits) => Self::Number((*digits).to_owned()),
+            Term::Neg(number) => match **number {
+                Term::Num(digits) => Self::Number(format!("-{digits}")),
+                _ => return None,
+            },
+            Term::Str(..) => Self::String(constant_string(term)?),
+            Term::Call("null", _) => Self::Null,
+            Term::Call(name @ ("true" | "false"), _) => Self::Bool(*name == "true"),
+            _ => return None,
+        })
+    }
+
+    /// Those between commas, in order.
+    fn literals(term: &Term<'_>) -> Option<Vec<Self>> {
+        let mut literals = Vec::new();
+        let mut open = vec![term];
+        while let Some(term) = open.pop() {
+            match term {
+                Term::BinOp(left, BinaryOp::Comma, right) => open.extend([&**right, &**left]),
+                _ => literals.push(Self::literal(term)?),
+            }
+        }
+        Some(literals)
+    }
+
+    /// `self | next`.
+    fn piped(self, next: &Term<'_>, depth_max: usize) -> Option<Self> {
+        let depth_max = depth_max.checked_sub(1)?;
+        Some(match next {
+            Term::BinOp(left, BinaryOp::Pipe(None), right) => {
+                self.piped(left, depth_max)?.piped(right, depth_max)?
+            }
+            Term::Call("not", _) => Self::Not(Box::new(self)),
+            Term::Call("IN", arguments) if arguments.len() == 1 => {
+                Self::In(Box::new(self), Self::literals(&arguments[0])?)
+            }
+            Term::Call(name, arguments) => Self::Search(Box::new((self, Search::of(name, arguments)?))),
+            _ => return None,
+        })
+    }
+
+    fn evaluate<'a>(&'a self, context: &Context<'a, '_>) -> Option<Scalar<'a>> {
+        let holds = |expression: &'a Self| Some(expression.evaluate(context)?.is_true());
+        Some(match self {
+            Self::Null => Scalar::Null,
+            Self::Bool(value) => Scalar::Bool(*value),
+            Self::Number(digits) => Scalar::Number(digits.as_bytes()),
+            Self::String(text) => Scalar::String(text.as_bytes()),
+            Self::Key => match context.key {
+                Some(key) => Scalar::String(str::from_utf8(key).ok()?.as_bytes()),
+                None => Scalar::Null,
+            },
+            Self::Path(index, keys) => Scalar::of(text_at(context.members[*index], keys)?)?,
+            Self::Compare(both, operator) => {
+                let left = both[0].evaluate(context)?;
+                let right = both[1].evaluate(context)?;
+                if let (Scalar::Number(_), Scalar::String(_)) | (Scalar::String(_), Scalar::Number(_)) =
+                    (left, right)
+                    && operators::is_order(*operator)
+                {
+                    raise(context.has_ordered_text);
+                }
+                let order = left.order(right)?;
+                Scalar::Bool(operator.run(&order, &Ordering::Equal))
+            }
+            Self::And(both) => Scalar::Bool(holds(&both[0])? && holds(&both[1])?),
+            Self::Or(both) => Scalar::Bool(holds(&both[0])? || holds(&both[1])?),
+            Self::Not(inner) => Scalar::Bool(!holds(inner)?),
+            Self::Search(search) => match search.0.evaluate(context)? {
+                Scalar::String(text) => Scalar::Bool(search.1.finds(text)?),
+                _ => return None,
+            },
+            Self::In(value, candidates) => {
+                let value = value.evaluate(context)?;
+                for candidate in candidates {
+                    if value.equals_in_jaq(candidate.evaluate(context)?)? {
+                        return Some(Scalar::Bool(true));
+                    }
+                }
+                Scalar::Bool(false)
+            }
+        })
+    }
+}
+
+/// The text of the value that `keys` lead to in `member`; `null` if there is none.
+#[inline]
+fn text_at<'a>(member: Option<&'a [u8]>, keys: &[String]) -> Option<&'a [u8]> {
+    let mut found = member;
+    for key in keys {
+        let Some(object) = found.filter(|text| *text != b"null") else { break };
+        found = find_members(object, std::slice::from_ref(key))?[0];
+    }
+    Some(found.unwrap_or(b"null"))
+}
+
+impl<'a> Scalar<'a> {
+    /// `json` is a checked value. `None` for arrays, objects and strings with escapes.
+    #[inline]
+    pub(crate) fn of(json: &'a [u8]) -> Option<Self> {
+        match json {
+            [b'"', text @ .., b'"'] => (!text.contains(&b'\\')).then_some(Self::String(text)),
+            [b'[' | b'{', ..] => None,
+            [b'n', ..] => Some(Self::Null),
+            [first @ (b't' | b'f'), ..] => Some(Self::Bool(*first == b't')),
+            digits => Some(Self::Number(digits)),
+        }
+    }
+
+    pub(crate) fn is_true(self) -> bool {
+        !matches!(self, Self::Null | Self::Bool(false))
+    }
+
+    /// What jaq prints; `None` for an integer that it would write in another way.
+    #[inline]
+    pub(crate) fn text(self) -> Option<Option<&'a [u8]>> {
+        match self {
+            Self::Null => Some(None),
+            Self::Bool(value) => Some(Some(if value { b"true" } else { b"false" })),
+            Self::Number(b"-0" | [b'0', b'0'..=b'9', ..] | [b'-', b'0', b'0'..=b'9', ..]) => None,
+            Self::Number(text) | Self::String(text) => Some(Some(text)),
+        }
+    }
+
+    /// Like [`Self::text`], with the type.
+    #[inline]
+    pub(crate) fn printed(self) -> Option<Printed<'a>> {
+        match self {
+            Self::String(text) => Some(Printed::String(text)),
+            other => Some(other.text()?.map_or(Printed::NULL, Printed::Json)),
+        }
+    }
+
+    /// The equality within jaq's definitions, which compares numbers as doubles.
+    fn equals_in_jaq(self, other: Self) -> Option<bool> {
+        let is_exact = |number: &[u8]| {
+            is_plain_number(number) && !number.iter().any(|byte| matches!(byte, b'.' | b'e' | b'E'))
+        };
+        match (self, other) {
+            (Self::Number(left), Self::Number(right)) => {
+                (is_exact(left) && is_exact(right)).then_some(left == right)
+            }
+            _ => Some(self.order(other)?.is_eq()),
+        }
+    }
+
+    fn order(self, other: Self) -> Option<Ordering> {
+        let rank = |scalar| match scalar {
+            Self::Null => 0,
+            Self::Bool(false) => 1,
+            Self::Bool(true) => 2,
+            Self::Number(_) => 3,
+            Self::String(_) => 4,
+        };
+        match (self, other) {
+            (Self::Number(left), Self::Number(right)) => numbers::compare(left, right),
+            (Self::String(left), Self::String(right)) => Some(left.cmp(right)),
+            _ => Some(rank(self).cmp(&rank(other))),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,237 @@
+//! Generated queries and values must give the results and errors that jaq gives.
+
+use proptest::prelude::*;
+use proptest::sample::{Index, select};
+use proptest::test_runner::RngSeed;
+
+use crate::tests::with_record;
+use crate::{Input, Query};
+
+const SCALARS: &[&str] = &[
+    "null",
+    "true",
+    "false",
+    "0",
+    "-0",
+    "1",
+    "-1",
+    "10",
+    "1.0",
+    "2.50",
+    "1e1",
+    "-1E-2",
+    "1e999",
+    "1e99999999999",
+    "9007199254740993",
+    "9007199254740992.5",
+    "123456789012345678901234567890",
+    r#""""#,
+    r#""x""#,
+    r#""\u0078""#,
+    r#""größe and more text""#,
+    r#""a\"b\\""#,
+    r#""\ud83d\ude42""#,
+    r#""\/\b\f""#,
+    r#""x\n\t\r""#,
+    "\"\u{7f}\"",
+    r#""user-7""#,
+];
+/// jaq accepts some of these.
+const NOT_JSON: &[&str] = &[
+    "NaN",
+    "+1",
+    "007",
+    "1.",
+    "-",
+    "tru",
+    r#"b"x""#,
+    r#""\ud83d""#,
+    r#""\ude42""#,
+    r#""\q""#,
+    "\"\t\"",
+    "1 # c\n",
+];
+const KEYS: &[&str] = &[r#""a""#, r#""a""#, r#""b""#, r#""b""#, r#""c""#, r#""c""#, r#""ä""#, r#""\u0061""#];
+const PATHS: &[&str] = &[".a", ".b", ".c", ".a.b", ".b.a?", r#"."ä""#, r#".["c"].a.b"#];
+const OTHER_TERMS: &[&str] = &[
+    ".",
+    ".a[0]",
+    ".a[.b]",
+    ".a[]",
+    ".[]",
+    ".a[.c:]",
+    "$key",
+    "length",
+    r#"has("b")"#,
+    "{a}",
+    "{x:.a}",
+    "empty",
+    r#""\(.a)""#,
+    "007",
+    "-007",
+    "@json",
+];
+const COMBINATIONS: &[&str] = &[
+    "L == R",
+    "L != R",
+    "L < R",
+    "L >= R",
+    "L > R",
+    "L <= R",
+    "L and R",
+    "L or R",
+    "L | not",
+    "L == R",
+    "L and R",
+    "L | R",
+    "L // R",
+    "L + R",
+    "[L, R]",
+    "L, R",
+    "L / R",
+    "try L catch R",
+    "if L then R end",
+    "if L then R else 0 end",
+    "L as $x | [$x, R]",
+    "L |= R",
+    "L | contains(R)",
+    r#"L | contains("ö")"#,
+    r#"L | contains("") | not"#,
+    r#"L | startswith("gr")"#,
+    r#"L | endswith("x")"#,
+    r#"L | test("^x$")"#,
+    r#"L | test("GRÖ.*(?=x)"; "i")"#,
+    r#"L | IN("x", 1, null, 10, 0)"#,
+    "L | IN(R, 9007199254740992)",
+    "IN(L; R, true)",
+];
+const PROGRAMS: &[&str] = &[
+    "L",
+    ".",
+    "select(L)",
+    "select(L) | R",
+    "select(L) | select(R) | .a",
+    "{a, b}",
+    "{}",
+    "{a, x: L, a: R}",
+    r#"select(L) | {c, "ä", "\"": R}"#,
+    "select(L) | {b, key: $key, x: R}",
+];
+
+fn object(value: impl Strategy<Value = String>) -> impl Strategy<Value = String> {
+    let member = (select(KEYS), select(&[":", " : "][..]), value);
+    let member = member.prop_map(|(key, colon, value)| format!("{key}{colon}{value}"));
+    prop::collection::vec(member, 0..4).prop_map(|members| format!("{{{}}}", members.join(",")))
+}
+
+fn record_value() -> impl Strategy<Value = Vec<u8>> {
+    let leaf = prop_oneof![30 => select(SCALARS), 1 => select(NOT_JSON)].prop_map(str::to_owned);
+    let value = leaf.prop_recursive(2, 8, 3, |inner| {
+        let array =
+            prop::collection::vec(inner.clone(), 0..3).prop_map(|all| format!("[{}]", all.join(", ")));
+        prop_oneof![inner.clone(), object(inner), array]
+    });
+    let damage = prop::option::weighted(0.25, (any::<Index>(), 0..3, select(&b"\"\\{}[],: 0e.\n\xff#"[..])));
+    (prop_oneof![9 => object(value.clone()), 1 => value], damage).prop_map(|(text, damage)| {
+        let mut bytes = text.into_bytes();
+        match damage {
+            Some((at, 0, byte)) => bytes.insert(at.index(bytes.len() + 1), byte),
+            Some((at, 1, _)) => drop(bytes.remove(at.index(bytes.len()))),
+            Some((at, _, _)) => bytes.truncate(at.index(bytes.len())),
+            None => {}
+        }
+        bytes
+    })
+}
+
+fn query() -> impl Strategy<Value = String> {
+    let literals: Vec<_> = SCALARS.iter().copied().filter(|text| !text.contains("\\ud")).collect();
+    let leaf = prop_oneof![4 => select(PATHS), 3 => select(literals), 1 => select(OTHER_TERMS)];
+    leaf.prop_map(str::to_owned).prop_recursive(3, 6, 2, |inner| {
+        (select(COMBINATIONS), inner.clone(), inner).prop_map(|(form, left, right)| fill(form, &left, &right))
+    })
+}
+
+/// Replaces the `L` and `R` that stand alone.
+fn fill(form: &str, left: &str, right: &str) -> String {
+    let words = regex::Regex::new(r"\b[LR]\b").unwrap();
+    let term = |word: &regex::Captures<'_>| format!("({})", if &word[0] == "L" { left } else { right });
+    words.replace_all(form, term).into_owned()
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(300) })]
+
+    #[test]
+    fn results_are_those_of_parsing_the_whole_value(
+        text in query(),
+        values in prop::collection::vec(record_value(), 40),
+    ) {
+        let fast = Query::compile(&text).unwrap();
+        let plain = Query { fast_path: None, ..fast.clone() };
+        for value in values {
+            let run = |query: &Query| {
+                (with_record(&value, |record| query.test("t", 0, record)), query.find(Some(&value), 0))
+            };
+            prop_assert_eq!(run(&fast), run(&plain), "{} on {}", text, String::from_utf8_lossy(&value));
+        }
+    }
+
+    #[test]
+    fn programs_print_what_jaq_prints(
+        (form, left, right) in (select(PROGRAMS), query(), query()),
+        key in select(vec![None, Some(&b"x"[..]), Some(b"\"\xff"), Some(b"\\")]),
+        values in prop::collection::vec(record_value(), 40),
+    ) {
+        let text = fill(form, &left, &right);
+        let fast = Query::compile(&text).unwrap();
+        // A query that reads no member does not look at the value at all.
+        prop_assume!(fast.reads_value());
+        let plain = Query { fast_path: None, program: None, ..fast.clone() };
+        for value in values {
+            let input = Input { topic: "t", partition: 0, offset: 0, timestamp_ms: 0, key, value: Some(&value), headers: &[] };
+            let run = |query: &Query| {
+                let mut printed = Vec::new();
+                (query.each(&input, |result| printed.push(format!("{result:?}"))), printed)
+            };
+            prop_assert_eq!(run(&fast), run(&plain), "{} on {}", text, String::from_utf8_lossy(&value));
+        }
+    }
+}
+
+#[test]
+fn ordinary_queries_take_the_fast_path() {
+    let way = |text| Query::compile(text).unwrap().fast_path.map(|fast| fast.expression.is_some());
+    for direct in [
+        ".id",
+        r#".level == "error" and .ms > 2900"#,
+        "(.order.total < -1.5 or .paid) | not",
+        r#".user | test("^u") | not"#,
+        r#"(.text | contains("a")) and (.level | IN("warn", "error"))"#,
+        "$key == .user",
+    ] {
+        assert_eq!(way(direct), Some(true), "{direct}");
+    }
+    for projected in [".user | ascii_downcase", r#".items | any(.sku == "a")"#] {
+        assert_eq!(way(projected), Some(false), "{projected}");
+    }
+    assert_eq!(way(r#"has("id")"#), None);
+}
+
+#[test]
+fn ordinary_programs_need_no_jaq() {
+    let json = br#"{"id": 1, "level": "error", "user": {"tags": ["a\"", 2.50, {}]}}"#;
+    for (text, expected) in [
+        (r#"select(.level == "error")"#, r#"{"id":1,"level":"error","user":{"tags":["a\"",2.50,{}]}}"#),
+        (r#"select(.id > 1) | length"#, ""),
+        ("{id, user, missing}", r#"{"id":1,"user":{"tags":["a\"",2.50,{}]},"missing":null}"#),
+    ] {
+        let mut printed = Vec::new();
+        let program = Query::compile(text).unwrap().program.unwrap();
+        assert!(
+            program.run(json, None, &mut |result| printed.extend_from_slice(result.bytes())).is_some(),
+            "{text}"
+        );
+        assert_eq!(String::from_utf8(printed).unwrap(), expected);
+    }
+}
