@@ -7,6 +7,8 @@
 //! Input: the same, or the output of `kcat -J` (`payload`, `ts`, `tstype`, headers as a flat array). Unknown fields are
 //! errors, so that a mistyped `"vlaue"` does not become a tombstone.
 
+mod scanned;
+
 use std::borrow::Cow;
 
 use base64::Engine as _;
@@ -149,6 +151,10 @@ pub fn read(line: &[u8]) -> Result<InputRecord<'static>, String> {
 
 /// Like [`read`]. A key or value that has a schema is JSON, even if it is a string.
 pub fn read_with(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'static>, String> {
+    scanned::read(line, has_schemas).map_or_else(|| read_parsed(line, has_schemas), Ok)
+}
+
+fn read_parsed(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'static>, String> {
     let value = parse_with_parts_as_text(line, has_schemas)?;
     let mut object =
         match value {
