@@ -16,7 +16,7 @@ from typing import Any
 
 from harness import ROOT, Book, KlammBroker, Mismatch, Skipped, World, expect, expect_in, klamm, klamm_out
 from kubelets import Kubernetes, host_settings
-from operated import NODES, PARTITIONS, STALL_SECONDS_MAX, Site
+from operated import PARTITIONS, STALL_SECONDS_MAX, Site
 from suites.deployment import blocks
 from suites.packages import make, run
 from suites.platforms import printed_path
@@ -81,6 +81,15 @@ def await_replacement(site: Site, pod: str, before: dict[str, str]) -> None:
     site.until(f"{pod} is replaced", lambda: site.identities().get(pod) not in (None, before[pod]))
 
 
+def delete_pods(site: Site, *pods: str) -> float:
+    """The seconds until all have been replaced. kubectl's own wait can miss a pod that is replaced at once."""
+    before, began = site.identities(), time.monotonic()
+    site.run(f"kubectl delete pods --wait=false {' '.join(pods)}")
+    for pod in pods:
+        await_replacement(site, pod, before)
+    return time.monotonic() - began
+
+
 def a_second_rollout_begins_while_a_pod_restarts(site: Site) -> None:
     with site.under_load("two rollouts"):
         before = site.identities()
@@ -107,14 +116,14 @@ def an_image_that_one_machine_lacks_is_rolled_back(site: Site) -> None:
         site.until("klamm-1 lacks its image", lambda: "ErrImageNeverPull" in json.dumps(site.pods()["klamm-1"]))
         site.edit("klamm:rare", NEW)
         site.run("kubectl apply -f kubernetes.yaml; sleep 20")
-        expect_quick("deleting a pod that does not start", site.timed("kubectl delete pod klamm-1"))
+        expect_quick("deleting a pod that does not start", delete_pods(site, "klamm-1"))
         site.run("kubectl rollout status statefulset/klamm")
     expect("the images", {pod["spec"]["containers"][0]["image"] for pod in site.pods().values()}, {NEW})
 
 
 def two_deleted_pods_stop_in_turn(site: Site) -> None:
     with site.under_load("two deleted pods"):
-        site.run("kubectl delete pod klamm-2 klamm-1")
+        delete_pods(site, "klamm-2", "klamm-1")
         site.await_ready()
 
 
@@ -271,7 +280,7 @@ def the_job_makes_and_continues_a_backup(site: Site) -> None:
 
 def all_pods_are_deleted_quickly(site: Site) -> None:
     with site.under_load("all pods deleted", RESTART_SECONDS_MAX):
-        expect_quick("deleting all pods", site.timed(f"kubectl delete pods -l {NODES}"))
+        expect_quick("deleting all pods", delete_pods(site, "klamm-0", "klamm-1", "klamm-2"))
         site.await_ready()
     # The first one is gone before the others are deleted, and does not return.
     with site.under_load("scaling to no pods", 2 * RESTART_SECONDS_MAX):
@@ -306,6 +315,8 @@ def a_second_drain_waits_for_the_first(site: Site) -> None:
 
 def remove_dead_machine(site: Site) -> None:
     before = site.identities()
+    # After its last restart, the pod may not lead any partition yet.
+    site.run("kubectl exec klamm-0 -- klamm cluster elect-leaders; sleep 5")
     site.cluster.kill_machine(site.machine_of("klamm-2"))
     site.until("Kubernetes notices", lambda: "klamm-2" not in site.ready())
     site.run(guide("Replacing a dead machine"))
@@ -362,7 +373,7 @@ def a_pod_with_another_authority_is_replaced(site: Site) -> None:
         expect_in("the log", "certificate", log)
         expect("its advice of a restore", [line for line in log.splitlines() if "restore" in line], [])
         site.run(replace_secret)
-        expect_quick("deleting a pod that is locked out", site.timed("kubectl delete pod klamm-2"))
+        expect_quick("deleting a pod that is locked out", delete_pods(site, "klamm-2"))
         site.await_ready()
 
 
