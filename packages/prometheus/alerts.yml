@@ -66,6 +66,14 @@ groups:
         annotations:
           summary: "A disk has failed."
           description: "See Failed disks."
+      - alert: KlammCoordinatorCannotLoad
+        expr: last_over_time(klamm_coordinator_partitions{state="failed"}[5m]) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Some groups or transactional IDs cannot be used."
+          description: "The broker's log names the partition and the remedy."
       - alert: KlammLogDirectoryAlmostFull
         expr: last_over_time(klamm_log_dir_free_bytes[5m]) / last_over_time(klamm_log_dir_total_bytes[5m]) < 0.1
         for: 5m

@@ -1,14 +1,16 @@
-//! Finds internal topics that can lose their state. Clients work until they do, so that is no failed step.
+//! Finds internal topics that can lose their state, or that a coordinator cannot load. Other clients work, so that is no failed step.
 
 use klamm_client::admin::ConfigResource;
 use klamm_client::{Address, Bootstrap, ClientError, ClientOptions, Cluster, ClusterMetadata, optional};
 use klamm_config::{InternalTopic, InternalTopicState, RETENTION_KEYS};
 use klamm_types::BrokerId;
 
-/// `metadata` has all topics, and `broker` is reachable. Settings that the user may not describe are not checked.
+use crate::cluster::coordinators;
+
+/// `metadata` has all topics, and the brokers `reached` are reachable. Settings that the user may not describe are not checked.
 pub(super) async fn warnings(
     address: Address,
-    broker: Option<BrokerId>,
+    reached: &[BrokerId],
     metadata: &ClusterMetadata,
     options: &ClientOptions,
 ) -> Result<Vec<String>, ClientError> {
@@ -21,7 +23,17 @@ pub(super) async fn warnings(
         return Ok(warnings);
     }
     let cluster = Cluster::connect(Bootstrap::Addresses(vec![address]), options.clone()).await?;
+    for &broker in reached {
+        for error in coordinators::errors(&cluster.briefly(), broker, metadata).await {
+            if !error.is_refusal() && !error.is_too_old() {
+                warnings.push(format!(
+                    "broker {broker} has not loaded {error}; its log has the cause and the remedy"
+                ));
+            }
+        }
+    }
     let brokers = cluster.broker_count().await?;
+    let broker = reached.first().copied();
     let of_broker = match broker {
         Some(id) => optional(cluster.configs_of(broker, ConfigResource::broker(id)).await)?,
         None => None,

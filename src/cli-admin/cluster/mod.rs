@@ -1,10 +1,10 @@
 //! `klamm cluster`: nodes, the controller quorum, features and leader elections.
 
+pub(crate) mod coordinators;
 mod elect;
 mod features;
 mod nodes;
 mod quorum;
-mod share_coordinator;
 pub(crate) mod snapshot;
 mod wait;
 

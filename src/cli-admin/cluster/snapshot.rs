@@ -9,14 +9,14 @@ use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_client::admin::{ConfigResource, LogDir, Quorum, TransactionFilter};
+use klamm_client::admin::{ConfigResource, LogDir, Quorum};
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata, PartitionMetadata, Topics};
 use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, abbreviated_to, suggest};
 use tokio::task::JoinSet;
 
-use super::share_coordinator;
+use super::coordinators;
 
 /// How long a voter may take to fetch again. An idle one fetches every 500 ms.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -321,14 +321,9 @@ async fn view_of(cluster: &Cluster, broker: BrokerId) -> Result<Unsettled, Clien
     if !metadata.brokers.contains_key(&broker) {
         return Err(ClientError::NoSuchBroker(broker));
     }
-    // The filters keep the responses short.
-    cluster.list_groups(broker, &["Dead"]).await.map_err(|error| error.about("its group coordinator"))?;
-    let filter = TransactionFilter { producer_ids: vec![i64::MAX], ..TransactionFilter::default() };
-    cluster
-        .list_transactions(broker, &filter)
-        .await
-        .map_err(|error| error.about("its transaction coordinator"))?;
-    share_coordinator::check_loaded(cluster, broker, &metadata).await?;
+    if let Some(error) = coordinators::errors(cluster, broker, &metadata).await.into_iter().next() {
+        return Err(error);
+    }
     Ok(Unsettled::of(&metadata))
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -93,7 +94,9 @@ fn is_empty(partition: &Partition) -> bool {
 
 fn load<S: Shard>(slot: &Arc<Slot<S>>) {
     let begun = slot.core.clock.elapsed();
-    match read::<S>(&slot.partition, slot.epoch) {
+    let outcome = read::<S>(&slot.partition, slot.epoch);
+    slot.has_failed_to_load.store(outcome.is_err(), Ordering::Relaxed);
+    match outcome {
         Ok((shard, end)) => {
             let count = shard.count();
             let bytes = shard.memory_bytes();

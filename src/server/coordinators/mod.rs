@@ -70,6 +70,15 @@ pub fn coordinator_of<'a>(image: &'a Image, topic: &str, id: &str) -> Option<&'a
     image.broker(partition.leader).map(|broker| &**broker).filter(|broker| !broker.fenced)
 }
 
+/// A coordinator's shards by their state.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LoadCounts {
+    pub active: usize,
+    pub loading: usize,
+    /// The last attempt to load them has failed.
+    pub failed: usize,
+}
+
 /// The shards of one kind of coordinator on this broker.
 pub struct Coordinators<S: Shard> {
     pub core: Arc<Core>,
@@ -225,6 +234,20 @@ impl<S: Shard> Coordinators<S> {
     /// Calls `look` on each loaded shard, locking one at a time.
     pub fn look<T>(&self, look: impl Fn(&S) -> T) -> Vec<T> {
         self.all().iter().filter_map(|slot| slot.look(&look)).collect()
+    }
+
+    pub fn load_counts(&self) -> LoadCounts {
+        let mut counts = LoadCounts::default();
+        for slot in self.all() {
+            if slot.has_failed_to_load.load(Ordering::Relaxed) {
+                counts.failed += 1;
+            } else if slot.is_loading() {
+                counts.loading += 1;
+            } else {
+                counts.active += 1;
+            }
+        }
+        counts
     }
 
     /// The memory of the loaded shards, and an estimate for those that failovers can bring.

@@ -40,6 +40,7 @@ pub struct Slot<S: Shard> {
     wake: Arc<Notify>,
     is_full: Arc<AtomicBool>,
     state: DiskMutex<State<S>>,
+    pub(super) has_failed_to_load: AtomicBool,
     next_deadline_ms: AtomicI64,
     /// The offset after the last batches that must be flushed.
     flush_end: AtomicI64,
@@ -87,6 +88,7 @@ impl<S: Shard> Slot<S> {
             wake: Arc::clone(&coordinators.wake),
             is_full: Arc::clone(&coordinators.is_full),
             state: DiskMutex::new(State::Loading),
+            has_failed_to_load: AtomicBool::new(false),
             next_deadline_ms: AtomicI64::new(NEVER_MS),
             flush_end: AtomicI64::new(0),
             failed_writes: Mutex::default(),

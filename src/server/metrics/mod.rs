@@ -24,7 +24,7 @@ use klamm_net::listener::{BindError, Listener};
 use klamm_observe::exposition::{CONTENT_TYPE, Exposition};
 use klamm_observe::shared::Shared;
 use klamm_storage::LogDirectories;
-use klamm_types::{Clock, task};
+use klamm_types::{Clock, duration_of_ms, task};
 use parking_lot::Mutex;
 use reading::{BrokerReading, NodeReading};
 use recent::{Recent, Sums};
@@ -64,6 +64,14 @@ pub struct MetricsSource {
     certificates: Arc<Certificates>,
     /// `None` on a controller-only node.
     broker: Option<Arc<Broker>>,
+    /// After this long without news, the cluster may have gone on without the node.
+    silence_max: Duration,
+}
+
+/// A broker's session, unless a failover of the controller may take longer.
+fn silence_max(config: &BrokerConfig) -> Duration {
+    let failover_ms = config.quorum.as_ref().map_or(0, |it| it.fetch_timeout_ms + 3 * it.election_timeout_ms);
+    duration_of_ms(config.cluster.session_timeout_ms.max(failover_ms))
 }
 
 impl MetricsSource {
@@ -74,8 +82,17 @@ impl MetricsSource {
         controller: Controller,
         directories: Arc<LogDirectories>,
         certificates: Arc<Certificates>,
+        config: &BrokerConfig,
     ) -> Self {
-        Self { id, cluster_id, controller, directories, certificates, broker: None }
+        Self {
+            id,
+            cluster_id,
+            controller,
+            directories,
+            certificates,
+            broker: None,
+            silence_max: silence_max(config),
+        }
     }
 
     pub(crate) fn of_broker(broker: &Arc<Broker>) -> Self {
@@ -86,7 +103,14 @@ impl MetricsSource {
             directories: Arc::clone(&broker.core.directories),
             certificates: Arc::clone(&broker.certificates),
             broker: Some(Arc::clone(broker)),
+            silence_max: silence_max(&broker.core.config()),
         }
+    }
+
+    /// How long the node has not heard from the quorum, if that is too long.
+    fn quorum_silence(&self, now: Duration) -> Option<Duration> {
+        let silence = now.saturating_sub(self.controller.heard_quorum_at());
+        (self.controller.is_member() && silence >= self.silence_max).then_some(silence)
     }
 }
 
@@ -189,7 +213,8 @@ impl PageServer {
             return Page::line(503, why);
         }
         let subject = self.subject.load_full();
-        match spawn_blocking(move || subject.as_deref().map(in_sync::missing)).await {
+        let now = self.clock.elapsed();
+        match spawn_blocking(move || subject.map(|node| in_sync::missing(&node, now))).await {
             Ok(Some(missing)) if missing.is_empty() => Page::line(200, "in sync"),
             Ok(Some(missing)) => Page::line(503, missing.join("\n")),
             _ => Page::line(503, "the node has stopped"),
@@ -264,7 +289,9 @@ impl PageServer {
             }
         };
         let started = self.started;
-        let node = spawn_blocking(move || NodeReading::take(&subject, quorum, rates, started)).await.ok()?;
+        let now = self.clock.elapsed();
+        let node =
+            spawn_blocking(move || NodeReading::take(&subject, quorum, rates, started, now)).await.ok()?;
         let reading = Arc::new(Reading { node, broker });
         self.readings.lock().push(Arc::downgrade(&reading));
         Some(reading)

@@ -24,6 +24,7 @@ use super::process::Process;
 use super::recent::Rates;
 use super::unread::{CommittedOffsets, NextRecords, Unread};
 use crate::broker::Broker;
+use crate::coordinators::LoadCounts;
 use crate::core::Core;
 use crate::core::remote::RemoteLogs;
 use crate::inter_broker::end_offsets::Ends;
@@ -38,6 +39,7 @@ pub struct NodeReading {
     pub cluster_id: String,
     pub image: Arc<Image>,
     pub is_active_controller: bool,
+    pub has_leader: bool,
     /// `None` if the controller thread did not respond in time.
     pub quorum: Option<QuorumDescription>,
     pub rates: Rates,
@@ -84,6 +86,8 @@ pub struct BrokerReading {
     pub memory: MemoryLimit,
     pub pools: Vec<PoolUsage>,
     pub(super) state: StateSizes,
+    /// The partitions of each coordinator that this broker leads.
+    pub coordinators: [(&'static str, LoadCounts); 3],
     pub fetch_sessions: usize,
     pub connections: Vec<(Kind, usize)>,
     /// Connections by listener, including listeners without any.
@@ -123,6 +127,7 @@ impl NodeReading {
         quorum: Option<QuorumDescription>,
         rates: Rates,
         started: Duration,
+        now: Duration,
     ) -> Self {
         let MetricsSource { id, cluster_id, controller, directories, certificates, .. } = subject;
         let tally = controller.tally();
@@ -133,12 +138,15 @@ impl NodeReading {
             Some((name(directory.path()), directory.space().ok().filter(|_| works)?))
         });
         let rooms: Vec<Option<_>> = rooms.collect();
+        let is_standalone = !controller.is_member();
+        let is_current = subject.quorum_silence(now).is_none();
         let failed = rooms.iter().filter(|room| room.is_none()).count();
         Self {
             id: *id,
             cluster_id: cluster_id.clone(),
             image: controller.image(),
-            is_active_controller: !controller.is_member() || controller.leader().borrow().is_active,
+            is_active_controller: is_standalone || (is_current && controller.leader().borrow().is_active),
+            has_leader: is_standalone || (is_current && *controller.hears_leader().borrow()),
             quorum,
             rates,
             unclean_elections: tally.unclean_elections(),
@@ -225,6 +233,11 @@ impl BrokerReading {
             memory: config.memory,
             pools: broker.pools.usage().into(),
             state: StateSizes::measure(broker),
+            coordinators: [
+                ("group", broker.groups.load_counts()),
+                ("transaction", broker.transactions.load_counts()),
+                ("share", broker.share_states.load_counts()),
+            ],
             fetch_sessions: broker.sessions.len(),
             connections,
             listeners,

@@ -258,6 +258,13 @@ static ROWS: &[Row] = &[
     broker(metric("klamm_transaction_completing_seconds", Kind::Gauge, &["transactional_id"],
         "Age of the oldest commit or abort that is not complete. Below ten seconds it is 0, with an empty label."),
         |it, out| out.add([&it.completing.0], it.completing.1)),
+    broker(metric("klamm_coordinator_partitions", Kind::Gauge, &["coordinator", "state"],
+        "Partitions of the group, transaction or share coordinator that this broker leads: active, loading or failed."),
+        |it, out| for (name, counts) in &it.coordinators {
+            out.add([*name, "active"], counts.active);
+            out.add([*name, "loading"], counts.loading);
+            out.add([*name, "failed"], counts.failed);
+        }),
 
     // Replicas of this broker
     broker(gauge("kafka_server_replicamanager_partitioncount", "Replicas on this broker."),
@@ -296,9 +303,9 @@ static ROWS: &[Row] = &[
         |it, out| out.add([], it.cordons.iter().filter(|(_, is_cordoned)| *is_cordoned).count())),
     node(metric("kafka_log_logmanager_logdirectorycordoned", Kind::Gauge, &["logDirectory"], "1 if the log directory is cordoned, else 0."),
         |it, out| it.cordons.iter().for_each(|(dir, is_cordoned)| out.add([dir], u8::from(*is_cordoned)))),
-    node(counter("klamm_disk_stalls_total", "Disk operations that took over a second."),
+    node(counter("klamm_disk_stalls_total", "Disk operations that have taken over a second, including those in progress."),
         |it, out| out.add([], it.stalls.count)),
-    node(counter("klamm_disk_stall_seconds_total", "The time of the disk operations that took over a second."),
+    node(counter("klamm_disk_stall_seconds_total", "The time of those operations."),
         |it, out| out.add([], it.stalls.time.as_secs_f64())),
 
     // The tier
@@ -332,8 +339,8 @@ static ROWS: &[Row] = &[
         |it, out| out.add([], it.unclean_elections)),
 
     // The quorum
-    node(gauge("klamm_quorum_has_leader", "1 if the node is the active controller, or the quorum's leader answers its fetches, else 0."),
-        |it, out| out.add([], u8::from(it.is_active_controller || it.quorum.as_ref().is_some_and(|quorum| quorum.hears_leader)))),
+    node(gauge("klamm_quorum_has_leader", "1 if the node has recently heard the quorum's leader or, as that leader, a majority; else 0."),
+        |it, out| out.add([], u8::from(it.has_leader))),
     node(metric("kafka_server_raftmetrics_current_state", Kind::Gauge, &["current_state"], "1, with the node's role in the quorum as the label."),
         |it, out| if let Some(quorum) = &it.quorum && let Some(role) = quorum.role {
             let votes = quorum.nodes.iter().any(|voter| voter.key.id == it.id);

@@ -127,6 +127,7 @@ fn coordinators_skip_only_corrupt_commits() {
     user.run("grep 'may repeat records, or lose their offset' broker.log", 0);
     user.run("echo x | klamm produce t --transactional-id other $at", 1);
     user.run("grep 'cannot load.*--repair d --from COPY' broker.log", 0);
+    user.run("klamm check $at 2> checked && grep 'has not loaded its transaction coordinator' checked", 0);
 }
 
 #[test]

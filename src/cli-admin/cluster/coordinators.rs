@@ -1,8 +1,8 @@
-//! Finds out whether a broker is loading its share coordinator. No request covers all its partitions, so each is asked
-//! for the state of a group that does not exist.
+//! Finds out whether a broker has loaded its coordinators.
 
 use std::collections::BTreeSet;
 
+use klamm_client::admin::TransactionFilter;
 use klamm_client::{BrokerError, ClientError, Cluster, ClusterMetadata};
 use klamm_coordinator::group_partition;
 use klamm_protocol::ErrorCode;
@@ -11,8 +11,27 @@ use klamm_types::{BrokerId, SHARE_STATE_TOPIC};
 /// How many group names are tried for each partition.
 const NAMES_PER_PARTITION: i32 = 100;
 
-/// Fails while it is loading. Without the permission `ClusterAction`, that cannot be seen.
-pub(super) async fn check_loaded(
+/// The errors of those that are loading, have failed to load, or may not be asked.
+pub(crate) async fn errors(
+    cluster: &Cluster,
+    broker: BrokerId,
+    metadata: &ClusterMetadata,
+) -> Vec<ClientError> {
+    // The filters keep the responses short.
+    let groups = cluster.list_groups(broker, &["Dead"]).await;
+    let filter = TransactionFilter { producer_ids: vec![i64::MAX], ..TransactionFilter::default() };
+    let transactions = cluster.list_transactions(broker, &filter).await;
+    let errors = [
+        groups.err().map(|error| error.about("its group coordinator")),
+        transactions.err().map(|error| error.about("its transaction coordinator")),
+        check_share_coordinator(cluster, broker, metadata).await.err(),
+    ];
+    errors.into_iter().flatten().collect()
+}
+
+/// No request covers all its partitions, so each is asked for the state of a group that does not exist. That needs the permission
+/// `ClusterAction`.
+async fn check_share_coordinator(
     cluster: &Cluster,
     broker: BrokerId,
     metadata: &ClusterMetadata,
@@ -31,7 +50,7 @@ pub(super) async fn check_loaded(
             continue;
         }
         match cluster.read_share_state(broker, &group, topic.id).await {
-            Ok(code @ ErrorCode::CoordinatorLoadInProgress) => {
+            Ok(code @ (ErrorCode::CoordinatorLoadInProgress | ErrorCode::UnknownServerError)) => {
                 return Err(
                     BrokerError { code, about: "its share coordinator".to_owned(), message: None }.into()
                 );
