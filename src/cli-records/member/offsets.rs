@@ -49,13 +49,20 @@ pub(crate) async fn initial(
     at(group.cluster(), partitions, point, isolation).await
 }
 
-/// The current end offsets of all subscribed partitions.
+/// The current end offsets of all subscribed partitions. Fails if a named topic has been deleted, because it may not have been
+/// read to its end.
 pub(crate) async fn ends_of_all(
     cluster: &Cluster,
     subscription: &Subscription,
     isolation: IsolationLevel,
 ) -> anyhow::Result<Offsets> {
-    at(cluster, &partitions_of(cluster, subscription).await?, LATEST, isolation).await
+    let partitions = partitions_of(cluster, subscription).await?;
+    for topic in &subscription.topics {
+        if !partitions.iter().any(|partition| partition.topic.as_str() == &**topic) {
+            cluster.topic(topic, false).await?;
+        }
+    }
+    at(cluster, &partitions, LATEST, isolation).await
 }
 
 /// Whether the group's committed offsets have reached `ends`.

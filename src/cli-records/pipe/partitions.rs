@@ -64,6 +64,8 @@ struct PartitionState {
     since: Duration,
     end: Option<i64>,
     has_ended: bool,
+    /// Another partition has shown that its topic was recreated.
+    is_obsolete: bool,
     /// The end of the backoff after a failure.
     retry_at: Duration,
     failures: u32,
@@ -81,6 +83,7 @@ impl Partitions {
             topic_id: start.topic_id,
             position: start.position,
             committed: start.committed,
+            is_obsolete: false,
             fetched: VecDeque::new(),
             fetched_to: start.position,
             records: 0,
@@ -171,6 +174,9 @@ impl Partitions {
 
     /// Restarts a partition of a recreated topic at offset 0, discarding its buffered records.
     pub(super) fn restart_for_new_topic(&mut self, partition: &TopicPartition, topic_id: Uuid) {
+        for (other, state) in &mut self.of {
+            state.is_obsolete |= other.topic == partition.topic && state.topic_id != topic_id;
+        }
         if let Some(end) = self.of.get(partition).map(|state| state.end) {
             let partition = partition.clone();
             self.add(Start {
@@ -287,10 +293,9 @@ impl Partitions {
         &self,
         selected: impl Fn(&TopicPartition) -> bool,
     ) -> BTreeMap<TopicPartition, Committed> {
-        let due = self
-            .of
-            .iter()
-            .filter(|(partition, state)| state.committed != Some(state.position.0) && selected(partition));
+        let due = self.of.iter().filter(|(partition, state)| {
+            !state.is_obsolete && state.committed != Some(state.position.0) && selected(partition)
+        });
         due.map(|(partition, state)| {
             let (offset, leader_epoch) = state.position;
             (partition.clone(), Committed { offset, leader_epoch, ..Default::default() })
@@ -304,9 +309,13 @@ impl Partitions {
         }
     }
 
-    /// The ids of the topics that the offsets belong to.
-    pub(super) fn topic_ids(&self) -> BTreeMap<TopicName, Uuid> {
-        self.of.iter().map(|(partition, state)| (partition.topic.clone(), state.topic_id)).collect()
+    /// The ids of the topics that `offsets` belong to.
+    pub(super) fn topic_ids(
+        &self,
+        offsets: &BTreeMap<TopicPartition, Committed>,
+    ) -> BTreeMap<TopicName, Uuid> {
+        let states = self.of.iter().filter(|(partition, _)| offsets.contains_key(partition));
+        states.map(|(partition, state)| (partition.topic.clone(), state.topic_id)).collect()
     }
 }
 

@@ -69,7 +69,12 @@ enum AbortReason {
 
 impl From<TransactionError> for AbortReason {
     fn from(error: TransactionError) -> Self {
-        Self::Cluster(error)
+        match error {
+            TransactionError::NotWritten(error) if error.blames_records() => {
+                Self::Command(format!("wrote a record that the destination rejects: {error}"))
+            }
+            error => Self::Cluster(error),
+        }
     }
 }
 
@@ -115,6 +120,8 @@ pub(super) struct State {
     retentions: Retentions,
     /// A further limit on a batch, after a transaction has timed out.
     records_max: Option<u64>,
+    /// The transactions that have failed in a row, and when the first of them did.
+    failures: Option<(u32, Duration)>,
     /// A partition has failed, and no more records are read.
     is_leaving: bool,
     is_over: bool,
@@ -132,6 +139,12 @@ impl Processor<'_> {
         let outcome = self.all().await;
         self.state.consumer = None;
         self.commit_positions(|_| true).await;
+        for (partition, Committed { offset, .. }) in
+            self.state.assigned.uncommitted_positions(|_| outcome.is_ok())
+        {
+            let group = self.group.id();
+            self.output.warn(format_args!("{partition}: group {group} has not stored the position {offset}"));
+        }
         self.membership.leave().await;
         outcome.map(|()| self.notices.exit())
     }
@@ -289,7 +302,7 @@ impl Processor<'_> {
                 self.restart();
             }
             // The lookup has already backed off, so retry immediately.
-            Err(error) if error.downcast_ref::<ClientError>().is_some_and(ClientError::is_retriable) => {
+            Err(error) if !self.plan.ends && error.downcast_ref().is_some_and(ClientError::is_retriable) => {
                 if !std::mem::replace(&mut self.state.has_warned, true) {
                     self.output.warn(format_args!("{}; retrying", in_one_line(&error)));
                 }
@@ -340,15 +353,15 @@ impl Processor<'_> {
         Ok(())
     }
 
-    /// Commits, outside a transaction, positions that skip no unprocessed record. Failures are ignored: the partitions
-    /// may have been reassigned.
+    /// Commits, outside a transaction, positions that skip no unprocessed record. After a failure they stay
+    /// uncommitted, and so are tried again, or reported at the end.
     async fn commit_positions(&mut self, selected: impl Fn(&TopicPartition) -> bool) {
         let due = self.state.assigned.uncommitted_positions(selected);
         let identity = self.membership.identity();
         if due.is_empty() || !identity.is_member() {
             return;
         }
-        let topic_ids = self.state.assigned.topic_ids();
+        let topic_ids = self.state.assigned.topic_ids(&due);
         let committed = tokio::select! {
             committed = self.group.commit(&identity, &due, &topic_ids) => committed.unwrap_or_default(),
             () = self.clock.wait(self.config.group.commit_interval) => return,
@@ -382,7 +395,10 @@ impl Processor<'_> {
             _ => self.state.records_max,
         };
         match outcome {
-            Ok(()) => self.state.assigned.advance(partition, batch, true, self.clock.elapsed()),
+            Ok(()) => {
+                self.state.failures = None;
+                self.state.assigned.advance(partition, batch, true, self.clock.elapsed());
+            }
             Err(reason) => {
                 let is_unknown = matches!(reason, AbortReason::Cluster(TransactionError::Unknown(_)));
                 let may_be_open = self.producer.abort().await.is_err() || is_unknown;
@@ -390,7 +406,7 @@ impl Processor<'_> {
                     self.producer.take_over();
                 }
                 let resumes = matches!(reason, AbortReason::Cluster(_));
-                self.handle_abort(partition, batch, reason)?;
+                self.handle_abort(partition, batch, reason).await?;
                 // This ends a transaction that is still open, and would hide the group's offset until its timeout.
                 if may_be_open
                     && resumes
@@ -403,7 +419,7 @@ impl Processor<'_> {
         Ok(())
     }
 
-    fn handle_abort(
+    async fn handle_abort(
         &mut self,
         partition: &TopicPartition,
         batch: &Batch,
@@ -432,8 +448,18 @@ impl Processor<'_> {
             AbortReason::Cluster(TransactionError::Rebalanced { .. }) => {
                 assigned.failed(partition, now, |_| CLUSTER_BACKOFF.first);
             }
-            AbortReason::Cluster(error) if error.is_final() => return Err(error.into()),
             AbortReason::Cluster(error) => {
+                let (failures, since) = self.state.failures.get_or_insert((0, now));
+                *failures += 1;
+                // A smaller batch may be in time.
+                let is_shrinking = self.state.records_max.is_some_and(|max| max < batch.records);
+                let is_overdue = now - *since >= self.cluster.options().read_timeout() && !is_shrinking;
+                if error.is_final() || (self.plan.ends && is_overdue) {
+                    return Err(
+                        anyhow::Error::from(error).context(format!("{partition}, offsets {first} to {last}"))
+                    );
+                }
+                let pause = CLUSTER_BACKOFF.after(*failures);
                 self.output.warn(format_args!(
                     "{partition}, offsets {first} to {last}: {error}; resuming from the group's committed offset"
                 ));
@@ -443,6 +469,10 @@ impl Processor<'_> {
                 self.state.initializing.insert(partition.clone());
                 self.begin();
                 self.restart();
+                tokio::select! {
+                    () = self.interrupt.wait() => {}
+                    () = self.clock.wait(pause) => {}
+                }
             }
         }
         Ok(())
@@ -599,7 +629,7 @@ impl Processor<'_> {
         let (offset, leader_epoch) = batch.next;
         let committed = Committed { offset, leader_epoch, ..Default::default() };
         let offsets = BTreeMap::from([(partition.clone(), committed)]);
-        let topic_ids = self.state.assigned.topic_ids();
+        let topic_ids = self.state.assigned.topic_ids(&offsets);
         self.producer.commit_offsets(&self.group, &identity, &offsets, &topic_ids).await?;
         Ok(self.producer.commit().await?)
     }

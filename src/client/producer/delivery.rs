@@ -190,6 +190,16 @@ impl DeliveryError {
         matches!(&self.cause, DeliveryCause::Rejected { code, message: Some(why), .. } if is_being_restored(*code, why))
     }
 
+    /// Whether the records themselves are not acceptable, so that they would be rejected again.
+    pub fn blames_records(&self) -> bool {
+        use ErrorCode::{InvalidRecord, InvalidTimestamp, MessageTooLarge, RecordListTooLarge};
+        matches!(self.cause, DeliveryCause::RequestTooLarge { .. })
+            || matches!(
+                self.code(),
+                Some(InvalidRecord | InvalidTimestamp | MessageTooLarge | RecordListTooLarge)
+            )
+    }
+
     /// Whether every further batch would fail in the same way.
     pub fn is_fatal(&self) -> bool {
         match &self.cause {

@@ -467,7 +467,7 @@ impl Member<'_> {
         let Ok(metadata) = self.runtime.block_on(self.cluster.metadata(which)) else { return false };
         match metadata.topics.get(partition.topic.as_str()) {
             Some(topic) if topic.error != ErrorCode::UnknownTopicOrPartition => {
-                let read = self.positions.topic_ids().get(&partition.topic).copied().unwrap_or_default();
+                let read = self.positions.topic_id(partition);
                 topic.error == ErrorCode::None && !read.is_zero() && topic.id != read
             }
             _ => {
@@ -559,7 +559,7 @@ impl Member<'_> {
         let mut left = due.clone();
         loop {
             let identity = self.membership.identity();
-            let topic_ids = self.positions.topic_ids();
+            let topic_ids = left.keys().map(|it| (it.topic.clone(), self.positions.topic_id(it))).collect();
             if !identity.is_member() {
                 let why = || "this member is no longer in the group".to_owned();
                 return left.into_keys().map(|partition| (partition, why())).collect();

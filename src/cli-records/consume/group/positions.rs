@@ -24,6 +24,8 @@ struct Position {
     /// The end offset for `-e`.
     end: Option<i64>,
     has_ended: bool,
+    /// Another partition has shown that its topic was recreated.
+    is_obsolete: bool,
 }
 
 #[derive(Debug, Default)]
@@ -57,6 +59,7 @@ impl Positions {
             end,
             // A start beyond the end does not count as finished: the fetch must report it as out of range.
             has_ended: end == Some(start),
+            is_obsolete: false,
         };
         self.of.insert(partition, position);
     }
@@ -69,14 +72,17 @@ impl Positions {
     /// Restarts a partition of a recreated topic at offset 0, discarding the uncommitted positions of the old topic.
     pub(super) fn restart_for_new_topic(&mut self, partition: &TopicPartition, topic_id: Uuid) {
         self.written.retain(|(_, written, _)| written != partition);
+        for (other, position) in &mut self.of {
+            position.is_obsolete |= other.topic == partition.topic && position.topic_id != topic_id;
+        }
         if let Some(end) = self.of.get(partition).map(|position| position.end) {
             self.add(partition.clone(), topic_id, (0, -1), None, end);
         }
     }
 
-    /// The ids of the topics that the offsets belong to.
-    pub(super) fn topic_ids(&self) -> BTreeMap<TopicName, Uuid> {
-        self.of.iter().map(|(partition, position)| (partition.topic.clone(), position.topic_id)).collect()
+    /// The id of the topic that a partition's offsets belong to.
+    pub(super) fn topic_id(&self, partition: &TopicPartition) -> Uuid {
+        self.of.get(partition).map(|position| position.topic_id).unwrap_or_default()
     }
 
     pub(super) fn remove(&mut self, partitions: &[TopicPartition]) {
@@ -152,7 +158,7 @@ impl Positions {
         selected: impl Fn(&TopicPartition) -> bool,
     ) -> BTreeMap<TopicPartition, Committed> {
         let due = self.of.iter().filter(|(partition, position)| {
-            Some(position.written) != position.committed && selected(partition)
+            !position.is_obsolete && Some(position.written) != position.committed && selected(partition)
         });
         due.map(|(partition, position)| {
             let committed = Committed {
@@ -253,6 +259,14 @@ mod tests {
         assert_eq!((assigned.topic_id, assigned.start, assigned.start_epoch), (new, 0, None));
         positions.remove(&[partition(0)]);
         assert!(positions.is_recreated(&partition(0).topic, ID) && positions.is_empty());
+    }
+
+    #[test]
+    fn a_partition_that_the_new_topic_lacks_is_not_committed() {
+        let mut positions = Positions::default();
+        (0..2).for_each(|number| positions.add(partition(number), ID, (4, -1), None, None));
+        positions.restart_for_new_topic(&partition(0), Uuid([2; 16]));
+        assert_eq!(Vec::from_iter(positions.to_commit(|_| true).into_keys()), [partition(0)]);
     }
 
     #[test]

@@ -100,6 +100,8 @@ fn is_final(code: ErrorCode) -> bool {
     matches!(
         code,
         ErrorCode::TransactionalIdAuthorizationFailed
+            | ErrorCode::TopicAuthorizationFailed
+            | ErrorCode::GroupAuthorizationFailed
             | ErrorCode::ClusterAuthorizationFailed
             | ErrorCode::InvalidTransactionTimeout
             | ErrorCode::UnsupportedVersion

@@ -32,6 +32,16 @@ fn a_pipe_takes_each_record_once_over_several_runs() {
 }
 
 #[test]
+fn a_pipe_stops_if_the_destination_rejects_its_output() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.run(&["topics", "create", "u", "--config", "cleanup.policy=compact"]).succeeded();
+    target.produce(&["t"], "no key\n");
+    let output = target.run(&["pipe", "t", "u", "-g", "g", "-e", "--", "cat"]);
+    assert!(output.failed(1).contains("the destination rejects"), "{output:?}");
+}
+
+#[test]
 fn a_pipe_warns_once_of_records_that_are_older_than_the_retention() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
