@@ -138,6 +138,21 @@ impl Cluster {
         }
     }
 
+    /// For a log that has had `offsets`, and is now shorter. True at the timeout, because a new leader's high watermark may lag.
+    pub(crate) fn is_end_lost(
+        &self,
+        earlier: &mut EmptyFetches,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+    ) -> bool {
+        let now = self.clock().elapsed();
+        earlier.add(offsets, now);
+        if earlier.is_report_due(now) {
+            self.report_undelivered(partition, earlier.offsets.start);
+        }
+        now.saturating_sub(earlier.since) >= self.options().read_timeout()
+    }
+
     fn report_undelivered(&self, partition: &TopicPartition, offset: i64) {
         self.options().report_wait(format_args!(
             "{partition}: the broker does not deliver the records at offset {offset}; retrying"

@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 use super::fetched::Fetched;
 use super::legacy;
 use super::partition_state::{PartitionState, TopicMatch};
+use super::router::keeps_trying;
 use super::{ConsumeError, ConsumerEvent};
 use super::{truncation, validation};
 use crate::admin::{EARLIEST, LATEST};
@@ -268,6 +269,7 @@ async fn handle_partition(
         emit(context, ConsumerEvent::Blocked(state.assignment.partition.clone(), shown)).await?;
     }
     let is_gap = gap::is_in(&data.unknown_tags);
+    state.has_seen_end |= state.assignment.end.is_some_and(|end| end <= shown);
     let (fetched, damage) = take_batches(context, &mut state, data);
     let is_empty_fetch = fetched.is_none() && is_response_empty;
     if let Some(fetched) = fetched {
@@ -278,7 +280,7 @@ async fn handle_partition(
         return fail(context, state, damage).await;
     }
     if is_empty_fetch && let Err(error) = handle_empty_fetch(context, &mut state, shown, is_gap).await {
-        return fail(context, state, error.into()).await;
+        return fail(context, state, error).await;
     }
     if state.is_at_end() {
         emit(context, ConsumerEvent::Ended(state.assignment.partition)).await?;
@@ -297,8 +299,13 @@ async fn handle_empty_fetch(
     state: &mut PartitionState,
     shown: i64,
     is_gap: bool,
-) -> Result<(), ClientError> {
-    let PartitionState { empty_fetches, assignment, position, .. } = state;
+) -> Result<(), ConsumeError> {
+    let PartitionState { empty_fetches, assignment, position, has_seen_end, .. } = state;
+    if let Some(end) = assignment.end.filter(|end| *has_seen_end && shown.max(*position) < *end)
+        && context.cluster.is_end_lost(empty_fetches, &assignment.partition, *position..end)
+    {
+        return Err(ConsumeError::EndLost { before: end, now: shown });
+    }
     if assignment.end.is_none() && *position < shown && !is_gap {
         context.cluster.watch_empty_fetch(empty_fetches, &assignment.partition, *position..shown).await;
     }
@@ -318,7 +325,7 @@ async fn handle_omission(context: &FetchContext, mut state: PartitionState) -> R
     let options = context.cluster.options();
     let now = options.clock.elapsed();
     let after = now.saturating_sub(*state.throttled_since.get_or_insert(now));
-    if context.options.retries_forever || after < options.api_timeout {
+    if keeps_trying(context, &state) || after < options.read_timeout() {
         return Ok(Next::Continue(state));
     }
     let partition = state.assignment.partition.to_string();

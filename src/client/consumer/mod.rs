@@ -121,6 +121,10 @@ pub enum ConsumeError {
         /// The offset at which the leader's log diverges.
         agreed: i64,
     },
+    #[error(
+        "the log was truncated while it was being read: it ends at offset {now}, and no longer at {before}"
+    )]
+    EndLost { before: i64, now: i64 },
     #[error("the topic was deleted and recreated while it was being read")]
     TopicRecreated,
     /// The log directory cannot be read.

@@ -55,6 +55,8 @@ pub(super) struct PartitionState {
     pub(super) resets_to_earliest: bool,
     /// Those below the end offset.
     pub(super) empty_fetches: EmptyFetches,
+    /// Whether the log has reached the assignment's end, which may also lie in the future.
+    pub(super) has_seen_end: bool,
     /// Since when a quota keeps the partition out of every response.
     pub(super) throttled_since: Option<Duration>,
     /// The fetch size, raised above the configured one if a single batch is larger.
@@ -97,6 +99,7 @@ impl PartitionState {
             is_delayed: false,
             resets_to_earliest: false,
             empty_fetches: EmptyFetches::default(),
+            has_seen_end: false,
             throttled_since: None,
             bytes_max,
             partial_responses: 0,

@@ -177,7 +177,7 @@ async fn check_failures(context: &FetchContext, state: &mut PartitionState) -> O
     None
 }
 
-fn keeps_trying(context: &FetchContext, state: &PartitionState) -> bool {
+pub(super) fn keeps_trying(context: &FetchContext, state: &PartitionState) -> bool {
     context.options.retries_forever && state.assignment.end.is_none()
 }
 

@@ -36,7 +36,7 @@ async fn read_briefly(
     (values, events, WARNINGS.take())
 }
 
-/// A log that ends at offset 2. `fetch` has the fetch offset and the number of earlier fetches.
+/// A log that ends at offset 2, unless `fetch` says otherwise. That has the fetch offset and the number of earlier fetches.
 fn broker(
     policy: CleanupPolicy,
     fetch: impl Fn(i64, usize) -> PartitionData + Send + Sync + 'static,
@@ -52,7 +52,8 @@ fn broker(
             let request: FetchRequest = requested.read();
             let offset = request.topics[0].partitions[0].fetch_offset;
             let partition = fetch(offset, count.fetch_add(1, Ordering::SeqCst));
-            requested.respond(&one_partition(TOPIC_ID, PartitionData { high_watermark: 2, ..partition }))
+            let high_watermark = if partition.high_watermark > 0 { partition.high_watermark } else { 2 };
+            requested.respond(&one_partition(TOPIC_ID, PartitionData { high_watermark, ..partition }))
         }
     });
     (bootstrap, fetches)
@@ -82,6 +83,17 @@ async fn a_log_that_was_never_compacted_has_no_gap() {
     let (values, events, _) = read_briefly(broker(DEFAULT_POLICY, only_the_first).0, TIMEOUT).await;
     assert_eq!((values.len(), events.len()), (1, 1), "{events:?}");
     assert!(events[0].contains("offset 1"), "{events:?}");
+}
+
+#[tokio::test]
+async fn a_log_that_loses_its_end_fails_the_read() {
+    let (bootstrap, _) = broker(DEFAULT_POLICY, |offset, _| match offset {
+        0 => records(0, &["a"]),
+        _ => PartitionData { high_watermark: 1, ..Default::default() },
+    });
+    let (values, events, _) = read_briefly(bootstrap, TIMEOUT).await;
+    assert_eq!((values.len(), events.len()), (1, 1), "{events:?}");
+    assert!(events[0].contains("ends at offset 1, and no longer at 2"), "{events:?}");
 }
 
 #[tokio::test]
