@@ -114,6 +114,10 @@ async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], errors: &mut V
         Err(error) => return errors.push(error),
     };
     for configs in described {
+        if let Some(error) = configs.error {
+            cluster.or_warn::<()>(&format!("the settings of topic {}", configs.name), Err(error.into()));
+            continue;
+        }
         let Some(view) = topics.iter_mut().find(|topic| topic.topic == configs.name) else { continue };
         view.min_insync_replicas = configs.value("min.insync.replicas").and_then(|value| value.parse().ok());
         let own = configs

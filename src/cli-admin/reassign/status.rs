@@ -81,6 +81,11 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             (topics, all.iter().map(|(partition, one)| (partition.clone(), one.target())).collect(), complete)
         };
         let snapshot = Snapshot::at(&cluster, &topics).await?;
+        if let Some(deleted) =
+            targets.keys().find(|partition| has_plan && snapshot.partition(partition).is_none())
+        {
+            anyhow::bail!("{deleted} no longer exists");
+        }
         let alive: Vec<BrokerId> = if snapshot.ongoing.is_empty() {
             Vec::new()
         } else {

@@ -9,11 +9,11 @@ use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_cluster_response::DescribeClusterResponse;
 use klamm_protocol::messages::unregister_broker_request::UnregisterBrokerRequest;
 use klamm_protocol::messages::update_features_request::{FeatureUpdateKey, UpdateFeaturesRequest};
-use klamm_protocol::{ErrorCode, programs};
+use klamm_protocol::{ErrorCode, ErrorCodes, programs};
 use klamm_types::BrokerId;
 
 use super::TIMEOUT_MS;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Destination};
 use crate::error::{BrokerError, ClientError, optional};
 use crate::metadata::{ClusterMetadata, Topics};
 
@@ -115,7 +115,17 @@ impl Cluster {
 
     /// The APIs and features of `broker`. A klamm broker adds its version in a tagged field.
     pub async fn api_versions(&self, broker: BrokerId) -> Result<ApiVersionsResponse, ClientError> {
-        let response = self.send(broker, &api_versions_request()).await?;
+        // Kafka's client outlasts this error by connecting again.
+        let unexpected = |_: &ApiVersionsResponse, codes: ErrorCodes| {
+            Some(ErrorCode::UnknownServerError).filter(|code| codes.contains(*code))
+        };
+        let attempts = self.request_until::<ApiVersionsRequest, _>(
+            Destination::Broker(broker),
+            i16::MAX,
+            |_| api_versions_request(),
+            unexpected,
+        );
+        let response = attempts.await.outcome?;
         BrokerError::check(response.error_code, || format!("broker {broker}"), None)?;
         Ok(response)
     }

@@ -1,6 +1,7 @@
 //! Lists, describes and aborts transactions, and describes the producers of partitions.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_protocol::messages::describe_producers_request::{DescribeProducersRequest, TopicRequest};
 pub use klamm_protocol::messages::describe_producers_response::ProducerState;
@@ -8,6 +9,7 @@ use klamm_protocol::messages::describe_transactions_request::DescribeTransaction
 use klamm_protocol::messages::describe_transactions_response::DescribeTransactionsResponse;
 pub use klamm_protocol::messages::describe_transactions_response::TransactionState as DescribedTransaction;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
+use klamm_protocol::messages::init_producer_id_response::InitProducerIdResponse;
 use klamm_protocol::messages::list_transactions_request::ListTransactionsRequest;
 pub use klamm_protocol::messages::list_transactions_response::TransactionState as ListedTransaction;
 use klamm_protocol::messages::write_txn_markers_request::{
@@ -137,7 +139,16 @@ impl Cluster {
             producer_epoch: -1,
             ..Default::default()
         };
-        let response = coordinator.call(request, i16::MAX, |response| response.error_code).await?;
+        let is_aborting = AtomicBool::new(false);
+        let code = |response: &InitProducerIdResponse| {
+            is_aborting
+                .fetch_or(response.error_code == ErrorCode::ConcurrentTransactions.code(), Ordering::Relaxed);
+            response.error_code
+        };
+        let response = coordinator.call(request, i16::MAX, code).await?;
+        if response.error_code != 0 && is_aborting.into_inner() {
+            (self.options().warn)(&format!("the transaction of {id} may have been aborted before the error"));
+        }
         Ok(BrokerError::check(response.error_code, || coordinator.about(), None)?)
     }
 

@@ -17,7 +17,7 @@ CAUSES = {
     "PRODUCER_FENCED": r"fenced|taken",
     "INVALID_PRODUCER_EPOCH": r"fenced|taken",
     "INVALID_PRODUCER_ID_MAPPING": r"fenced|taken|expired|forgot",
-    "UNKNOWN_TOPIC": r"not exist|no such|no topic|deleted|missing|lacks",
+    "UNKNOWN_TOPIC": r"not exist|no longer exists|no such|no topic|deleted|missing|lacks",
     "LEADER_NOT_AVAILABLE": r"leader",
     "COORDINATOR": r"coordinator",
     "UNKNOWN_MEMBER_ID": r"member",
