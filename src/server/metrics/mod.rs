@@ -25,12 +25,13 @@ use klamm_observe::exposition::{CONTENT_TYPE, Exposition};
 use klamm_observe::shared::Shared;
 use klamm_storage::LogDirectories;
 use klamm_types::{Clock, duration_of_ms, task};
+use klamm_workers::stalls;
 use parking_lot::Mutex;
 use reading::{BrokerReading, NodeReading};
 use recent::{Recent, Sums};
 pub use table::metric_definitions;
 use tokio::sync::mpsc;
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::{AbortHandle, JoinHandle, spawn_blocking};
 use unread::Unread;
 
 use crate::access::certificates::Certificates;
@@ -41,6 +42,8 @@ use crate::share::ShareOffsets;
 const BACKLOG: i32 = 128;
 /// How long a scrape waits for the controller thread, which may be blocked on its disk, and for share coordinators.
 const TIMEOUT: Duration = Duration::from_secs(1);
+/// A reading of the broker is given up if it and a disk operation both take this long.
+const BLOCKED_AFTER: Duration = Duration::from_secs(3);
 /// While slow scrapes hold so many readings, further ones get the latest of those.
 const READINGS_MAX: usize = 2;
 
@@ -124,6 +127,8 @@ struct PageServer {
     reading: Shared<Option<Arc<Reading>>>,
     /// Those that are being written, the latest last.
     readings: Mutex<Vec<Weak<Reading>>>,
+    /// The reading that was last given up.
+    blocked: Mutex<Option<AbortHandle>>,
     in_sync_page: Shared<Page>,
     unread: Arc<Unread>,
 }
@@ -146,6 +151,7 @@ impl MetricsListener {
             started: Duration::from_millis(clock.now_ms().unsigned_abs()),
             reading: Shared::default(),
             readings: Mutex::default(),
+            blocked: Mutex::default(),
             in_sync_page: Shared::default(),
             unread: Arc::default(),
         });
@@ -270,23 +276,7 @@ impl PageServer {
         let rates = recent.rates(Sums::now(self.clock.elapsed(), &subject.controller));
         let broker = match &subject.broker {
             None => None,
-            Some(broker) => {
-                let reader = Arc::clone(broker);
-                let unread = Arc::clone(&self.unread);
-                let mut reading = spawn_blocking(move || BrokerReading::take(&reader, &unread)).await.ok()?;
-                let missing = reading.missing_ends();
-                if !missing.is_empty() {
-                    reading.ends.extend(end_offsets::fetch(&broker.core, &broker.leaders, missing).await);
-                }
-                let shared = reading.share_keys();
-                if !shared.is_empty() {
-                    reading.share_offsets = ShareOffsets::read(&broker.shares.persister, shared, TIMEOUT)
-                        .await
-                        .with_lags(&broker.core, &broker.leaders)
-                        .await;
-                }
-                Some(reading)
-            }
+            Some(broker) => self.read_broker(broker).await,
         };
         let started = self.started;
         let now = self.clock.elapsed();
@@ -295,6 +285,41 @@ impl PageServer {
         let reading = Arc::new(Reading { node, broker });
         self.readings.lock().push(Arc::downgrade(&reading));
         Some(reading)
+    }
+
+    async fn read_broker(&self, broker: &Arc<Broker>) -> Option<BrokerReading> {
+        let mut reading = self.take_unless_blocked(Arc::clone(broker)).await?;
+        let missing = reading.missing_ends();
+        if !missing.is_empty() {
+            reading.ends.extend(end_offsets::fetch(&broker.core, &broker.leaders, missing).await);
+        }
+        let shared = reading.share_keys();
+        if !shared.is_empty() {
+            reading.share_offsets = ShareOffsets::read(&broker.shares.persister, shared, TIMEOUT)
+                .await
+                .with_lags(&broker.core, &broker.leaders)
+                .await;
+        }
+        Some(reading)
+    }
+
+    /// A write that hangs holds its partition's lock. The node's own metrics, which report the stall, do not wait for that.
+    async fn take_unless_blocked(&self, broker: Arc<Broker>) -> Option<BrokerReading> {
+        if self.blocked.lock().as_ref().is_some_and(|earlier| !earlier.is_finished()) {
+            return None;
+        }
+        let unread = Arc::clone(&self.unread);
+        let mut taking = spawn_blocking(move || BrokerReading::take(&broker, &unread));
+        loop {
+            tokio::select! {
+                reading = &mut taking => return reading.ok(),
+                () = self.clock.wait(BLOCKED_AFTER) => {}
+            }
+            if stalls().longest_ongoing >= BLOCKED_AFTER {
+                *self.blocked.lock() = Some(taking.abort_handle());
+                return None;
+            }
+        }
     }
 
     async fn quorum(&self, controller: &Controller) -> Option<QuorumDescription> {
