@@ -115,8 +115,9 @@ pub async fn probe(controller: &Controller, config: &BrokerConfig, calls: &Conne
             probed.unreachable.push(format!("{id}{host}:{port} is unreachable ({})", reason(error)));
         }
     }
-    // The voters of a dynamic quorum are not in the configuration.
-    probed.has_majority = probed.unreachable.len() * 2 < quorum.voters.len();
+    // The voters of a dynamic quorum are not in the configuration, but usually are its bootstrap servers.
+    let voters = if quorum.voters.is_empty() { quorum.bootstrap.len() } else { quorum.voters.len() };
+    probed.has_majority = probed.unreachable.len() * 2 < voters;
     probed
 }
 
