@@ -130,26 +130,41 @@ spec:
                     # While this port is open, the other pods know that this one is about to stop.
                     { nc -6 -lk 9405 || nc -lk 9405; } &
                     stays() { ! nc -z -w 2 "klamm-$1.$DOMAIN" 9405 && passes "klamm-$1.$DOMAIN" ready; }
-                    # Clients may have a pod's old address for 30 seconds.
-                    is_back() {
-                      passes "klamm-$1.$DOMAIN" in-sync && get "klamm-$1.$DOMAIN" metrics |
-                        awk '/^process_start_time_seconds/ { age = systime() - $2 } END { exit age < 30 }'
+                    # Clients may have a pod's old address for 30 seconds, and its followers may be other pods than the voters.
+                    is_settled() {
+                      get "$1" metrics | awk '/^process_start_time_seconds/ { age = systime() - $2 }
+                        /^kafka_server_replicamanager_underreplicatedpartitions/ { behind = $2 }
+                        END { exit age < 30 || behind }'
                     }
                     is_my_turn() {
                       # Other failures than 4, such as a wrong password, leave the decision to the probes.
                       klamm cluster wait --allow-downtime --timeout 5s
                       (($? != 4)) || return
-                      for ((n = 0; n < 3 || n < KAFKA_NODE_ID; n++)); do
-                        ((n == KAFKA_NODE_ID)) || is_back $n || return
+                      for ((n = 0; ; n++)); do
+                        pod=klamm-$n.$DOMAIN
+                        ((n == KAFKA_NODE_ID)) && pod=localhost
+                        if ((n < 3 || n <= KAFKA_NODE_ID)); then
+                          passes $pod in-sync || return
+                        else
+                          passes $pod ready || return 0
+                        fi
+                        is_settled $pod || return
                         # Of two pods that are about to stop, the lower one goes first.
                         ((n >= KAFKA_NODE_ID)) || stays $n || return
                       done
                     }
                     # Nothing depends on a broker without replicas.
                     ((KAFKA_NODE_ID >= 3)) && get localhost metrics | grep '_replicamanager_partitioncount 0$' && exit
-                    # A broken pod does not wait, nor do all voters together. The pause lets a pod leave that has just taken its turn.
-                    while ((SECONDS < 240)) && passes localhost in-sync && sleep 2 && { stays 0 || stays 1 || stays 2; }; do
-                      is_my_turn && break
+                    # A pod that is broken from the start does not wait, nor do all voters together. One probe may fail by chance.
+                    probe=in-sync failures=0
+                    # The pause lets a pod leave that has just taken its turn.
+                    while ((SECONDS < 240 && failures < 3)) && sleep 2; do
+                      if passes localhost $probe && { stays 0 || stays 1 || stays 2; }; then
+                        probe=ready failures=0
+                        is_my_turn && break
+                      else
+                        ((failures++))
+                      fi
                     done
                     exit 0
           resources:

@@ -213,7 +213,7 @@ def expect_no_restarts(site: Site) -> None:
 def the_secret_is_changed(site: Site) -> None:
     old_login = (site.folder / "tls/client.properties").read_text()
     with site.under_load("a new Secret", RESTART_SECONDS_MAX):
-        site.run(guide("Changing the Secret") + guide("Changing the Secret", 1))
+        site.run(f"{guide('Changing the Secret')}{{ {guide('Changing the Secret', 1)} }} || exit")
     for pod in site.pods():
         expect(f"the secret of {pod}", site.run(f"kubectl exec {pod} -- cat /etc/kafka/secrets/cluster.secret"),
                (site.folder / "tls/cluster.secret").read_text())
@@ -366,7 +366,7 @@ def a_pod_waits_four_minutes_and_the_last_one_fails_its_probe(site: Site) -> Non
 
 def a_pod_with_another_authority_is_replaced(site: Site) -> None:
     make_secrets(site, "other")
-    replace_secret = "".join(guide("Changing the Secret", 1).splitlines(keepends=True)[:2])
+    replace_secret = guide("Changing the Secret", 1).partition(" &&\n  kubectl scale")[0] + " || exit\n"
     with site.under_load("a wrong authority"):
         site.run(replace_secret.replace("tls/", "other/") + "kubectl delete pod klamm-2; sleep 75")
         log = site.run("kubectl logs klamm-2")
