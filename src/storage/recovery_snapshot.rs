@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! | crc u32: CRC-32C of what follows | version i16 = 1 | base offset i64 | next offset i64
-//! | largest timestamp i64 | its offset i64 | 4 × ( length u64 | crc u32 ) | producers |
+//! | latest leader epoch i32 | largest timestamp i64 | its offset i64 | 4 × ( length u64 | crc u32 ) | producers |
 //! ```
 //! The four pairs describe the `.log`, `.index`, `.timeindex` and `.txnindex` up to that position. The CRC of the `.log` covers
 //! only its last 4 KiB. `producers` has the format of a producer snapshot, with an entry for each recent batch.
@@ -14,7 +14,7 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 
 use bytes::{Buf as _, BufMut as _};
-use klamm_types::Offset;
+use klamm_types::{LeaderEpoch, Offset};
 
 use crate::disk::{Access, read_small};
 use crate::error::StorageError;
@@ -30,6 +30,8 @@ const READ_BYTES_MAX: u64 = 64 << 10;
 pub(crate) struct RecoverySnapshot {
     pub(crate) base: Offset,
     pub(crate) next_offset: Offset,
+    /// The leader epoch checkpoint must still reach this one, because no batch before the snapshot can mend it.
+    pub(crate) latest_epoch: LeaderEpoch,
     pub(crate) largest: TimeEntry,
     pub(crate) lengths: Lengths,
     pub(crate) producers: Vec<u8>,
@@ -61,9 +63,11 @@ impl RecoverySnapshot {
     pub(crate) fn render(&self, location: &LogLocation) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; CRC_SIZE];
         bytes.put_i16(VERSION);
-        for field in [self.base.0, self.next_offset.0, self.largest.timestamp_ms, self.largest.offset.0] {
-            bytes.put_i64(field);
-        }
+        bytes.put_i64(self.base.0);
+        bytes.put_i64(self.next_offset.0);
+        bytes.put_i32(self.latest_epoch.0);
+        bytes.put_i64(self.largest.timestamp_ms);
+        bytes.put_i64(self.largest.offset.0);
         for (suffix, range) in self.lengths.checked_ranges() {
             bytes.put_u64(range.end);
             bytes.put_u32(self.crc_of(location, suffix, range)?);
@@ -124,6 +128,7 @@ impl StoredSnapshot {
         }
         let base = Offset(rest.try_get_i64().ok()?);
         let next_offset = Offset(rest.try_get_i64().ok()?);
+        let latest_epoch = LeaderEpoch(rest.try_get_i32().ok()?);
         let timestamp_ms = rest.try_get_i64().ok()?;
         let largest = TimeEntry { timestamp_ms, offset: Offset(rest.try_get_i64().ok()?) };
         let mut ends = [0; 4];
@@ -134,7 +139,8 @@ impl StoredSnapshot {
         }
         let [log, offset_index, time_index, transaction_index] = ends;
         let lengths = Lengths { log, offset_index, time_index, transaction_index };
-        let snapshot = RecoverySnapshot { base, next_offset, largest, lengths, producers: rest.to_vec() };
+        let snapshot =
+            RecoverySnapshot { base, next_offset, latest_epoch, largest, lengths, producers: rest.to_vec() };
         Some(Self { snapshot, crcs })
     }
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use klamm_types::Offset;
+use klamm_types::{LeaderEpoch, Offset};
 use parking_lot::Mutex;
 use tracing::debug;
 
@@ -15,6 +15,7 @@ use crate::recovery_snapshot::RecoverySnapshot;
 
 /// Each snapshot reads the segment's indexes, so the steps grow with the segment.
 const STEPS_PER_SEGMENT: u64 = 32;
+const STEP_DIVISOR_AT_START: u64 = 64;
 /// With many producers, snapshots are large and therefore rarer.
 const STEP_BYTES_PER_PRODUCER: u64 = 4 << 10;
 
@@ -56,16 +57,32 @@ impl PendingSnapshot {
 }
 
 impl Log {
-    /// A command syncs everything at its end, and leaves no snapshot.
     pub(super) fn request_recovery_snapshot_if_due(&mut self) {
         let size = self.active_segment_bytes();
-        if size < self.options.recovery_step_bytes || !self.has_flusher || self.location.disk.flushes_early()
-        {
+        if size >= self.options.recovery_step_bytes {
+            let of_producers = self.producer_count() as u64 * STEP_BYTES_PER_PRODUCER;
+            self.request_recovery_snapshot_after(
+                self.options.recovery_step_bytes.max(size / STEPS_PER_SEGMENT).max(of_producers),
+            );
+        }
+    }
+
+    /// What recovery has written again is dirty anyway, and the next crash would repeat that work.
+    pub(super) fn request_recovery_snapshot_at_start(&mut self) {
+        if self.flushed_offset < self.log_end_offset {
+            self.request_recovery_snapshot_after(self.options.recovery_step_bytes / STEP_DIVISOR_AT_START);
+        } else {
+            self.request_recovery_snapshot_if_due();
+        }
+    }
+
+    /// A command syncs everything at its end, and leaves no snapshot.
+    fn request_recovery_snapshot_after(&mut self, step: u64) {
+        let size = self.active_segment_bytes();
+        if size < step || !self.has_flusher || self.location.disk.flushes_early() {
             return;
         }
         let base = self.active_segment_base_offset();
-        let of_producers = self.producer_count() as u64 * STEP_BYTES_PER_PRODUCER;
-        let step = self.options.recovery_step_bytes.max(size / STEPS_PER_SEGMENT).max(of_producers);
         let state = self.recovery_snapshot.get_or_insert_default();
         let covered = if state.base == base { state.position } else { 0 };
         if !state.is_due && size.saturating_sub(covered) >= step {
@@ -95,6 +112,7 @@ impl Log {
         let snapshot = RecoverySnapshot {
             base: active.base,
             next_offset: self.log_end_offset,
+            latest_epoch: self.epochs.latest().unwrap_or(LeaderEpoch::UNKNOWN),
             largest: active.largest(&self.location)?,
             lengths: active.write_out(&self.location)?,
             producers: self.producers.render_with_recent_batches(),

@@ -19,7 +19,7 @@ impl Log {
         self.has_flusher = true;
         if self.size_bytes() > 0 {
             self.prepare_first_roll();
-            self.request_recovery_snapshot_if_due();
+            self.request_recovery_snapshot_at_start();
         }
     }
 

@@ -172,13 +172,14 @@ pub(super) fn load(
     // Leader epochs and aborted transactions can be rebuilt from the batches.
     let without_aborts = files::first_without_aborts(location, &files, &loaded.segments)?;
     let rebuild_from = if epochs_are_whole { without_aborts } else { Some(Offset::ZERO) };
-    let snapshot = FoundSnapshot::read(location, &files, &loaded.segments, hints, rebuild_from.is_some());
+    let snapshot = FoundSnapshot::read(location, &files, &loaded, hints, rebuild_from.is_some());
     let synced_to = snapshot.usable.as_ref().map_or(Offset::ZERO, |it| it.next_offset);
     let hints = &OpenHints { recovery_point: hints.recovery_point.max(synced_to), ..*hints };
     let unsynced_from = unsynced_from.max(synced_to);
     let outcomes = OnceCell::new();
     let loader = LogLoader { location, deletions, options, hints, unsynced_from, snapshot, now_ms, outcomes };
     loader.load_segments(&mut loaded, &files, rebuild_from)?;
+    loader.snapshot.report_lost_end(location, loaded.log_end_offset);
     losses::sort_out_orphans(&loader, &mut loaded, &files)?;
     files::rebuild_missing_indexes(location, &files, &loaded.segments);
     let lost_start = loaded.losses.start.as_ref().map(|lost| lost.offset);

@@ -1,12 +1,11 @@
 //! Decides whether recovery begins at the log's [`RecoverySnapshot`], and removes one that may not stay true.
 
-use klamm_types::Offset;
+use klamm_types::{LeaderEpoch, Offset};
 
-use super::{Files, OpenHints};
+use super::{Files, LoadedLog, OpenHints};
 use crate::error::StorageError;
 use crate::log_files::LogLocation;
 use crate::recovery_snapshot::{RecoverySnapshot, StoredSnapshot};
-use crate::segment::Segment;
 
 /// What is known of a log's snapshot before its segments are read.
 #[derive(Default)]
@@ -23,7 +22,7 @@ impl FoundSnapshot {
     pub(super) fn read(
         location: &LogLocation,
         files: &Files,
-        segments: &[Segment],
+        loaded: &LoadedLog,
         hints: &OpenHints,
         must_rebuild: bool,
     ) -> Self {
@@ -31,11 +30,24 @@ impl FoundSnapshot {
         let stored =
             if exists && hints.trusts_recovery_snapshot { StoredSnapshot::read(location) } else { None };
         let Some(stored) = stored else { return Self { exists, ..Self::default() } };
-        let RecoverySnapshot { base, next_offset, lengths, .. } = *stored.snapshot();
-        let is_passed = segments.iter().any(|later| later.base > base && later.base < hints.recovery_point);
+        let RecoverySnapshot { base, next_offset, latest_epoch, lengths, .. } = *stored.snapshot();
+        let is_passed =
+            loaded.segments.iter().any(|later| later.base > base && later.base < hints.recovery_point);
         let is_needed = !hints.clean && !must_rebuild && !is_passed;
-        let usable = if is_needed { stored.confirm(location) } else { None };
+        let has_epochs = loaded.epochs.latest().unwrap_or(LeaderEpoch::UNKNOWN) >= latest_epoch;
+        let usable = if is_needed && has_epochs { stored.confirm(location) } else { None };
         Self { exists, place: Some((next_offset, base, lengths.log)), usable }
+    }
+
+    /// The recovery point checkpoint may be too old to show this loss.
+    pub(super) fn report_lost_end(&self, location: &LogLocation, log_end_offset: Offset) {
+        if let Some((synced_to, ..)) = self.place.filter(|(synced_to, ..)| *synced_to > log_end_offset) {
+            tracing::warn!(
+                "{}: the log ends at offset {log_end_offset}, but had been synced up to {synced_to}. Its files were cut or \
+                 damaged, and only another replica or a backup has those records",
+                location.dir.display()
+            );
+        }
     }
 
     /// Removes the snapshot, unless all its records are below `trusted_to`, and so are left as they are. Returns the base offset and

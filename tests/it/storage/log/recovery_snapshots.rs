@@ -89,6 +89,28 @@ fn a_snapshot_that_the_files_do_not_confirm_is_not_used() {
 }
 
 #[test]
+fn lost_leader_epochs_are_rebuilt_from_the_batches() {
+    let world = world_on(klamm_storage::RealDisk::new());
+    drop(log_with_snapshot(&world));
+    let path = world.path().join("leader-epoch-checkpoint");
+    let before = fs::read(&path).unwrap();
+    fs::remove_file(&path).unwrap();
+    assert!(!recover(&world).1.is_from_snapshot);
+    assert_eq!(fs::read(&path).unwrap(), before);
+}
+
+#[test]
+fn less_than_a_step_is_flushed_after_a_recovery() {
+    let world = world_on(FaultyDisk::new());
+    append_times(&mut world.create(), 5, &sized(1_000));
+    let (mut log, _) = recover(&world);
+    log.rely_on_flusher();
+    assert_eq!(log.take_flush_request(), Some(FlushKind::Background));
+    log.flush().unwrap();
+    assert_eq!(recover(&world).1.bytes_checked, 0);
+}
+
+#[test]
 fn a_truncation_ends_the_snapshot_although_the_same_batches_return() {
     let disk = FaultyDisk::new();
     let mut world = world_on(disk.clone());
