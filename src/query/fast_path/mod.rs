@@ -69,6 +69,26 @@ pub(crate) enum Scalar<'a> {
     String(&'a [u8]),
 }
 
+enum Operand<'a> {
+    Plain(Scalar<'a>),
+    Unescaped(String),
+}
+
+impl Operand<'_> {
+    #[inline]
+    fn scalar(&self) -> Scalar<'_> {
+        match self {
+            Self::Plain(scalar) => *scalar,
+            Self::Unescaped(text) => Scalar::String(text.as_bytes()),
+        }
+    }
+}
+
+/// `None` unless `json` is a string of valid Unicode.
+fn unescape(json: &[u8]) -> Option<String> {
+    if json.starts_with(b"\"") { serde_json::from_slice(json).ok() } else { None }
+}
+
 impl FastPath {
     pub(crate) fn of(term: &mut Term<'_>) -> Option<Self> {
         let mut names = named_members(term).filter(|names| names.len() <= MEMBERS_MAX)?;
@@ -205,6 +225,14 @@ impl Expression {
         })
     }
 
+    /// Like [`Self::evaluate`], but a string may have escapes.
+    #[inline]
+    fn operand<'a>(&'a self, context: &Context<'a, '_>) -> Option<Operand<'a>> {
+        let Self::Path(index, keys) = self else { return self.evaluate(context).map(Operand::Plain) };
+        let json = text_at(context.members[*index], keys)?;
+        Scalar::of(json).map(Operand::Plain).or_else(|| unescape(json).map(Operand::Unescaped))
+    }
+
     fn evaluate<'a>(&'a self, context: &Context<'a, '_>) -> Option<Scalar<'a>> {
         let holds = |expression: &'a Self| Some(expression.evaluate(context)?.is_true());
         Some(match self {
@@ -218,28 +246,28 @@ impl Expression {
             },
             Self::Path(index, keys) => Scalar::of(text_at(context.members[*index], keys)?)?,
             Self::Compare(both, operator) => {
-                let left = both[0].evaluate(context)?;
-                let right = both[1].evaluate(context)?;
+                let left = both[0].operand(context)?;
+                let right = both[1].operand(context)?;
                 if let (Scalar::Number(_), Scalar::String(_)) | (Scalar::String(_), Scalar::Number(_)) =
-                    (left, right)
+                    (left.scalar(), right.scalar())
                     && operators::is_order(*operator)
                 {
                     raise(context.has_ordered_text);
                 }
-                let order = left.order(right)?;
+                let order = left.scalar().order(right.scalar())?;
                 Scalar::Bool(operator.run(&order, &Ordering::Equal))
             }
             Self::And(both) => Scalar::Bool(holds(&both[0])? && holds(&both[1])?),
             Self::Or(both) => Scalar::Bool(holds(&both[0])? || holds(&both[1])?),
             Self::Not(inner) => Scalar::Bool(!holds(inner)?),
-            Self::Search(search) => match search.0.evaluate(context)? {
+            Self::Search(search) => match search.0.operand(context)?.scalar() {
                 Scalar::String(text) => Scalar::Bool(search.1.finds(text)?),
                 _ => return None,
             },
             Self::In(value, candidates) => {
-                let value = value.evaluate(context)?;
+                let value = value.operand(context)?;
                 for candidate in candidates {
-                    if value.equals_in_jaq(candidate.evaluate(context)?)? {
+                    if value.scalar().equals_in_jaq(candidate.evaluate(context)?)? {
                         return Some(Scalar::Bool(true));
                     }
                 }

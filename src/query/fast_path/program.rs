@@ -4,9 +4,9 @@ use std::cell::Cell;
 use std::sync::atomic::AtomicBool;
 
 use jaq_core::load::parse::BinaryOp;
-use klamm_json::scan;
+use klamm_json::{scan, write_string};
 
-use super::{Context, EXPRESSION_DEPTH_MAX, Expression, Scalar, find_members, text_at};
+use super::{Context, EXPRESSION_DEPTH_MAX, Expression, Scalar, find_members, text_at, unescape};
 use crate::Printed;
 use crate::limits::SMALL_DEPTH_MAX;
 use crate::syntax::{Term, constant_string};
@@ -69,9 +69,9 @@ impl Program {
         }
         let output = self.output.as_ref()?;
         if let Output::Value(expression) = output
-            && let Some(scalar) = expression.evaluate(&context)
+            && let Some(operand) = expression.operand(&context)
         {
-            return scalar.printed().map(each);
+            return operand.scalar().printed().map(each);
         }
         let mut printed = PRINTED.take();
         printed.clear();
@@ -171,7 +171,11 @@ fn write_compact(json: &[u8], out: &mut Vec<u8>) -> Option<()> {
             close(b']', out);
             return is_written.then_some(());
         }
-        b'"' if !is_printed_unchanged(json) => return None,
+        b'"' if !is_printed_unchanged(json) => {
+            let start = out.len();
+            write_string(&unescape(json)?, out);
+            return is_printed_unchanged(&out[start..]).then_some(());
+        }
         b'"' => {}
         _ => drop(Scalar::of(json)?.text()?),
     }

@@ -8,7 +8,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_json::scan;
 
-use super::{DEPTH_MAX, IGNORED, InputRecord, Nullable, headers};
+use super::{DEPTH_MAX, IGNORED, InputHeader, InputRecord, Nullable, headers};
 
 /// serde_json refuses a number beyond the range of a double, also in an ignored field.
 const INTEGER_BYTES_MAX: usize = 20;
@@ -76,10 +76,32 @@ pub(super) fn read(line: &[u8], has_schemas: (bool, bool)) -> Option<InputRecord
     if let Some(text) = unless_null(fields.timestamp) {
         record.timestamp_ms = Some(unsigned(text)?);
     }
-    if let Some(text) = unless_null(fields.headers).filter(|text| *text != b"[]") {
-        record.headers = headers(Some(serde_json::from_slice(text).ok()?)).ok()?;
+    if let Some(text) = unless_null(fields.headers) {
+        record.headers =
+            plain_headers(text).or_else(|| headers(Some(serde_json::from_slice(text).ok()?)).ok())?;
     }
     Some(record)
+}
+
+/// Headers as `consume` prints those that are text.
+fn plain_headers(text: &[u8]) -> Option<Vec<InputHeader<'static>>> {
+    let mut headers = Vec::new();
+    scan::elements(text, 1, |element| headers.push(plain_header(element)))?;
+    headers.into_iter().collect()
+}
+
+fn plain_header(text: &[u8]) -> Option<InputHeader<'static>> {
+    let (mut key, mut value, mut count) = (None, None, 0);
+    scan::members(text, 0, |name, text| {
+        count += 1;
+        match name.text {
+            b"key" => key = string(text),
+            b"value" => value = string(text),
+            _ => {}
+        }
+    })?;
+    let bytes = |text: String| Cow::Owned(text.into_bytes());
+    (count == 2).then_some(InputHeader { key: bytes(key?), value: Some(bytes(value?)) })
 }
 
 fn unless_null(field: Option<Field<'_>>) -> Option<&[u8]> {
@@ -172,6 +194,8 @@ mod tests {
         r#"["a", null]"#,
         r#"[{"key":"a","value":"b"}]"#,
         r#"[{"key":"a"}]"#,
+        r#"[{"key":"a","value":"b"},{"value":null,"key":"c"}]"#,
+        r#"[{"key":"a","value":"b","c":1}]"#,
         r#"{"a": 1e999}"#,
     ];
 
@@ -190,6 +214,11 @@ mod tests {
                 prop_assert_eq!(Ok(record), read_parsed(line.as_bytes(), has_schemas), "{}", line);
             }
         }
+    }
+
+    #[test]
+    fn headers_of_text_need_no_tree() {
+        assert_eq!(plain_headers(br#"[{"key":"a","value":"b"}]"#).unwrap().len(), 1);
     }
 
     #[test]
