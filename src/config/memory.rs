@@ -55,9 +55,14 @@ impl MemoryLimit {
         size((ample as u64 * (self.bytes.min(AMPLE_BYTES) / MIB)).div_ceil(AMPLE_BYTES / MIB))
     }
 
-    /// The size of each of the pools for small requests, for brokers' requests and for responses.
+    /// The size of each of the pools for small batches, for brokers' requests and for responses.
     pub fn pool_bytes(self) -> usize {
         size((self.bytes / 16).min(64 * MIB))
+    }
+
+    /// For small requests without records, such as fetches that wait.
+    pub fn other_request_bytes(self) -> usize {
+        size(self.bytes / 16)
     }
 
     /// For what connections have read before they get a reservation.
@@ -81,10 +86,10 @@ impl MemoryLimit {
         size(self.bytes - others - BASE_BYTES)
     }
 
-    /// The most that one request can take beside the pools and `state_bytes` of stored state. An eighth of the limit is the
-    /// pool of large requests, and so always fits.
+    /// The most that one request can take beside the pools and `state_bytes` of stored state. Recovery and the cleaner have a batch
+    /// in memory twice. An eighth of the limit is the pool of large requests, and so always fits.
     pub fn request_bytes_max(self, state_bytes: usize) -> usize {
-        let free = size(self.bytes / 4 * 3 - BASE_BYTES).saturating_sub(state_bytes);
+        let free = size(self.bytes / 8 * 7 - BASE_BYTES).saturating_sub(state_bytes) / 2;
         free.max(size(self.bytes / 8))
     }
 
@@ -130,6 +135,12 @@ mod tests {
         assert_eq!(sizes_mib(&config(256, &[])), [32, 16, 6]);
         assert_eq!(sizes_mib(&config(2_048, &[])), [64, 128, 48]);
         assert_eq!(sizes_mib(&BrokerConfig::default()), [64, 128, 48]);
+    }
+
+    #[test]
+    fn the_largest_request_fits_twice() {
+        let largest_mib = |limit_mib| config(limit_mib, &[]).memory.request_bytes_max(0) >> 20;
+        assert_eq!([128, 256].map(largest_mib), [52, 108]);
     }
 
     #[test]

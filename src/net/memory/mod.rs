@@ -46,6 +46,8 @@ impl RequestKind {
 #[derive(Debug)]
 pub struct Pools {
     pub(crate) small_requests: Arc<Pool>,
+    /// Small ones that stay charged while they wait, so that idle consumers delay no producer.
+    other_requests: Arc<Pool>,
     large_requests: Arc<Pool>,
     /// Those that exceed the pool of large ones. Without any capacity, it grants one at a time.
     oversized_requests: Arc<Pool>,
@@ -62,6 +64,7 @@ impl Pools {
     pub fn new(limit: MemoryLimit, large_bytes: usize) -> Arc<Self> {
         Arc::new(Self {
             small_requests: Pool::new("small_requests", limit.pool_bytes()),
+            other_requests: Pool::new("other_requests", limit.other_request_bytes()),
             large_requests: Pool::new("large_requests", large_bytes),
             oversized_requests: Pool::new("oversized_requests", 0),
             broker_requests: Pool::new("broker_requests", limit.pool_bytes()),
@@ -72,9 +75,10 @@ impl Pools {
         })
     }
 
-    pub fn usage(&self) -> [PoolUsage; 6] {
+    pub fn usage(&self) -> [PoolUsage; 7] {
         [
             &self.small_requests,
+            &self.other_requests,
             &self.large_requests,
             &self.oversized_requests,
             &self.broker_requests,
@@ -87,6 +91,7 @@ impl Pools {
     /// Whether a client's request waits for memory.
     pub fn has_waiting_requests(&self) -> bool {
         self.small_requests.has_waiters()
+            || self.other_requests.has_waiters()
             || self.large_requests.has_waiters()
             || self.oversized_requests.has_waiters()
     }
@@ -105,6 +110,8 @@ impl Pools {
     pub(crate) fn of_request(&self, kind: RequestKind, size: usize) -> &Arc<Pool> {
         if kind == RequestKind::Broker {
             &self.broker_requests
+        } else if size <= SMALL_BYTES_MAX && matches!(kind, RequestKind::Repeatable | RequestKind::Other) {
+            &self.other_requests
         } else if size <= SMALL_BYTES_MAX {
             &self.small_requests
         } else if kind.cost(size) <= self.large_requests.usage().capacity {
@@ -117,6 +124,7 @@ impl Pools {
     /// Whether a connection may read several small requests at once, and be charged for them afterwards.
     pub(crate) fn allows_reading_ahead(&self) -> bool {
         self.small_requests.is_half_empty()
+            && self.other_requests.is_half_empty()
             && self.read_buffers.is_half_empty()
             && !self.large_requests.has_waiters()
     }

@@ -37,6 +37,15 @@ thread_local! {
     static PAGE: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
 }
 
+/// A peer that has sent nothing more.
+struct Silence;
+
+impl io::Read for Silence {
+    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+        Err(io::ErrorKind::WouldBlock.into())
+    }
+}
+
 pub struct TlsStream {
     tcp: TcpStream,
     session: Connection,
@@ -209,6 +218,8 @@ impl TlsStream {
         let read = pin!(self.tcp.read_buf(&mut self.received)).poll(context);
         if read.is_pending() {
             self.received = BytesMut::new();
+            // rustls shrinks its buffer for a record only when it is about to read.
+            let _ = self.session.read_tls(&mut Silence);
         }
         read
     }

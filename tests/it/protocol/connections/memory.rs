@@ -138,10 +138,18 @@ async fn a_request_beyond_the_pool_passes_beside_it_if_the_node_has_room() {
 async fn a_decoded_request_is_charged_until_its_response_is_ready() {
     let fixture = fixture(Limits::default());
     let mut waiting = fixture.send(&framed(&[b'w'; 10_000])).await;
-    assert_eq!(fixture.pool("small_requests").used, 80_000);
+    assert_eq!(fixture.pool("other_requests").used, 80_000);
     fixture.echo.notice.notify_one();
     read_frame(&mut waiting).await;
-    assert_eq!(fixture.pool("small_requests").used, 0);
+    assert_eq!(fixture.pool("other_requests").used, 0);
+}
+
+#[tokio::test]
+async fn a_small_batch_passes_the_requests_that_wait() {
+    let fixture = fixture(Limits::default());
+    let _consumers = Vec::from_iter((0..40).map(|_| fixture.call(b'w', 10_000)));
+    eventually("the pool is full", async || fixture.pool("other_requests").waiters > 0).await;
+    assert_eq!(fixture.call(b'x', 4_000).await.unwrap(), 4_000);
 }
 
 #[tokio::test]
