@@ -3,6 +3,7 @@
 
 use klamm_metadata::Authorization;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::offset_commit_request::OffsetCommitRequest;
 use klamm_protocol::messages::share_group_heartbeat_request::ShareGroupHeartbeatRequest;
 use klamm_protocol::{ApiError, Str};
 use klamm_types::{Offset, ProducerId};
@@ -139,19 +140,25 @@ impl Shard {
             .sum()
     }
 
-    /// Whether the request may create a group.
-    pub fn would_add_group(&self, request: &Request) -> bool {
-        let group_id = match request {
-            Request::JoinGroup(request) => &request.group_id,
-            Request::OffsetCommit(request) => &request.group_id,
-            Request::TxnOffsetCommit(commit) => &commit.request.group_id,
-            Request::ConsumerGroupHeartbeat(request) => &request.group_id,
-            Request::ShareGroupHeartbeat(request) => &request.group_id,
-            Request::StreamsGroupHeartbeat(request) => &request.group_id,
-            Request::AlterShareGroupOffsets(request) => &request.group_id,
-            _ => return false,
+    /// Whether the request may create a group, or a group's first offset for a partition.
+    pub fn would_add_state(&self, request: &Request) -> bool {
+        let is_new = |group_id: &Str| !self.state.groups.contains_key(group_id);
+        let adds_offset = |OffsetCommitRequest { group_id, topics, .. }: &OffsetCommitRequest| {
+            topics.iter().any(|topic| {
+                let mut indexes = topic.partitions.iter().map(|partition| partition.partition_index);
+                indexes.any(|index| self.state.offsets.get(group_id, &topic.name, index).is_none())
+            })
         };
-        !self.state.groups.contains_key(group_id)
+        match request {
+            Request::OffsetCommit(request) => adds_offset(request),
+            Request::TxnOffsetCommit(commit) => adds_offset(&commit.request),
+            Request::JoinGroup(request) => is_new(&request.group_id),
+            Request::ConsumerGroupHeartbeat(request) => is_new(&request.group_id),
+            Request::ShareGroupHeartbeat(request) => is_new(&request.group_id),
+            Request::StreamsGroupHeartbeat(request) => is_new(&request.group_id),
+            Request::AlterShareGroupOffsets(request) => is_new(&request.group_id),
+            _ => false,
+        }
     }
 
     pub fn group(&self, group_id: &str) -> Option<&Group> {

@@ -12,6 +12,7 @@ pub mod errors;
 pub mod frame;
 pub mod gap;
 pub mod in_flight;
+pub mod lazy_configs;
 pub mod log_ends;
 pub mod messages;
 pub mod mirror;

@@ -15,6 +15,7 @@ use crate::groups::{GroupCoordinator, InternalTopics};
 use crate::inter_broker::end_offsets::Leaders;
 use crate::request::connection_counts::ConnectionCounts;
 use crate::request::request_times::RequestTimes;
+use crate::request::turns::Turns;
 use crate::schema_check::SchemaCheck;
 use crate::share::{ShareCoordinator, SharePartitionManager};
 use crate::tasks::isr::IsrQueue;
@@ -45,6 +46,7 @@ pub(crate) struct Broker {
     pub authorizer: Option<Arc<Authorizer>>,
     /// The memory of the connections.
     pub pools: Arc<Pools>,
+    pub turns: Turns,
     pub quotas: Arc<ClientQuotas>,
     pub connection_counts: Arc<ConnectionCounts>,
     /// `None` without a metrics listener.

@@ -51,8 +51,9 @@ use crate::broker::Broker;
 use crate::handlers::decided::ControllerAccess;
 use crate::handlers::{
     acls, api_versions, client_quotas, cluster, configs, delete_records, describe_topic_partitions, fetch,
-    find_coordinator, groups, list_offsets, log_dirs, metadata, mirror, offset_for_leader_epoch, produce,
-    producers, sasl, share_records, share_states, telemetry, tokens, transactions, users, write_txn_markers,
+    find_coordinator, groups, list_offsets, log_dirs, long_lists, metadata, mirror, offset_for_leader_epoch,
+    produce, producers, sasl, share_records, share_states, telemetry, tokens, transactions, users,
+    write_txn_markers,
 };
 use crate::quorum;
 use crate::request::kinds::kind_of;
@@ -62,17 +63,23 @@ use crate::request::session::Session;
 pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     named(ApiKey::Produce, produce::handle),
     named(ApiKey::Fetch, fetch::handle),
-    named(ApiKey::ListOffsets, |broker, _, call| list_offsets::handle(&broker.core, call)),
+    named(ApiKey::ListOffsets, |broker, _, call| list_offsets::handle(&broker.core, &broker.turns, call)),
     named(ApiKey::Metadata, |broker, _, call| metadata::handle(&broker.core, call)),
     named(ApiKey::OffsetCommit, |broker, _, call| groups::offset_commit(&broker.groups, call)),
-    named(ApiKey::OffsetFetch, |broker, _, call| groups::offset_fetch(&broker.groups, call)),
+    named(ApiKey::OffsetFetch, |broker, _, call| {
+        long_lists::describe(broker, call, |broker, call| groups::offset_fetch(&broker.groups, call))
+    }),
     named(ApiKey::FindCoordinator, |broker, _, call| find_coordinator::handle(broker, call)),
     named(ApiKey::JoinGroup, |broker, _, call| groups::join_group(&broker.groups, call)),
     named(ApiKey::Heartbeat, |broker, _, call| groups::heartbeat(&broker.groups, call)),
     named(ApiKey::LeaveGroup, |broker, _, call| groups::leave_group(&broker.groups, call)),
     named(ApiKey::SyncGroup, |broker, _, call| groups::sync_group(&broker.groups, call)),
-    named(ApiKey::DescribeGroups, |broker, _, call| groups::describe_groups(&broker.groups, call)),
-    named(ApiKey::ListGroups, |broker, _, call| groups::list_groups(&broker.groups, call)),
+    named(ApiKey::DescribeGroups, |broker, _, call| {
+        long_lists::describe(broker, call, |broker, call| groups::describe_groups(&broker.groups, call))
+    }),
+    named(ApiKey::ListGroups, |broker, _, call| {
+        long_lists::list(broker, call, |broker, call| groups::list_groups(&broker.groups, call))
+    }),
     anyone(ApiKey::SaslHandshake, |_, _, call| sasl::handshake(&call)),
     anyone(ApiKey::ApiVersions, |broker, session, call| {
         api_versions::handle(APIS.served(), &broker.core, session, &call)
@@ -94,7 +101,9 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     needs::<DescribeAclsRequest, _>(Operation::Describe, |broker, _, call| acls::describe(&**broker, &call)),
     decided::<CreateAclsRequest, _>(),
     decided::<DeleteAclsRequest, _>(),
-    named(ApiKey::DescribeConfigs, |broker, _, call| configs::describe_configs(&broker.core, &call)),
+    named(ApiKey::DescribeConfigs, |broker, _, call| {
+        long_lists::describe(broker, call, |broker, call| configs::describe_configs(&broker.core, &call))
+    }),
     named(ApiKey::AlterConfigs, |broker, _, call| configs::alter_configs(broker, call)),
     needs::<AlterReplicaLogDirsRequest, _>(Operation::Alter, |broker, _, call| {
         log_dirs::alter_replica_log_dirs(&broker.core, &broker.mover, call)
@@ -133,13 +142,19 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     anyone(ApiKey::DescribeCluster, |broker, _, call| cluster::describe(&broker.core, &call)),
     named(ApiKey::DescribeProducers, |broker, _, call| producers::describe(&broker.core, &call)),
     decided::<UnregisterBrokerRequest, _>(),
-    named(ApiKey::DescribeTransactions, |broker, _, call| transactions::describe_transactions(broker, call)),
-    named(ApiKey::ListTransactions, |broker, _, call| transactions::list_transactions(broker, call)),
+    named(ApiKey::DescribeTransactions, |broker, _, call| {
+        long_lists::describe(broker, call, transactions::describe_transactions)
+    }),
+    named(ApiKey::ListTransactions, |broker, _, call| {
+        long_lists::list(broker, call, transactions::list_transactions)
+    }),
     named(ApiKey::ConsumerGroupHeartbeat, |broker, _, call| {
         groups::consumer_group_heartbeat(&broker.groups, call)
     }),
     named(ApiKey::ConsumerGroupDescribe, |broker, _, call| {
-        groups::consumer_group_describe(&broker.groups, call)
+        long_lists::describe(broker, call, |broker, call| {
+            groups::consumer_group_describe(&broker.groups, call)
+        })
     }),
     anyone(ApiKey::GetTelemetrySubscriptions, |broker, session, call| {
         telemetry::subscriptions(&broker.core, &broker.telemetry, session, &call)

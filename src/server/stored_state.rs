@@ -21,8 +21,11 @@ use tracing::{error, info, warn};
 use crate::broker::Broker;
 use crate::core::Core;
 
-/// The memory of a replica, and of a partition in the metadata image.
+/// The memory of a replica and each of its segments.
 const REPLICA_BYTES: usize = 2_700;
+const SEGMENT_BYTES: usize = 900;
+/// The memory of a topic and each of its partitions in the metadata image.
+const TOPIC_BYTES: usize = 3_500;
 const PARTITION_BYTES: usize = 300;
 /// The state is also measured whenever it may have grown by a 32nd of its share.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -57,13 +60,21 @@ enum Level {
 impl StateSizes {
     /// Locks each partition and shard briefly.
     pub(crate) fn measure(broker: &Broker) -> Self {
-        let replicas = broker.core.partitions.all();
-        let partitions: usize = broker.core.image().topics().iter().map(|topic| topic.partitions.len()).sum();
-        let producers: usize = replicas.iter().map(|replica| replica.peek_log(Log::producer_count)).sum();
+        let image = broker.core.image();
+        let mut partitions: usize =
+            image.topics().iter().map(|topic| TOPIC_BYTES + topic.partitions.len() * PARTITION_BYTES).sum();
+        let mut producer_ids = 0;
+        for replica in broker.core.partitions.all() {
+            let (segments, producers) = replica.peek_log(|log| (log.segment_count(), log.producer_count()));
+            partitions += REPLICA_BYTES + segments * SEGMENT_BYTES;
+            producer_ids += producers * PRODUCER_BYTES;
+        }
         Self {
-            partitions: replicas.len() * REPLICA_BYTES + partitions * PARTITION_BYTES,
-            producer_ids: producers * PRODUCER_BYTES,
-            groups: broker.groups.memory_bytes() + broker.share_states.memory_bytes(),
+            partitions,
+            producer_ids,
+            groups: broker.groups.memory_bytes()
+                + broker.share_states.memory_bytes()
+                + broker.shares.memory_bytes(),
             transactional_ids: broker.transactions.memory_bytes(),
         }
     }
@@ -158,6 +169,7 @@ fn enforce(broker: &Broker, share: usize) -> StateSizes {
     let producers_max = if is_refused(sizes.producer_ids) { minor_producers } else { usize::MAX };
     core.partitions.context().state_limits().set_producers_max(producers_max);
     broker.groups.set_full(is_refused(sizes.groups));
+    broker.shares.set_full(is_refused(sizes.groups));
     broker.transactions.set_full(is_refused(sizes.transactional_ids));
     broker.pools.set_state_bytes(sizes.total());
     sizes

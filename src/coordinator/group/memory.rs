@@ -6,6 +6,11 @@ use super::offsets::Offsets;
 const GROUP_BYTES: usize = 1_000;
 /// With its timers, its assignment and the nodes of the maps that it begins.
 const MEMBER_BYTES: usize = 3_000;
+/// Of a KIP-848 or share group's member, with that topic's part of the assignment.
+pub(super) const SUBSCRIBED_TOPIC_BYTES: usize = 250;
+/// Of a KIP-848 group.
+pub(super) const ASSIGNED_PARTITION_BYTES: usize = 70;
+pub(super) const TASK_BYTES: usize = 300;
 /// The first node of the map of a topic's partitions.
 const TOPIC_BYTES: usize = 1_200;
 /// The nodes of that map are about half full.
@@ -13,20 +18,20 @@ const OFFSET_BYTES: usize = 190;
 
 impl Group {
     pub(crate) fn memory_bytes(&self) -> usize {
-        let mut bytes = GROUP_BYTES;
-        let members = match self {
+        let (members, assignment_bytes) = match self {
             Self::Classic(group) => {
+                let mut bytes = 0;
                 for member in group.members.values() {
                     bytes += member.assignment.len();
                     bytes += member.protocols.iter().map(|protocol| protocol.metadata.len()).sum::<usize>();
                 }
-                group.members.len()
+                (group.members.len(), bytes)
             }
-            Self::Consumer(group) => group.member_count(),
-            Self::Share(group) => group.member_count(),
-            Self::Streams(group) => group.member_count(),
+            Self::Consumer(group) => (group.member_count(), group.assignment_bytes()),
+            Self::Share(group) => (group.member_count(), group.assignment_bytes()),
+            Self::Streams(group) => (group.member_count(), group.assignment_bytes()),
         };
-        bytes + members * MEMBER_BYTES
+        GROUP_BYTES + members * MEMBER_BYTES + assignment_bytes
     }
 }
 

@@ -135,6 +135,11 @@ impl Scratch {
         Self::default()
     }
 
+    /// Whether an unusual batch has made it too large to keep while it is not used.
+    pub fn is_oversized(&self) -> bool {
+        self.window.capacity() + self.decoders.snappy.spill.block.capacity() > 4 << 20
+    }
+
     /// Starts decompressing `compressed` into the window.
     pub(super) fn window<'s>(
         &'s mut self,

@@ -73,7 +73,7 @@ impl Shard for klamm_coordinator::Shard {
     }
 
     fn would_add(&self, request: &Request) -> bool {
-        self.would_add_group(request)
+        self.would_add_state(request)
     }
 
     fn expiry_interval_ms(config: &BrokerConfig) -> i64 {

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use klamm_config::{BrokerConfig, CORDONED_LOG_DIRS, DescribedConfig, Synonym, describe_client_metrics};
 use klamm_metadata::{Authorization, ConfigResource as Resource, ConfigResourceType, Image};
 use klamm_net::Reply;
+use klamm_protocol::lazy_configs::LazyConfigs;
 use klamm_protocol::messages::alter_configs_request::AlterConfigsRequest;
 use klamm_protocol::messages::alter_configs_response;
 use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use klamm_protocol::messages::describe_configs_response::{
-    DescribeConfigsResourceResult, DescribeConfigsResponse, DescribeConfigsResult, DescribeConfigsSynonym,
+    DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
 };
 use klamm_protocol::messages::incremental_alter_configs_request::IncrementalAlterConfigsRequest;
 use klamm_protocol::messages::incremental_alter_configs_response;
@@ -42,12 +43,9 @@ pub fn describe_configs(core: &Core, call: &Call) -> Result<Reply, DecodeError> 
 /// DescribeConfigs, versions 1 to 4, on a broker or a controller.
 pub(crate) fn describe_of(node: &Described<'_>, call: &Call) -> Result<Reply, DecodeError> {
     let request: DescribeConfigsRequest = call.decode()?;
-    let results = request
-        .resources
-        .iter()
-        .map(|resource| describe_resource(node, &call.authorization, &request, resource));
-    let results = results.collect();
-    Ok(call.reply(&DescribeConfigsResponse { results, ..DescribeConfigsResponse::default() }))
+    let result =
+        |index: usize| describe_resource(node, &call.authorization, &request, &request.resources[index]);
+    Ok(call.reply(&LazyConfigs { count: request.resources.len(), result: &result }))
 }
 
 fn describe_resource(

@@ -23,6 +23,7 @@ use crate::core::Core;
 use crate::core::remote::RemoteLogs;
 use crate::inter_broker::end_offsets::LATEST;
 use crate::request::call::Call;
+use crate::request::turns::{Turns, in_turn};
 
 /// The first version whose response has the leader epoch.
 const LEADER_EPOCH_FROM: i16 = 4;
@@ -62,11 +63,12 @@ enum Lookup {
     Remote(RemoteLookup),
 }
 
-pub fn handle(core: &Core, call: Call) -> Result<Reply, DecodeError> {
+pub fn handle(core: &Arc<Core>, turns: &Turns, call: Call) -> Result<Reply, DecodeError> {
     let request: ListOffsetsRequest = call.decode()?;
     let mut partitions = request.topics.iter().flat_map(|topic| &topic.partitions);
     if partitions.any(|requested| is_search(requested.timestamp)) {
-        Ok(wait_for_disk(|| respond(core, call, &request)))
+        let core = Arc::clone(core);
+        Ok(in_turn(&turns.searches, move || wait_for_disk(|| respond(&core, call, &request))))
     } else {
         Ok(respond(core, call, &request))
     }

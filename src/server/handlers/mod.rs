@@ -16,6 +16,7 @@ pub(crate) mod groups;
 pub(crate) mod leader_hints;
 pub(crate) mod list_offsets;
 pub(crate) mod log_dirs;
+pub(crate) mod long_lists;
 pub(crate) mod metadata;
 pub(crate) mod mirror;
 pub(crate) mod nearest_replica;

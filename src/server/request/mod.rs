@@ -9,3 +9,4 @@ pub(crate) mod rejections;
 pub(crate) mod request_times;
 pub(crate) mod sasl;
 pub(crate) mod session;
+pub(crate) mod turns;

@@ -22,6 +22,7 @@ use crate::core::remote::RemoteLogs;
 use crate::core::{Core, Failures, LogAtStart};
 use crate::groups::GroupCoordinator;
 use crate::request::request_times::RequestTimes;
+use crate::request::turns::Turns;
 use crate::schema_check::SchemaCheck;
 use crate::share::{Persister, ShareCoordinator, SharePartitionManager};
 use crate::tasks::flusher::{Flusher, OnFailure};
@@ -165,6 +166,7 @@ pub(super) fn assemble(core: Arc<Core>, options: &BrokerOptions) -> Arc<Broker> 
         connection_counts: Arc::default(),
         request_times: config.metrics_listener.is_some().then(|| RequestTimes::new(Arc::clone(&core.clock))),
         telemetry: Telemetry::within(config.memory),
+        turns: Turns::within(config.memory),
         core,
     })
 }

@@ -12,6 +12,9 @@ use super::Persister;
 use crate::core::Core;
 use crate::inter_broker::end_offsets::{self, Leaders};
 
+/// Each query takes about 2 KB.
+const PENDING_MAX: usize = 1_024;
+
 #[derive(Debug, Default)]
 pub struct ShareOffsets {
     summaries: HashMap<ShareKey, Result<Summary, ErrorCode>>,
@@ -19,23 +22,23 @@ pub struct ShareOffsets {
 }
 
 impl ShareOffsets {
-    /// Queries the share coordinators, waiting up to `timeout`.
+    /// Queries the share coordinators, until none has responded for `timeout`.
     pub async fn read(persister: &Arc<Persister>, keys: HashSet<ShareKey>, timeout: Duration) -> Self {
         let mut summaries = HashMap::new();
         let mut pending = JoinSet::new();
-        for key in keys {
-            let persister = Arc::clone(persister);
-            pending.spawn(async move { (persister.summary(&key).await, key) });
-        }
-        let gathering = async {
-            while let Some(Ok((summary, key))) = pending.join_next().await {
-                summaries.insert(key, summary);
+        let mut keys = keys.into_iter();
+        loop {
+            for key in keys.by_ref().take(PENDING_MAX - pending.len()) {
+                let persister = Arc::clone(persister);
+                pending.spawn(async move { (persister.summary(&key).await, key) });
             }
-        };
-        tokio::select! {
-            biased;
-            () = gathering => {}
-            () = persister.core.clock.wait(timeout) => {}
+            let joined = tokio::select! {
+                biased;
+                joined = pending.join_next() => joined,
+                () = persister.core.clock.wait(timeout) => None,
+            };
+            let Some(Ok((summary, key))) = joined else { break };
+            summaries.insert(key, summary);
         }
         Self { summaries, lags: HashMap::new() }
     }

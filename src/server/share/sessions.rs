@@ -7,7 +7,7 @@
 //! A share partition's lock is held while its log is read from disk, so it is never acquired under the lock of all groups.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -34,6 +34,8 @@ pub const OPENING_EPOCH: i32 = 0;
 pub const CLOSING_EPOCH: i32 = -1;
 /// The limit on the partitions of all sessions together; each takes about 40 bytes.
 const PARTITIONS_MAX: usize = 2_000_000;
+/// The memory of a share partition on its leader, with its task.
+const SLOT_BYTES: usize = 2_700;
 /// How many partitions a session keeps that do not exist, because this broker's metadata may lag behind the member's.
 const UNKNOWN_PARTITIONS_MAX: usize = 256;
 /// How long the final response of a session waits for the release of its records to be persisted.
@@ -53,6 +55,8 @@ pub struct SharePartitionManager {
     pub(super) producer: InternalProducer,
     /// The number of records that were archived without their dead letter.
     pub dead_letters_dropped: AtomicU64,
+    /// The node has no memory for further share partitions.
+    is_full: AtomicBool,
 }
 
 #[derive(Default)]
@@ -109,7 +113,16 @@ impl SharePartitionManager {
             excerpts: Arc::new(Excerpts::within(core.config().memory)),
             producer: InternalProducer::default(),
             dead_letters_dropped: AtomicU64::new(0),
+            is_full: AtomicBool::new(false),
         })
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.groups.lock().values().map(|group| group.slots.len() * SLOT_BYTES).sum()
+    }
+
+    pub fn set_full(&self, is_full: bool) {
+        self.is_full.store(is_full, Ordering::Relaxed);
     }
 
     /// The effective delivery settings of a share group.
@@ -255,7 +268,7 @@ impl SharePartitionManager {
     }
 
     /// The group's share partition for `partition`. A new one loads in the background. Fails if this broker is not the
-    /// leader or the session has ended.
+    /// leader or lacks the memory, or the session has ended.
     pub fn slot(
         self: &Arc<Self>,
         turn: &SessionRequest,
@@ -275,6 +288,11 @@ impl SharePartitionManager {
         if !is_leader {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
+        if self.is_full.load(Ordering::Relaxed) && !slots.contains_key(&(topic_id, index)) {
+            // Of the errors that Kafka's share consumer retries, this one fits best.
+            return Err(ErrorCode::KafkaStorageError);
+        }
+        self.core.partitions.context().state_limits().note_growth(SLOT_BYTES);
         let key = ShareKey { group: Arc::clone(&turn.group), topic_id, partition: index };
         let core = Arc::clone(&self.core);
         let excerpts = Arc::clone(&self.excerpts);

@@ -3,7 +3,7 @@
 use klamm_record::{BatchRef, DecompressionLimits, LegacyMessage, Scratch};
 use klamm_types::{FutureRecord, LeaderEpoch, Offset};
 
-use super::large_batch::LargeBatchPermit;
+use super::large_batch::{LargeBatchPermit, lock_for_decompression};
 use super::{RollParams, Segment, TimestampOffset};
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
@@ -97,6 +97,7 @@ impl Segment {
             }
             permit.acquire_for(&scanned);
             let bytes = scanner.bytes(&scanned).map_err(StorageError::io("read", &path))?;
+            let _decompressing = lock_for_decompression(&scanned);
             if let Some(found) = record_in(bytes, &scanned, &matches) {
                 return Ok(Some(found));
             }

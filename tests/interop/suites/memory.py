@@ -3,7 +3,9 @@
 A case fails if a node is killed, or if its heap and its socket buffers together exceed the limit, as they may under version 1.
 MEMORY_MIB sets another limit, and MEMORY_FACTOR multiplies the connections that are not those of a client library."""
 
+import base64
 import contextlib
+import json
 import os
 import re
 import resource
@@ -13,7 +15,7 @@ import struct
 import tempfile
 import threading
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -21,7 +23,7 @@ from group_load import blob, frame, text
 
 from cgroups import Cgroup, launcher
 from crowds import Crowd
-from exact_requests import FETCH, LIST_OFFSETS, Connection, batch, by_topic, ms_ago, produce_frame, results, take
+from exact_requests import FETCH, LIST_OFFSETS, Connection, array, batch, by_topic, ms_ago, produce_frame, results, take
 from harness import HERE, PEERS_HOME, Book, Driver, KlammBroker, Mismatch, World, build_java, expect, expect_in, klamm_out, wait_until
 from nodes import Cluster
 from stores import SeaweedFs
@@ -31,6 +33,7 @@ LIMIT_MIB = int(os.environ.get("MEMORY_MIB", "256"))
 FACTOR = int(os.environ.get("MEMORY_FACTOR", "1"))
 PATIENCE = 300
 LOAD_IN_PROGRESS, NOT_ENOUGH_REPLICAS = 14, 19
+OFFSET_FETCH, DESCRIBE_CONFIGS, SHARE_HEARTBEAT, SHARE_FETCH = 9, 32, 76, 78
 
 
 class PatientBroker(KlammBroker):
@@ -361,6 +364,65 @@ def huge_records(site: Site) -> None:
     site.start()
 
 
+def compressed_records(site: Site) -> None:
+    site.start()
+    partitions = site.topic(10)
+    Connection(site.address).produce(partitions, batch([bytes(10_000_000)], is_gzip=True))
+    with site.light_client():
+        site.answer_all(30 * FACTOR, frame(*LIST_OFFSETS, struct.pack(">i", -1) + by_topic(partitions, struct.pack(">q", 1))))
+
+
+def compact_array(items: Sequence[bytes]) -> bytes:
+    """Also a string, if the items are its bytes."""
+    length, count = b"", len(items) + 1
+    while count > 127:
+        length, count = length + bytes([count & 127 | 128]), count >> 7
+    return length + bytes([count]) + b"".join(items)
+
+
+def compact_text(value: bytes) -> bytes:
+    return compact_array([bytes([byte]) for byte in value])
+
+
+def flexible_frame(key: int, version: int, body: bytes) -> bytes:
+    return frame(key, version, b"\0" + body + b"\0")
+
+
+def long_descriptions(site: Site) -> None:
+    site.start()
+    with site.light_client():
+        commit_for_groups(site, site.topic(100), 2_000)
+        groups = [compact_text(b"console-consumer-%d" % number) + b"\0\0" for number in range(2_000)]
+        site.answer_all(30, flexible_frame(OFFSET_FETCH, 8, compact_array(groups) + b"\0"))
+        resources = array([b"\2" + text(b"t") + struct.pack(">i", -1)] * 5_000)
+        site.answer_all(5, frame(DESCRIBE_CONFIGS, 1, resources + b"\1"))
+
+
+def growing_groups(site: Site) -> None:
+    site.start()
+    partitions = site.topic(1_000)
+    with site.light_client():
+        commit_for_groups(site, partitions[:1], 2_000)
+        expect("whether all have grown", commit_for_groups(site, partitions, 2_000) == 2_000, False)
+
+
+def many_share_groups(site: Site) -> None:
+    site.start()
+    site.topic(1_000)
+    topic_id = base64.urlsafe_b64decode(json.loads(site.run("topics", "describe", "t", "--json"))["id"] + "==")
+    wanted = compact_array([topic_id + compact_array([struct.pack(">i", number) + b"\1\0" for number in range(1_000)]) + b"\0"])
+    with site.light_client():
+        for number in range(100):
+            member = site.stack.enter_context(Connection(site.address))
+            names = compact_text(b"service-%d" % number) + compact_text(b"m" * 22)
+            member.send(flexible_frame(SHARE_HEARTBEAT, 1, names + bytes(5) + compact_array([compact_text(b"t")])))
+            member.answer()
+            member.send(flexible_frame(SHARE_FETCH, 1, names + struct.pack(">6i", 0, 100, 1, 1 << 20, 500, 500) + wanted + b"\1"))
+            member.answer()
+        site.wait("the state is full", lambda: "must wait" in site.log())
+        expect_in("the metrics", b"klamm_memory_state_bytes", site.metrics())
+
+
 def run(world: World, accident: Callable[[Site], None]) -> None:
     with contextlib.ExitStack() as stack:
         site = Site(world, stack)
@@ -391,6 +453,10 @@ LONG = {
     "endless groups": endless_groups,
     "endless transactional IDs": endless_transactional_ids,
     "consumers on a quarter of a core": quarter_of_a_core,
+    "searches among compressed records": compressed_records,
+    "long descriptions": long_descriptions,
+    "groups that grow": growing_groups,
+    "many share groups": many_share_groups,
 }
 
 

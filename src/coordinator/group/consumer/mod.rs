@@ -57,6 +57,7 @@ use super::counts::{Counts, Topics};
 use super::heartbeats::group_overrides;
 use super::metadata_hash;
 use crate::assignor::Partitions;
+use crate::group::memory;
 use crate::records::GroupRecord;
 use crate::step::Step;
 
@@ -129,6 +130,12 @@ impl ConsumerGroup {
 
     pub fn member_count(&self) -> usize {
         self.members.len()
+    }
+
+    pub(super) fn assignment_bytes(&self) -> usize {
+        let topics: usize = self.members.values().map(|member| member.topics.len()).sum();
+        topics * memory::SUBSCRIBED_TOPIC_BYTES
+            + self.partition_epochs.len() * memory::ASSIGNED_PARTITION_BYTES
     }
 
     pub fn is_empty(&self) -> bool {

@@ -39,6 +39,7 @@ use super::counts::Counts;
 use super::heartbeats::group_overrides;
 use super::{Group, metadata_hash};
 use crate::assignor::Partitions;
+use crate::group::memory;
 use crate::group::state::State;
 use crate::step::Step;
 
@@ -114,6 +115,11 @@ impl ShareGroup {
 
     pub fn member_count(&self) -> usize {
         self.members.len()
+    }
+
+    pub(super) fn assignment_bytes(&self) -> usize {
+        let topics: usize = self.members.values().map(|member| member.metadata.topics.len()).sum();
+        topics * memory::SUBSCRIBED_TOPIC_BYTES
     }
 
     pub fn is_subscribed_to(&self, topic: &str) -> bool {

@@ -54,6 +54,7 @@ use topology::Topology;
 
 use super::Group;
 use super::heartbeats::group_overrides;
+use crate::group::memory;
 use crate::group::state::State;
 use crate::step::Step;
 
@@ -121,6 +122,10 @@ impl StreamsGroup {
 
     pub fn member_count(&self) -> usize {
         self.members.len()
+    }
+
+    pub(super) fn assignment_bytes(&self) -> usize {
+        self.holders.len() * memory::TASK_BYTES
     }
 
     pub fn is_empty(&self) -> bool {

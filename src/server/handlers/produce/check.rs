@@ -59,7 +59,9 @@ impl<'a> Check<'a> {
         } else {
             let mut scratch = SPARE_SCRATCH.lock().pop().unwrap_or_default();
             let checked = self.with(bytes, &mut scratch);
-            SPARE_SCRATCH.lock().push(scratch);
+            if !scratch.is_oversized() {
+                SPARE_SCRATCH.lock().push(scratch);
+            }
             checked
         };
         checked.map_err(|failure| counted(self.partition, failure))
