@@ -4,6 +4,7 @@ use klamm_config::{Tiering, TopicConfig};
 use klamm_types::random;
 
 const RECOVERY_STEP_BYTES: u64 = 4 << 20;
+const RECOVERY_STEP_MS: u64 = 1_000;
 
 /// `Log::set_options` applies changes immediately, except `preallocate` and `segment_index_bytes`, which take effect
 /// with the next segment.
@@ -27,6 +28,8 @@ pub struct LogOptions {
     pub flush_ms: i64,
     /// A broker flushes the log in the background after at least this many bytes, and recovery begins there.
     pub recovery_step_bytes: u64,
+    /// Appends cause such a flush at most this often, so that a burst does not compete with its own writeback.
+    pub recovery_step_ms: u64,
     /// `retention.ms`; -1 keeps forever.
     pub retention_ms: i64,
     /// `retention.bytes`; -1 sets no limit.
@@ -63,6 +66,7 @@ impl LogOptions {
             flush_messages: topic.flush_messages,
             flush_ms: topic.flush_ms,
             recovery_step_bytes: RECOVERY_STEP_BYTES,
+            recovery_step_ms: RECOVERY_STEP_MS,
             retention_ms: topic.retention_ms.unwrap_or(-1),
             retention_bytes: topic.retention_bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1),
             delete_old_segments: topic.cleanup_policy.delete,
@@ -104,6 +108,7 @@ impl Default for LogOptions {
             flush_messages: i64::MAX,
             flush_ms: i64::MAX,
             recovery_step_bytes: RECOVERY_STEP_BYTES,
+            recovery_step_ms: RECOVERY_STEP_MS,
             retention_ms: 604_800_000,
             retention_bytes: -1,
             delete_old_segments: true,

@@ -179,7 +179,13 @@ fn work(core: &Core, job: Job) {
         // A periodic checkpoint can wait for space, but one that fails takes its directory offline.
         Job::RecoveryPoints | Job::LogStartOffsets | Job::CleanerPoints | Job::HighWatermarks
             if core.directories.are_out_of_space() => {}
-        Job::RecoveryPoints => checkpoint(core, Checkpoint::RecoveryPoint),
+        Job::RecoveryPoints => {
+            core.partitions
+                .all()
+                .iter()
+                .for_each(|it| it.with_log_unchecked(Log::request_recovery_snapshot_if_due));
+            checkpoint(core, Checkpoint::RecoveryPoint);
+        }
         Job::LogStartOffsets => checkpoint(core, Checkpoint::LogStartOffset),
         Job::CleanerPoints => checkpoint(core, Checkpoint::Cleaner),
         Job::HighWatermarks => checkpoint(core, Checkpoint::HighWatermark),

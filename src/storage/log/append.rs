@@ -355,7 +355,7 @@ impl Log {
         self.assert_appended(size_before);
         self.unflushed_since_ms.get_or_insert(now_ms);
         self.limit_open_files();
-        self.request_recovery_snapshot_if_due();
+        self.request_recovery_snapshot_in_time(now_ms);
         let must_flush = self.is_flush_due_by_count();
         if must_flush {
             self.request_flush(FlushKind::Awaited);

@@ -26,6 +26,8 @@ pub(super) struct SnapshotState {
     base: Offset,
     position: u64,
     is_due: bool,
+    /// When an append last looked whether a step is complete.
+    checked_ms: Option<i64>,
     /// Held while the file is written or removed.
     file: Arc<Mutex<()>>,
 }
@@ -57,7 +59,26 @@ impl PendingSnapshot {
 }
 
 impl Log {
-    pub(super) fn request_recovery_snapshot_if_due(&mut self) {
+    /// For each append.
+    pub(super) fn request_recovery_snapshot_in_time(&mut self, now_ms: i64) {
+        if self.active_segment_bytes() < self.options.recovery_step_bytes || !self.takes_recovery_snapshots()
+        {
+            return;
+        }
+        let checked_ms = self.recovery_snapshot.get_or_insert_default().checked_ms.get_or_insert(now_ms);
+        if checked_ms.abs_diff(now_ms) >= self.options.recovery_step_ms {
+            *checked_ms = now_ms;
+            self.request_recovery_snapshot_if_due();
+        }
+    }
+
+    /// A command syncs everything at its end, and leaves no snapshot.
+    fn takes_recovery_snapshots(&self) -> bool {
+        self.has_flusher && !self.location.disk.flushes_early()
+    }
+
+    /// The owner calls this now and then, for the end of a burst.
+    pub fn request_recovery_snapshot_if_due(&mut self) {
         let size = self.active_segment_bytes();
         if size >= self.options.recovery_step_bytes {
             let of_producers = self.producer_count() as u64 * STEP_BYTES_PER_PRODUCER;
@@ -76,10 +97,9 @@ impl Log {
         }
     }
 
-    /// A command syncs everything at its end, and leaves no snapshot.
     fn request_recovery_snapshot_after(&mut self, step: u64) {
         let size = self.active_segment_bytes();
-        if size < step || !self.has_flusher || self.location.disk.flushes_early() {
+        if size < step || !self.takes_recovery_snapshots() {
             return;
         }
         let base = self.active_segment_base_offset();

@@ -70,6 +70,7 @@ impl Run {
         world.options.segment_ms = [5_000, 604_800_000][random.below(2)];
         world.options.preallocate = random.one_in(4);
         world.options.recovery_step_bytes = 500;
+        world.options.recovery_step_ms = 0;
         let mut log = world.create();
         log.rely_on_flusher();
         Self { random, world, model: Model::default(), log }

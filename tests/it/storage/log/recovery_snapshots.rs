@@ -17,6 +17,7 @@ fn world_on(disk: Arc<dyn Disk>) -> World {
     let mut world = World::on(disk);
     klamm_storage::disk::create_dir_durably(&*world.home.disk, world.log_dir.path()).unwrap();
     world.options.recovery_step_bytes = STEP_BYTES;
+    world.options.recovery_step_ms = 0;
     world
 }
 
@@ -86,6 +87,17 @@ fn a_snapshot_that_the_files_do_not_confirm_is_not_used() {
         assert!(!recover(&world).1.is_from_snapshot, "{name}");
         assert!(!world.path().join(RECOVERY_SNAPSHOT_FILE).exists(), "{name}");
     }
+}
+
+#[test]
+fn a_burst_is_flushed_only_afterwards() {
+    let mut world = world_on(FaultyDisk::new());
+    world.options.recovery_step_ms = 1_000;
+    let mut log = log_with_snapshot(&world);
+    append_times(&mut log, 50, &sized(1_000));
+    assert_eq!(log.take_flush_request(), None);
+    log.request_recovery_snapshot_if_due();
+    assert_eq!(log.take_flush_request(), Some(FlushKind::Background));
 }
 
 #[test]

@@ -40,6 +40,7 @@ fn small() -> Setup {
         segment_index_bytes: 240,
         index_interval_bytes: 150,
         recovery_step_bytes: 200,
+        recovery_step_ms: 0,
         retention_bytes: 1_500,
         retention_ms: -1,
         file_delete_delay_ms: 1_000,
