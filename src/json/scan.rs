@@ -149,6 +149,58 @@ pub fn string(mut json: &[u8]) -> Result<(&[u8], bool), StringError> {
     }
 }
 
+/// The text of a value that the scan has accepted. `None` if it is no string.
+pub fn unescape(json: &[u8]) -> Option<Vec<u8>> {
+    let mut rest = json.strip_prefix(b"\"")?;
+    let mut text = Vec::with_capacity(json.len());
+    loop {
+        // JSON in a string has an escape every few bytes, so whole words are copied, and cut afterwards.
+        while let Some(word) = rest.first_chunk() {
+            let plain = first_special(*word).min(word.len());
+            text.extend_from_slice(word);
+            text.truncate(text.len() - word.len() + plain);
+            rest = &rest[plain..];
+            if plain < word.len() {
+                break;
+            }
+        }
+        let byte;
+        (byte, rest) = match rest {
+            [b'"', ..] => return Some(text),
+            [b'\\', b'u', after @ ..] => {
+                rest = push_character(after, &mut text)?;
+                continue;
+            }
+            [b'\\', letter, after @ ..] => (unescaped(*letter), after),
+            _ => rest.split_first().map(|(byte, after)| (*byte, after))?,
+        };
+        text.push(byte);
+    }
+}
+
+fn unescaped(letter: u8) -> u8 {
+    match letter {
+        b'b' => 0x08,
+        b'f' => 0x0c,
+        b'n' => b'\n',
+        b'r' => b'\r',
+        b't' => b'\t',
+        other => other,
+    }
+}
+
+/// Starts after the `u` of an escape.
+fn push_character<'a>(json: &'a [u8], text: &mut Vec<u8>) -> Option<&'a [u8]> {
+    let (mut code, mut rest) = code_unit(json)?;
+    if (0xd800..0xdc00).contains(&code) {
+        let low;
+        (low, rest) = code_unit(rest.strip_prefix(b"\\u")?)?;
+        code = 0x1_0000 + ((code - 0xd800) << 10) + low.checked_sub(0xdc00)?;
+    }
+    text.extend_from_slice(char::from_u32(code)?.encode_utf8(&mut [0; 4]).as_bytes());
+    Some(rest)
+}
+
 /// Starts after the backslash. Surrogates must come in pairs.
 fn escape(json: &[u8]) -> Option<&[u8]> {
     if let [b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', rest @ ..] = json {

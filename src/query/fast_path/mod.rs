@@ -86,7 +86,7 @@ impl Operand<'_> {
 
 /// `None` unless `json` is a string of valid Unicode.
 fn unescape(json: &[u8]) -> Option<String> {
-    if json.starts_with(b"\"") { serde_json::from_slice(json).ok() } else { None }
+    String::from_utf8(scan::unescape(json)?).ok()
 }
 
 impl FastPath {

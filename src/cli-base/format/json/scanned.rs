@@ -6,7 +6,7 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_json::scan;
+use klamm_json::scan::{self, unescape};
 
 use super::{DEPTH_MAX, IGNORED, InputHeader, InputRecord, Nullable, headers};
 
@@ -68,7 +68,7 @@ pub(super) fn read(line: &[u8], has_schemas: (bool, bool)) -> Option<InputRecord
         record.key = part(key, has_schemas.0, fields.has_key_schema_id)?;
     }
     if let Some(text) = unless_null(fields.topic) {
-        record.topic = Some(Cow::Owned(string(text)?));
+        record.topic = Some(Cow::Owned(String::from_utf8(unescape(text)?).ok()?));
     }
     if let Some(text) = unless_null(fields.partition) {
         record.partition = Some(i32::try_from(unsigned(text)?).ok()?);
@@ -95,13 +95,12 @@ fn plain_header(text: &[u8]) -> Option<InputHeader<'static>> {
     scan::members(text, 0, |name, text| {
         count += 1;
         match name.text {
-            b"key" => key = string(text),
-            b"value" => value = string(text),
+            b"key" => key = unescape(text),
+            b"value" => value = unescape(text),
             _ => {}
         }
     })?;
-    let bytes = |text: String| Cow::Owned(text.into_bytes());
-    (count == 2).then_some(InputHeader { key: bytes(key?), value: Some(bytes(value?)) })
+    (count == 2).then_some(InputHeader { key: Cow::Owned(key?), value: Some(Cow::Owned(value?)) })
 }
 
 fn unless_null(field: Option<Field<'_>>) -> Option<&[u8]> {
@@ -120,15 +119,11 @@ fn part((name, text): Field<'_>, has_schema: bool, has_schema_id: bool) -> Optio
     let bytes = if is_embedded {
         text.to_vec()
     } else if name.ends_with(b"_base64") {
-        STANDARD.decode(string(text)?).ok()?
+        STANDARD.decode(unescape(text)?).ok()?
     } else {
-        string(text)?.into_bytes()
+        unescape(text)?
     };
     Some(Some(Cow::Owned(bytes)))
-}
-
-fn string(text: &[u8]) -> Option<String> {
-    serde_json::from_slice(text).ok()
 }
 
 fn unsigned(text: &[u8]) -> Option<i64> {
@@ -188,6 +183,7 @@ mod tests {
         r#""YQ==""#,
         r#""a\"\u00e4\ud83d\ude42ö""#,
         r#""\ud83d""#,
+        r#""a long text, \b\f\n\r\t\/\\ and its \u0000 end""#,
         r#""2026-01-01T00:00:00Z""#,
         "[]",
         "[ ]",
