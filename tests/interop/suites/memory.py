@@ -348,7 +348,7 @@ def quarter_of_a_core(site: Site) -> None:
     with site.light_client():
         for _ in range(3):
             site.answer_all(200 * FACTOR, fetch_frame(partitions))
-    expect(f"{site.memory.peak_threads} threads are fewer than the consumers", site.memory.peak_threads < 200, True)
+    expect(f"{site.memory.peak_threads} threads are fewer than the consumers", site.memory.peak_threads < 200 * FACTOR, True)
 
 
 def huge_records(site: Site) -> None:
