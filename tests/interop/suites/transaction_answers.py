@@ -1,8 +1,9 @@
 """Requests of transactional producers, right and wrong ones in any order: klamm answers each as Apache Kafka does, and knows the
 same of each transactional id afterwards. What comes follows from a seed, which is printed; `SEED=7` repeats one.
 
-Two things are left out, since klamm does better there. Kafka lets a fenced producer that asks for its id again abort the transaction
-of its successor. And it refuses a batch that is sent again after its transaction has ended, though the batch is there."""
+Three things are left out, since klamm does better there. Kafka lets a fenced producer that asks for its id again abort the transaction
+of its successor. It refuses a batch that is sent again after its transaction has ended, though the batch is there. And it does not call
+a producer fenced that commits an aborted transaction (KAFKA-20785)."""
 
 import os
 import random
@@ -203,6 +204,11 @@ def settled(side: Side, id: str, step: Step) -> tuple[Any, ...]:
     return answer, known
 
 
+def is_late_commit(theirs: tuple[Any, ...], ours: tuple[Any, ...]) -> bool:
+    """Kafka's INVALID_TXN_STATE is klamm's PRODUCER_FENCED."""
+    return theirs[1] == ours[1] and ours[1][1] == "CompleteAbort" and (theirs[0][0], ours[0][0]) == (48, 90)
+
+
 def answers_alike(to: tuple[str, str], level: int) -> None:
     seed = int(os.environ.get("SEED", time.time_ns() % 1_000_000))
     print(f"        seed {seed}", flush=True)
@@ -220,7 +226,7 @@ def answers_alike(to: tuple[str, str], level: int) -> None:
             words, asked = ("init", step) if step else draw(rng, ids, len(sides[0].producers), is_v2)
             theirs, ours = (settled(side, ids[0], asked) for side in sides)
             steps.append(f"{words}: {theirs}")
-            if theirs != ours:
+            if theirs != ours and not is_late_commit(theirs, ours):
                 raise Mismatch("\n    ".join([f"seed {seed}, round {turn}", *steps, f"and klamm: {ours}"]))
 
 

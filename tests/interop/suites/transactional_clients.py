@@ -28,11 +28,6 @@ class Client:
     """It speaks transactions v2 (KIP-890), with an epoch for each: it can abort what the broker has ended, and go on. For the
     others that is the same as being fenced."""
 
-    @property
-    def outlasted(self) -> str:
-        """What it says to a commit after the broker has ended the transaction."""
-        return "invalid state" if self.is_v2 else self.fenced
-
 
 LIBRDKAFKA = "KafkaError{FATAL,code=_FENCED"
 CLIENTS = [
@@ -54,6 +49,7 @@ class Place:
     def __init__(self, world: World, bootstrap: str) -> None:
         self.java = world.client("java", bootstrap)
         self.tools = world.tools()
+        self.is_kafka = world.target == "kafka"
         self.to = ("--bootstrap-server", bootstrap)
 
     def create(self, *topics: str) -> None:
@@ -131,7 +127,9 @@ def outlasts(place: Place, name: str, driver: Driver, client: Client) -> None:
         driver.write(name=id, topics=[id], values=["late"])
     for id in ids:
         place.await_state(id, "CompleteAbort")
-    expect_in("what it says to a commit", client.outlasted, refused(driver.end, name=committer, commit=True))
+    # Kafka 4.4 has KAFKA-20785.
+    outlasted = "invalid state" if client.is_v2 and place.is_kafka else client.fenced
+    expect_in("what it says to a commit", outlasted, refused(driver.end, name=committer, commit=True))
     if client.is_v2:
         driver.end(name=aborter, commit=False)
     else:
