@@ -56,10 +56,13 @@ def restart(folder: Path, kind: str, is_quiet: bool) -> tuple[float, int, int]:
     broker = BROKERS[kind](folder)
     try:
         klamm_out("topics", "create", "t", "-p", PARTITIONS, "-b", broker.bootstrap)
+        wait_until("all partitions have leaders", lambda: has_served(broker.bootstrap), 60)
         load = [klamm(), "bench", "produce", "t", "--batch", "100", "-s", "1000", "-t", "1h", "-b", broker.bootstrap]
-        with subprocess.Popen(load, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as producer:
+        with subprocess.Popen(load, stdout=subprocess.DEVNULL) as producer:
             try:
-                wait_until("the logs are full", lambda: stored_bytes(broker.log_dir) >= STORED_BYTES, 1800)
+                wait_until("the logs are full", lambda: producer.poll() is not None or stored_bytes(broker.log_dir) >= STORED_BYTES, 1800)
+                if producer.returncode is not None:
+                    raise SystemExit(f"the load on {kind} has failed")
                 if is_quiet:
                     producer.kill()
                     time.sleep(QUIET_SECONDS)
