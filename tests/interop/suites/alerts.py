@@ -181,6 +181,7 @@ def lasting(real: Recording) -> Cases:
     # The page, the series, a value that is still good, a bad one, and the wait.
     states: dict[str, tuple[Page, str, Value, Value, int]] = {
         "OfflineLogDirectory": (node, FAILED_DIRECTORIES, 0, 1, 0),
+        "CoordinatorCannotLoad": (node, 'klamm_coordinator_partitions{coordinator="group",state="failed"}', 0, 1, 1),
         "LogDirectoryAlmostFull": (node, "klamm_log_dir_free_bytes", 0.11 * size, 0.09 * size, 5),
         "CertificateExpires": (real.secured, EXPIRY, 31 * DAY, 29 * DAY, 0),
         "TierUploadsLag": (tier, "klamm_tier_upload_lag_bytes", 3 << 30, 5 << 30, 30),
