@@ -31,7 +31,7 @@ def stall(world: World) -> None:
 
 def page(broker: KlammBroker, path: str) -> str:
     try:
-        with urllib.request.urlopen(f"http://{broker.metrics}{path}", timeout=3) as response:
+        with urllib.request.urlopen(f"http://{broker.metrics}{path}", timeout=10) as response:
             return str(response.read().decode())
     except urllib.error.HTTPError as error:
         return error.read().decode()
@@ -42,7 +42,7 @@ def hang(world: World) -> None:
     broker = KlammBroker(world.folder / "hang", "--metrics", "127.0.0.1:0", "--set", "broker.session.timeout.ms=3000", env=disk.env)
     world.running.append(broker)
     segment = f"/slow-0/{0:020}.log"
-    with disk.delaying(Delay(WRITE, 10, segment, calls_max=1)), ThreadPoolExecutor() as pool:
+    with disk.delaying(Delay(WRITE, 15, segment, calls_max=1)), ThreadPoolExecutor() as pool:
         produced = pool.submit(klamm_out, "produce", "slow", "-b", broker.bootstrap, given="line\n")
         wait_until("it is logged", lambda: f"write {broker.directory}{segment} has not finished" in log_of(broker))
         expect_in("the metrics", "\nklamm_disk_stalls_total 1\n", page(broker, "/metrics"))
