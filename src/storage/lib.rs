@@ -11,6 +11,7 @@
 
 pub mod advice;
 pub mod backup;
+mod bursts;
 pub mod checkpoint;
 pub mod cleaner;
 mod damage;

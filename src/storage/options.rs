@@ -5,6 +5,7 @@ use klamm_types::random;
 
 const RECOVERY_STEP_BYTES: u64 = 4 << 20;
 const RECOVERY_STEP_MS: u64 = 1_000;
+const BURST_BYTES: u64 = 1 << 30;
 
 /// `Log::set_options` applies changes immediately, except `preallocate` and `segment_index_bytes`, which take effect
 /// with the next segment.
@@ -28,8 +29,10 @@ pub struct LogOptions {
     pub flush_ms: i64,
     /// A broker flushes the log in the background after at least this many bytes, and recovery begins there.
     pub recovery_step_bytes: u64,
-    /// Appends cause such a flush at most this often, so that a burst does not compete with its own writeback.
+    /// Appends cause such a flush at most this often.
     pub recovery_step_ms: u64,
+    /// In a replicated log they cause none while all bursts in the log's directory have left less than this unflushed.
+    pub burst_bytes: u64,
     /// `retention.ms`; -1 keeps forever.
     pub retention_ms: i64,
     /// `retention.bytes`; -1 sets no limit.
@@ -67,6 +70,7 @@ impl LogOptions {
             flush_ms: topic.flush_ms,
             recovery_step_bytes: RECOVERY_STEP_BYTES,
             recovery_step_ms: RECOVERY_STEP_MS,
+            burst_bytes: BURST_BYTES,
             retention_ms: topic.retention_ms.unwrap_or(-1),
             retention_bytes: topic.retention_bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(-1),
             delete_old_segments: topic.cleanup_policy.delete,
@@ -109,6 +113,7 @@ impl Default for LogOptions {
             flush_ms: i64::MAX,
             recovery_step_bytes: RECOVERY_STEP_BYTES,
             recovery_step_ms: RECOVERY_STEP_MS,
+            burst_bytes: BURST_BYTES,
             retention_ms: 604_800_000,
             retention_bytes: -1,
             delete_old_segments: true,

@@ -11,6 +11,7 @@ use klamm_workers::SyncException;
 use super::aborted::AbortChecks;
 use super::recovery_snapshots::SnapshotState;
 use super::{CopyMode, FlushKind, Log};
+use crate::bursts::Bursts;
 use crate::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use crate::damage::{Damage, DamageKind};
 use crate::deletions::DeletionQueue;
@@ -31,13 +32,14 @@ pub struct LogDirContext {
     /// The guarded disk: its first failed write takes all of the logs offline.
     pub disk: Arc<dyn Disk>,
     pub deletions: Arc<DeletionQueue>,
+    pub bursts: Arc<Bursts>,
     pub checkpoints: Arc<OffsetCheckpoints>,
 }
 
 impl LogDirContext {
     /// A context outside any log directory, with its own deletion queue and no checkpoints.
     pub fn new(disk: Arc<dyn Disk>) -> Self {
-        Self { disk, deletions: Arc::default(), checkpoints: Arc::default() }
+        Self { disk, deletions: Arc::default(), bursts: Arc::default(), checkpoints: Arc::default() }
     }
 }
 
@@ -82,6 +84,7 @@ impl Log {
             has_unstored_epochs: false,
             has_unwritten_epoch: false,
             deletions: Arc::clone(&context.deletions),
+            bursts: Arc::clone(&context.bursts),
             checkpoints: Arc::clone(&context.checkpoints),
             generation: Generation::default(),
             dir_changes: 1,
@@ -146,7 +149,6 @@ impl Log {
     ) -> Result<(Self, Recovered), StorageError> {
         let location = LogLocation::new(Arc::clone(&context.disk), dir, &options);
         let loaded = recovery::load(&location, &context.deletions, &options, &hints, unsynced_from, now_ms)?;
-        let has_losses = loaded.losses.start.is_some() || !loaded.losses.orphans.is_empty();
         // Segments that were sealed but not synced before the last shutdown.
         let needs_flush =
             loaded.segments.iter().rev().skip(1).any(|it| loaded.unsynced_indexes.contains(&it.base));
@@ -176,6 +178,7 @@ impl Log {
             has_unstored_epochs: false,
             has_unwritten_epoch: false,
             deletions: Arc::clone(&context.deletions),
+            bursts: Arc::clone(&context.bursts),
             checkpoints: Arc::clone(&context.checkpoints),
             generation: Generation::default(),
             dir_changes: has_unsynced_entries.into(),
@@ -200,7 +203,7 @@ impl Log {
             header_scan_bytes: 0,
             copy_mode: CopyMode::None,
             mirror: loaded.mirror.map(Box::new),
-            losses: has_losses.then(|| Box::new(loaded.losses)),
+            losses: loaded.losses.if_any().map(Box::new),
         };
         log.finish_opening(&hints, &loaded.recovered, loaded.last_gap_end)?;
         Ok((log, loaded.recovered))

@@ -51,6 +51,7 @@ pub use relocate::{CopyChunk, dir_name_for_future};
 pub use retention::Deleted;
 pub use tier::{RemotePart, StableSegment};
 
+use super::bursts::Bursts;
 use super::deletions::DeletionQueue;
 use super::disk::Disk;
 use super::error::StorageError;
@@ -85,6 +86,7 @@ pub struct Log {
     /// The latest leader epoch has no records yet.
     has_unwritten_epoch: bool,
     deletions: Arc<DeletionQueue>,
+    bursts: Arc<Bursts>,
     checkpoints: Arc<OffsetCheckpoints>,
     /// Advances with each truncation, which invalidates flushes that began earlier.
     generation: Generation,

@@ -1,5 +1,7 @@
 //! Lets the recovery point follow a broker's log. After each step of bytes, a flush in the background ends by writing a
 //! [`RecoverySnapshot`], at which the next recovery begins. A log that does not grow causes no sync.
+//!
+//! A [burst](crate::bursts) in a replicated log is flushed only afterwards, because other replicas serve while this one recovers.
 
 use std::sync::Arc;
 
@@ -8,6 +10,7 @@ use parking_lot::Mutex;
 use tracing::debug;
 
 use super::{FlushKind, Log};
+use crate::bursts::Burst;
 use crate::error::StorageError;
 use crate::log_files::LogLocation;
 use crate::offset_checkpoints::Generation;
@@ -18,6 +21,8 @@ const STEPS_PER_SEGMENT: u64 = 32;
 const STEP_DIVISOR_AT_START: u64 = 64;
 /// With many producers, snapshots are large and therefore rarer.
 const STEP_BYTES_PER_PRODUCER: u64 = 4 << 10;
+/// Appends after so long a pause begin a new burst.
+const PAUSE_MS: u64 = 5_000;
 
 /// A log has this from when it may have the file.
 #[derive(Debug, Default)]
@@ -28,6 +33,9 @@ pub(super) struct SnapshotState {
     is_due: bool,
     /// When an append last looked whether a step is complete.
     checked_ms: Option<i64>,
+    burst: Option<Burst>,
+    /// The appends are too many or have lasted too long for a burst.
+    is_sustained: bool,
     /// Held while the file is written or removed.
     file: Arc<Mutex<()>>,
 }
@@ -35,6 +43,12 @@ pub(super) struct SnapshotState {
 impl SnapshotState {
     pub(super) fn at((base, position): (Offset, u64)) -> Box<Self> {
         Box::new(Self { base, position, ..Self::default() })
+    }
+
+    /// How much of the active segment comes after the last snapshot.
+    fn bytes_after(&self, active_base: Offset, active_bytes: u64) -> u64 {
+        let covered = if self.base == active_base { self.position } else { 0 };
+        active_bytes.saturating_sub(covered)
     }
 }
 
@@ -61,14 +75,24 @@ impl PendingSnapshot {
 impl Log {
     /// For each append.
     pub(super) fn request_recovery_snapshot_in_time(&mut self, now_ms: i64) {
-        if self.active_segment_bytes() < self.options.recovery_step_bytes || !self.takes_recovery_snapshots()
-        {
+        let size = self.active_segment_bytes();
+        if size < self.options.recovery_step_bytes || !self.takes_recovery_snapshots() {
             return;
         }
-        let checked_ms = self.recovery_snapshot.get_or_insert_default().checked_ms.get_or_insert(now_ms);
-        if checked_ms.abs_diff(now_ms) >= self.options.recovery_step_ms {
-            *checked_ms = now_ms;
-            self.request_recovery_snapshot_if_due();
+        let base = self.active_segment_base_offset();
+        let state = self.recovery_snapshot.get_or_insert_default();
+        let passed_ms = state.checked_ms.map_or(u64::MAX, |checked_ms| checked_ms.abs_diff(now_ms));
+        if passed_ms < self.options.recovery_step_ms {
+            return;
+        }
+        state.checked_ms = Some(now_ms);
+        if self.options.is_replicated && (!state.is_sustained || passed_ms >= PAUSE_MS) {
+            let bytes = state.bytes_after(base, size);
+            let burst = state.burst.get_or_insert_with(|| Burst::among(&self.bursts));
+            state.is_sustained = burst.resize(bytes) >= self.options.burst_bytes;
+        }
+        if state.is_sustained || !self.options.is_replicated {
+            self.request_recovery_snapshot_after_step();
         }
     }
 
@@ -77,8 +101,16 @@ impl Log {
         self.has_flusher && !self.location.disk.flushes_early()
     }
 
-    /// The owner calls this now and then, for the end of a burst.
+    /// Ends the log's burst. The owner calls this about once a minute.
     pub fn request_recovery_snapshot_if_due(&mut self) {
+        if let Some(state) = &mut self.recovery_snapshot {
+            state.burst = None;
+            state.is_sustained = true;
+        }
+        self.request_recovery_snapshot_after_step();
+    }
+
+    fn request_recovery_snapshot_after_step(&mut self) {
         let size = self.active_segment_bytes();
         if size >= self.options.recovery_step_bytes {
             let of_producers = self.producer_count() as u64 * STEP_BYTES_PER_PRODUCER;
@@ -93,7 +125,7 @@ impl Log {
         if self.flushed_offset < self.log_end_offset {
             self.request_recovery_snapshot_after(self.options.recovery_step_bytes / STEP_DIVISOR_AT_START);
         } else {
-            self.request_recovery_snapshot_if_due();
+            self.request_recovery_snapshot_after_step();
         }
     }
 
@@ -104,8 +136,7 @@ impl Log {
         }
         let base = self.active_segment_base_offset();
         let state = self.recovery_snapshot.get_or_insert_default();
-        let covered = if state.base == base { state.position } else { 0 };
-        if !state.is_due && size.saturating_sub(covered) >= step {
+        if !state.is_due && state.bytes_after(base, size) >= step {
             state.is_due = true;
             self.request_flush(FlushKind::Background);
         }

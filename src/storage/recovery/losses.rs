@@ -32,6 +32,12 @@ pub(crate) struct KnownLosses {
     pub(crate) aborted: Vec<AbortedTransaction>,
 }
 
+impl KnownLosses {
+    pub(crate) fn if_any(self) -> Option<Self> {
+        (self.start.is_some() || !self.orphans.is_empty()).then_some(self)
+    }
+}
+
 /// Segments are missing before the first one. The first leader epoch still shows where they began.
 #[derive(Debug)]
 pub(crate) struct LostStart {

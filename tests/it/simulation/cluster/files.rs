@@ -61,6 +61,7 @@ impl Files {
             segment_index_bytes: 240,
             recovery_step_bytes: 300,
             recovery_step_ms: 0,
+            burst_bytes: 0,
             compact: partition == 0,
             is_replicated: true,
             flush_messages: if scenario.is_durable { 1 } else { i64::MAX },

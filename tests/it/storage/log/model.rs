@@ -71,6 +71,7 @@ impl Run {
         world.options.preallocate = random.one_in(4);
         world.options.recovery_step_bytes = 500;
         world.options.recovery_step_ms = 0;
+        world.options.burst_bytes = 1_000;
         let mut log = world.create();
         log.rely_on_flusher();
         Self { random, world, model: Model::default(), log }

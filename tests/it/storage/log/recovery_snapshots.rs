@@ -9,7 +9,9 @@ use klamm_storage::{Disk, FileKind, FlushKind, Log, OpenHints, Recovered};
 use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
 use klamm_types::Offset;
 
-use super::world::{NOW, World, append, append_times, batch_of, producer, sized, values};
+use super::world::{
+    NOW, World, append, append_at, append_times, batch_of, partition, producer, sized, values,
+};
 
 const STEP_BYTES: u64 = 20_000;
 
@@ -89,15 +91,56 @@ fn a_snapshot_that_the_files_do_not_confirm_is_not_used() {
     }
 }
 
+/// Appends a step of bytes, and returns whether that asks for a flush.
+fn step_is_flushed(log: &mut Log, now_ms: i64) -> bool {
+    append_at(log, &sized(STEP_BYTES as usize), now_ms);
+    let is_requested = log.take_flush_request() == Some(FlushKind::Background);
+    if is_requested {
+        log.flush().unwrap();
+    }
+    is_requested
+}
+
 #[test]
-fn a_burst_is_flushed_only_afterwards() {
+fn appends_ask_for_a_flush_at_most_once_a_second() {
     let mut world = world_on(FaultyDisk::new());
     world.options.recovery_step_ms = 1_000;
-    let mut log = log_with_snapshot(&world);
-    append_times(&mut log, 50, &sized(1_000));
-    assert_eq!(log.take_flush_request(), None);
+    let mut log = world.create();
+    log.rely_on_flusher();
+    assert_eq!([0, 500, 1_000].map(|ms| step_is_flushed(&mut log, NOW + ms)), [true, false, true]);
+}
+
+#[test]
+fn a_replica_flushes_a_burst_only_afterwards() {
+    let mut world = world_on(FaultyDisk::new());
+    world.options.is_replicated = true;
+    world.options.burst_bytes = 10 * STEP_BYTES;
+    let mut log = world.create();
+    log.rely_on_flusher();
+    assert!((0..3).all(|_| !step_is_flushed(&mut log, NOW)));
     log.request_recovery_snapshot_if_due();
     assert_eq!(log.take_flush_request(), Some(FlushKind::Background));
+    log.flush().unwrap();
+    assert!(step_is_flushed(&mut log, NOW + 1_000), "the appends have outlasted a checkpoint");
+    assert!(!step_is_flushed(&mut log, NOW + 10_000), "a new burst begins after a pause");
+}
+
+#[test]
+fn the_bursts_of_a_directory_share_one_limit() {
+    let mut world = world_on(FaultyDisk::new());
+    world.options.is_replicated = true;
+    world.options.burst_bytes = 4 * STEP_BYTES;
+    let create = |name: &str| {
+        let path = world.log_dir.path().join(name);
+        let mut log = Log::create(&world.home, &path, partition(name), None, world.options, NOW).unwrap();
+        log.rely_on_flusher();
+        log
+    };
+    let [mut first, mut second] = ["t-0", "t-1"].map(create);
+    assert!((0..3).all(|_| !step_is_flushed(&mut first, NOW)));
+    assert!((0..3).all(|_| step_is_flushed(&mut second, NOW)));
+    drop(first);
+    assert!(!step_is_flushed(&mut second, NOW + 10_000));
 }
 
 #[test]

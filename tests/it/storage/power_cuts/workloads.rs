@@ -41,6 +41,7 @@ fn small() -> Setup {
         index_interval_bytes: 150,
         recovery_step_bytes: 200,
         recovery_step_ms: 0,
+        burst_bytes: 0,
         retention_bytes: 1_500,
         retention_ms: -1,
         file_delete_delay_ms: 1_000,
