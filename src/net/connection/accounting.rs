@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::Bytes;
+use tokio::task::yield_now;
 
 use super::stuck::{Awaited, StuckDetector};
 use super::{Closed, Connection, memory_bytes};
@@ -15,14 +16,25 @@ const UNCHARGED_RESPONSE_BYTES_MAX: usize = 8 << 10;
 /// The approximate memory of a request that waits for replicas or the disk.
 const WAITING_REQUEST_BYTES: usize = 1 << 10;
 
+/// What a repeatable request waits for while the pool of responses is short of room.
+enum Wait {
+    /// Thousands of connections may each build a response in vain, which must leave processor time for other requests.
+    Turn(Waiter),
+    /// It has its turn, and lets the connections that are ready go first.
+    Others {
+        _turn: Reservation,
+    },
+    Room(Waiter),
+}
+
 pub(super) struct Account {
     pools: Arc<Pools>,
     /// The peer is another node.
     is_broker: bool,
     /// For the frame that is being received.
     frame_waiter: Option<Waiter>,
-    /// A request whose response waits for room. No later one is served before it.
-    postponed: Option<(Bytes, Waiter)>,
+    /// No later request is served before this one.
+    postponed: Option<(Bytes, Wait)>,
     read_buffer: Reservation,
     /// How many frames had been served when the connection last paused inside one.
     paused_at_frame: Option<u64>,
@@ -130,6 +142,16 @@ impl<S: Service> Connection<S> {
         // Only records keep their reservation. A name that a handler stores would keep it for ever.
         let frame =
             if kind == RequestKind::Records { received.clone() } else { Bytes::copy_from_slice(received) };
+        let pools = &self.account.pools;
+        if kind == RequestKind::Repeatable && pools.responses.has_waiters() {
+            self.account.postponed = Some((frame, Wait::Turn(pools.turns.join_queue(1))));
+            return;
+        }
+        self.call(context, kind, frame);
+    }
+
+    /// Calls the service. Postpones a repeatable request if there is no room for its response.
+    fn call(&mut self, context: &mut Context<'_>, kind: RequestKind, frame: Bytes) {
         let reply = self.service.call(&mut self.session, frame.clone());
         // It lasts until the response is charged.
         let mut _room = None;
@@ -139,7 +161,7 @@ impl<S: Service> Connection<S> {
             match self.account.pools.responses.reserve(memory_bytes(response), self.watch.clock.elapsed()) {
                 Ok(reservation) => _room = Some(reservation),
                 Err(waiter) => {
-                    self.account.postponed = Some((frame, waiter));
+                    self.account.postponed = Some((frame, Wait::Room(waiter)));
                     return;
                 }
             }
@@ -147,15 +169,34 @@ impl<S: Service> Connection<S> {
         self.enqueue(context, Served { frames: 1, reply }, kind, frame.len());
     }
 
-    /// Serves the postponed request, if there is room for its response by now.
+    /// Serves the postponed request, if its wait is over.
     pub(super) fn serve_postponed(&mut self, context: &mut Context<'_>) {
-        let Some((frame, waiter)) = &mut self.account.postponed else { return };
-        let Poll::Ready(_room) = waiter.poll(context) else { return };
-        let size = frame.len();
-        let reply = self.service.call(&mut self.session, frame.clone());
-        self.account.postponed = None;
-        self.enqueue(context, Served { frames: 1, reply }, RequestKind::Repeatable, size);
-        self.watch.restart();
+        let Some((frame, wait)) = &mut self.account.postponed else { return };
+        let frame = frame.clone();
+        match wait {
+            Wait::Turn(waiter) => {
+                let Poll::Ready(turn) = waiter.poll(context) else { return };
+                *wait = Wait::Others { _turn: turn };
+                // This has the task woken once the worker has polled the sockets.
+                let _ = std::pin::pin!(yield_now()).poll(context);
+            }
+            Wait::Others { .. } => {
+                // The turn ends before the call, which may wait for the disk.
+                self.account.postponed = None;
+                self.call(context, RequestKind::Repeatable, frame);
+                self.watch.restart();
+                // A new wait must be polled to wake the task.
+                self.serve_postponed(context);
+            }
+            Wait::Room(waiter) => {
+                let Poll::Ready(_room) = waiter.poll(context) else { return };
+                let size = frame.len();
+                let reply = self.service.call(&mut self.session, frame);
+                self.account.postponed = None;
+                self.enqueue(context, Served { frames: 1, reply }, RequestKind::Repeatable, size);
+                self.watch.restart();
+            }
+        }
     }
 
     /// Charges a request of `size` bytes for the time until its response is ready.

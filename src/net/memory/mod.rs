@@ -55,6 +55,8 @@ pub struct Pools {
     /// What connections have read of requests that have no reservation yet.
     pub(crate) read_buffers: Arc<Pool>,
     pub responses: Arc<Pool>,
+    /// Not memory, but a queue: while responses wait for room, it lets repeatable requests begin one at a time.
+    pub(crate) turns: Arc<Pool>,
     pub(crate) limit: MemoryLimit,
     state_bytes: AtomicUsize,
 }
@@ -70,6 +72,7 @@ impl Pools {
             broker_requests: Pool::new("broker_requests", limit.pool_bytes()),
             read_buffers: Pool::new("read_buffers", limit.read_buffer_bytes()),
             responses: Pool::new("responses", limit.pool_bytes()),
+            turns: Pool::new("turns", 0),
             limit,
             state_bytes: AtomicUsize::new(0),
         })

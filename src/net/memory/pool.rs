@@ -128,6 +128,10 @@ impl Pool {
             return Ok(reservation);
         }
         self.note_shortage(now);
+        Err(self.join_queue(bytes))
+    }
+
+    pub(crate) fn join_queue(self: &Arc<Self>, bytes: usize) -> Waiter {
         let (sender, granted) = oneshot::channel();
         let mut queue = self.queue.lock();
         let id = queue.next_id;
@@ -137,7 +141,7 @@ impl Pool {
         drop(queue);
         // Memory may have been released before this waiter was visible.
         self.grant();
-        Err(Waiter { pool: Arc::clone(self), id, granted })
+        Waiter { pool: Arc::clone(self), id, granted }
     }
 
     fn take(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {

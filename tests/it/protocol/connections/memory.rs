@@ -172,6 +172,24 @@ async fn unread_responses_delay_only_large_ones_and_then_give_way() {
 }
 
 #[tokio::test]
+async fn a_crowd_whose_responses_lack_room_lets_a_producer_go_first() {
+    let fixture = fixture(Limits::default());
+    let request = framed(b"metadata");
+    let _unread = [fixture.send(&request).await, fixture.send(&request).await, fixture.send(&request).await];
+    fixture.has_waiters("responses", 1).await;
+    let mut crowd = [(); 20].map(|()| fixture.connect());
+    let mut producer = fixture.send(&[]).await;
+    for stream in &mut crowd {
+        stream.write_all(&request).await.unwrap();
+    }
+    producer.write_all(&framed(b"a record")).await.unwrap();
+    read_frame(&mut producer).await;
+    let served_before = fixture.echo.seen.lock().iter().position(|frame| frame == "a record").unwrap();
+    assert!(served_before < 10, "{served_before}");
+    fixture.has_waiters("responses", 21).await;
+}
+
+#[tokio::test]
 async fn responses_that_cannot_be_postponed_end_at_twice_the_pool() {
     let fixture = fixture(Limits::default());
     let mut unread = Vec::new();
