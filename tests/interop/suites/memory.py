@@ -166,6 +166,9 @@ def large_batches_on_three(site: Site) -> None:
     with site.light_client():
         site.answer_all(500 * FACTOR, produce_frame([("t", 0)], batch([bytes(1_000_000)])))
     expect("the end offset", Connection(site.address).offsets_at([("t", 0)], -1), [500 * FACTOR])
+    if FACTOR > 1:
+        # So long a burst can outrun the followers, which share the cores.
+        cluster.await_whole()
     expect("all replicas are in sync", cluster.is_whole(), True)
 
 
