@@ -172,7 +172,9 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
         groups::share::share_group_heartbeat(&broker.groups, call)
     }),
     named(ApiKey::ShareGroupDescribe, |broker, _, call| {
-        groups::share::share_group_describe(&broker.groups, call)
+        long_lists::describe(broker, call, |broker, call| {
+            groups::share::share_group_describe(&broker.groups, call)
+        })
     }),
     named(ApiKey::ShareFetch, |broker, session, call| share_records::fetch(&broker.shares, session, call)),
     named(ApiKey::ShareAcknowledge, |broker, _, call| share_records::acknowledge(&broker.shares, call)),
@@ -190,7 +192,9 @@ pub(crate) static APIS: ApiTable<Broker> = ApiTable::new(&[
     named(ApiKey::StreamsGroupHeartbeat, |broker, _, call| {
         groups::streams::heartbeat(&broker.groups, &broker.streams_topics, call)
     }),
-    named(ApiKey::StreamsGroupDescribe, |broker, _, call| groups::streams::describe(&broker.groups, call)),
+    named(ApiKey::StreamsGroupDescribe, |broker, _, call| {
+        long_lists::describe(broker, call, |broker, call| groups::streams::describe(&broker.groups, call))
+    }),
     named(ApiKey::DescribeShareGroupOffsets, |broker, _, call| groups::share_offsets::describe(broker, call)),
     named(ApiKey::AlterShareGroupOffsets, |broker, _, call| {
         groups::share::alter_share_group_offsets(&broker.groups, call)
