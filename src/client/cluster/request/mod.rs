@@ -254,7 +254,9 @@ impl Call<'_> {
                 | ErrorCode::UnstableOffsetCommit
         );
         // The next attempt then prefers another broker.
-        if matches!(code, ErrorCode::RebootstrapRequired | ErrorCode::BrokerNotAvailable) {
+        if matches!(code, ErrorCode::RebootstrapRequired | ErrorCode::BrokerNotAvailable)
+            || self.api == ApiKey::ApiVersions
+        {
             connection.close(code.message());
             return ConnectionError::Rejected { peer: connection.peer().into(), code }.into();
         }
