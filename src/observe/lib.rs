@@ -9,6 +9,7 @@ pub mod exporter;
 pub mod exposition;
 mod held;
 pub mod journal;
+pub mod procfs;
 mod rate_limit;
 pub mod shared;
 pub mod streams;

@@ -3,6 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, bail};
+use klamm_observe::procfs;
 
 /// `USER_HZ`, the unit of CPU times in `/proc`.
 const TICKS_PER_SECOND: u64 = 100;
@@ -41,8 +42,7 @@ fn cpu_ms(stat: &str) -> Option<u64> {
 
 /// Parses `VmRSS:     1234 kB`. Returns 0 if the line is missing, as it is for kernel threads.
 fn status_bytes(status: &str, name: &str) -> u64 {
-    let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap_or_default();
-    line.trim().trim_end_matches(" kB").parse::<u64>().map_or(0, |kib| kib * 1_024)
+    procfs::number(status, name).map_or(0, |kib| kib << 10)
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use klamm_cli_base::process::{limit_heaps, return_free_memory};
 use klamm_config::MemoryLimit;
+use klamm_observe::procfs;
 use klamm_types::{Clock as _, SystemClock};
 use tokio::task::spawn_blocking;
 
@@ -39,6 +40,5 @@ pub(super) async fn trim_periodically() {
 
 fn anonymous_kib() -> Option<u64> {
     let status = std::fs::read_to_string("/proc/self/status").ok()?;
-    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
-    line.split_whitespace().next()?.parse().ok()
+    procfs::number(&status, "RssAnon:")
 }

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use klamm_config::{MEMORY_LIMIT, MemoryLimit, MemorySource};
+use klamm_observe::procfs;
 use tracing::{info, warn};
 
 /// Above `memory.high`, a process without swap is throttled until it hardly runs.
@@ -30,7 +31,8 @@ pub(super) fn report(limit: MemoryLimit, system: MemoryLimit) {
 
 /// `read` returns no text for a missing file.
 fn find(read: &dyn Fn(&Path) -> String) -> MemoryLimit {
-    let machine_bytes = machine_bytes(&read(Path::new("/proc/meminfo"))).unwrap_or(u64::MAX);
+    let machine_bytes =
+        procfs::number(&read(Path::new("/proc/meminfo")), "MemTotal:").map_or(u64::MAX, |kib| kib << 10);
     let cgroups = read(Path::new("/proc/self/cgroup"));
     let mut cgroup_bytes = u64::MAX;
     for mount in read(Path::new("/proc/self/mountinfo")).lines() {
@@ -44,12 +46,6 @@ fn find(read: &dyn Fn(&Path) -> String) -> MemoryLimit {
     } else {
         MemoryLimit::new(machine_bytes, MemorySource::Machine)
     }
-}
-
-fn machine_bytes(meminfo: &str) -> Option<u64> {
-    let total = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
-    let kib: u64 = total.split_whitespace().next()?.parse().ok()?;
-    Some(kib << 10)
 }
 
 /// The directories of the process's cgroup and its ancestors under a line of `mountinfo`. `None` for other mounts.

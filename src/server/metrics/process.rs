@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use klamm_observe::procfs::number;
 use nix::sys::resource::{Resource, UsageWho, getrlimit, getrusage};
 use nix::sys::time::TimeValLike as _;
 
@@ -38,23 +39,4 @@ impl Process {
 
 fn read(path: &str) -> String {
     fs::read_to_string(path).unwrap_or_default()
-}
-
-/// The number after `word` at the start of a line.
-fn number(text: &str, word: &str) -> Option<u64> {
-    let line = text.lines().find_map(|line| line.strip_prefix(word))?;
-    line.split_whitespace().next()?.parse().ok()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn numbers_are_found_by_the_whole_word() {
-        let text = "cancelled_write_bytes: 1\nwrite_bytes: 4096\nVmRSS:\t  12 kB\n";
-        assert_eq!(number(text, "write_bytes:"), Some(4096));
-        assert_eq!(number(text, "VmRSS:"), Some(12));
-        assert_eq!(number(text, "VmSize:"), None);
-    }
 }
