@@ -7,6 +7,7 @@ use anyhow::{Context as _, bail};
 use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
 use klamm_directory::transactions::producers;
 use klamm_directory::{Directory, Findings, Severity};
 use klamm_types::{Offset, TopicName, TopicPartition, suggest};
@@ -160,6 +161,10 @@ pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exi
         let mut selected = Vec::new();
         let mut failed = false;
         for start in &args.transactions {
+            if !check_partition(&source, &start.partition, output).await? {
+                failed = true;
+                continue;
+            }
             if were_open.contains(&start) && has_ended(&source, start).await? {
                 output.info(format_args!(
                     "{}: the transaction from offset {} needs no abort: it ends as the transaction log says",
@@ -208,6 +213,21 @@ fn open_in_files<'a>(dir: &Path, starts: &'a [TransactionStart]) -> Vec<&'a Tran
     // Recovery also closes a transaction that damage has interrupted, but only a repair ends that.
     directory.report_damage(&Vec::from_iter(starts.iter().map(|start| start.partition.clone())));
     if findings.worst() >= Some(Severity::Damage) { Vec::new() } else { open }
+}
+
+/// Reports a partition that the cluster lacks. Requests for it would be retried until the timeout.
+async fn check_partition(
+    source: &Source,
+    partition: &TopicPartition,
+    output: &mut Output,
+) -> anyhow::Result<bool> {
+    let Some(cluster) = source.cluster() else { return Ok(true) };
+    let selection = Partitions {
+        topic: partition.topic.clone(),
+        ranges: vec![(partition.partition, partition.partition)],
+    };
+    let (_, exists) = expand_in_cluster(cluster, [&selection], output).await?;
+    Ok(exists)
 }
 
 async fn has_ended(source: &Source, start: &TransactionStart) -> anyhow::Result<bool> {

@@ -52,6 +52,16 @@ fn terminate_and_abort_release_the_later_records() {
 }
 
 #[test]
+fn an_abort_names_a_missing_topic_or_partition() {
+    let dir = blocked();
+    let error = transactions(&dir, "abort other:0=2 t:7=2 --execute").failed(1);
+    assert!(
+        error.contains("topic other does not exist") && error.contains("t has no partition 7"),
+        "{error}"
+    );
+}
+
+#[test]
 fn the_environment_selects_no_directory() {
     let dir = Dir::new();
     dir.output_of("produce t", "x\n");
