@@ -225,6 +225,9 @@ fn check_limits(
             (None, None) if of_group().next().is_some() => {
                 "it has committed offsets only for deleted partitions".to_owned()
             }
+            (None, None) if !args.topic.is_empty() => {
+                "'--topic' selects none of its committed offsets or assigned partitions".to_owned()
+            }
             (None, None) => "it has no committed offsets and no assigned partitions".to_owned(),
         };
         let exceeded: Vec<String> =

@@ -58,7 +58,7 @@ impl GroupOffsets {
 }
 
 impl Source {
-    /// Checks `--topic`. A missing topic is only a warning, since a group can have offsets for a deleted one.
+    /// Checks `--topic`. A missing topic or partition is only a warning, since a group can have offsets for a deleted one.
     pub(super) async fn check_topics(
         &self,
         selectors: &[TopicSelector],
@@ -70,8 +70,16 @@ impl Source {
             Self::Directory(stored) => selector::topics_of_directory(&stored.directory)?,
         };
         selector::resolve(selectors, &existing)?;
-        for missing in selectors.iter().filter(|it| !existing.iter().any(|name| it.has_topic(name))) {
-            output.warn(no_such_topic(&missing.to_string()));
+        for selector in selectors {
+            if !existing.iter().any(|name| selector.has_topic(name)) {
+                output.warn(no_such_topic(&selector.to_string()));
+            } else if let Some(named) = selector.named().filter(|named| !named.is_whole()) {
+                let topic = named.topic.as_str();
+                let partitions = self.partitions_of(&[topic]).await?.remove(topic);
+                if let Some(missing) = partitions.and_then(|partitions| named.missing_among(&partitions)) {
+                    output.warn(missing);
+                }
+            }
         }
         Ok(())
     }

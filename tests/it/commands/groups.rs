@@ -237,6 +237,17 @@ fn lag_that_nobody_knows_is_no_lag_of_zero() {
     assert_eq!(count(&consume(&broker, &["-e"])), 10);
     lag(&["--fail-above", "0"]).succeeded();
     assert!(lag(&["--topic", "other", "--fail-above", "9"]).failed(4).contains("is unknown"));
+    let beyond = lag(&["--topic", "t:7", "--fail-above", "9"]).failed(4);
+    assert!(beyond.contains("t has no partition 7") && beyond.contains("'--topic' selects none"), "{beyond}");
+}
+
+#[test]
+fn an_idle_time_that_passes_during_the_join_is_reported() {
+    let broker = Server::start(&["--set", "group.initial.rebalance.delay.ms=1000"]);
+    produce(&broker, 1..=1);
+    let ended = consume(&broker, &["--idle", "10ms"]);
+    assert_eq!((ended.out.as_str(), ended.code), ("", Some(0)));
+    assert!(ended.err.contains("before group g assigned its partitions"), "{ended:?}");
 }
 
 #[test]

@@ -199,6 +199,13 @@ impl Member<'_> {
                     self.take(ConsumerEvent::Data(rest), sink)?;
                 }
                 Next::Time => self.check_reader()?,
+                Next::Idle if !self.has_assignment => {
+                    self.output.warn(format_args!(
+                        "nothing was read: '--idle' has passed before group {} assigned its partitions; give a longer time",
+                        self.group.id()
+                    ));
+                    return Ok(());
+                }
                 Next::Idle if !self.ends => {
                     self.warn_of_hidden_at_idle();
                     return Ok(());
