@@ -41,6 +41,8 @@ pub struct StoredLog {
     interrupted: Option<Arc<[OnceLock<Vec<InterruptedTransaction>>]>>,
     /// Set by [`Self::salvaged`]: the leader epochs that the batches get, with their start offsets.
     epochs: Option<Arc<[(LeaderEpoch, Offset)]>>,
+    /// The offsets of a salvaged log that get empty batches.
+    losses: Arc<Vec<Range<Offset>>>,
 }
 
 impl StoredLog {
@@ -54,6 +56,7 @@ impl StoredLog {
             cut_off: Offset::ZERO..Offset::ZERO,
             interrupted: None,
             epochs: None,
+            losses: Arc::default(),
         }
     }
 
@@ -74,10 +77,11 @@ impl StoredLog {
         offsets: Range<Offset>,
         on_damage: impl Fn(&Damage),
     ) -> Result<Self, StorageError> {
-        let Survey { end, epochs, interrupted } = Survey::of(&reader, offsets.clone(), on_damage)?;
+        let Survey { end, epochs, interrupted, losses } = Survey::of(&reader, offsets.clone(), on_damage)?;
         Ok(Self {
             interrupted: Some([OnceLock::from(interrupted)].into()),
             epochs: Some(epochs.into()),
+            losses: Arc::new(losses),
             ..Self::whole(topic_id, reader, offsets.start..end)
         })
     }
@@ -87,14 +91,15 @@ impl StoredLog {
     pub fn begin_with_loss(&mut self, lost: &Range<Offset>) {
         if lost.end == self.offsets.start && lost.end - lost.start <= GAP_MAX {
             self.offsets.start = lost.start;
+            Arc::make_mut(&mut self.losses).push(lost.clone());
         }
     }
 
-    /// Undoes [`Self::begin_with_loss`] if a target ends among those empty batches, which differ from its last one.
+    /// Begins after a loss in which a target ends, because the empty batches there differ from the target's last one.
     pub(super) fn skip_loss_at(&mut self, target_end: Offset) {
-        let Some(first) = self.pieces.first().filter(|_| self.epochs.is_some()) else { return };
-        if self.offsets.start < target_end && target_end <= first.offsets.start {
-            self.offsets.start = first.offsets.start;
+        if let Some(lost) = self.losses.iter().find(|lost| lost.start < target_end && target_end <= lost.end)
+        {
+            self.offsets.start = lost.end.min(self.offsets.end).max(self.offsets.start);
         }
     }
 

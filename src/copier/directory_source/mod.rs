@@ -63,7 +63,7 @@ impl StoredTopic {
         until_ms.map_or(Ok(()), |until_ms| self.logs.iter_mut().try_for_each(|log| log.cut(until_ms)))
     }
 
-    /// Leaves out lost first segments for the partitions of a target that end in them.
+    /// For each partition of a target that ends in a loss, leaves out everything up to the end of that loss.
     pub fn skip_losses_at(&mut self, target_ends: impl Iterator<Item = i64>) {
         for (log, end) in self.logs.iter_mut().zip(target_ends) {
             log.skip_loss_at(Offset(end));

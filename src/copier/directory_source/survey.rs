@@ -22,6 +22,7 @@ pub(super) struct Survey {
     /// No checksum covers a batch's leader epoch. Unlike those, these never fall.
     pub(super) epochs: Vec<(LeaderEpoch, Offset)>,
     pub(super) interrupted: Vec<InterruptedTransaction>,
+    pub(super) losses: Vec<Range<Offset>>,
 }
 
 impl Survey {
@@ -33,6 +34,7 @@ impl Survey {
         let mut end = offsets.end;
         let mut epochs = vec![(LeaderEpoch(0), Offset::ZERO)];
         let mut has_transactions = false;
+        let mut losses = Vec::new();
         let mut cursor = reader.cursor(offsets.start).checking_segments();
         loop {
             let bytes = match cursor.read(READ_BYTES, end) {
@@ -40,6 +42,7 @@ impl Survey {
                 Ok(None) => break,
                 Err(StorageError::Damaged(damage)) => {
                     on_damage(&damage);
+                    losses.push(damage.offsets.clone());
                     if damage.offsets.end - damage.offsets.start > GAP_MAX {
                         end = end.min(damage.offsets.start);
                         let why = format!("nothing is restored from offset {end} on, after so long a gap");
@@ -71,7 +74,7 @@ impl Survey {
             );
             on_damage(&Damage::new(DamageKind::Corrupt, reader.dir(), end..end, why));
         }
-        Ok(Self { end, epochs, interrupted })
+        Ok(Self { end, epochs, interrupted, losses })
     }
 }
 

@@ -52,19 +52,22 @@ fn a_top_up_from_a_damaged_directory_keeps_the_lost_segment_for_its_groups() {
 
 #[test]
 fn a_target_that_ends_in_the_lost_segments_of_its_source_stays_writable() {
-    let home = Home::new();
-    for (days, word, target) in [(30, "a", "behind"), (20, "b", "adjacent")] {
-        home.produce(&format!("t --timestamp -{days}d -d d"), word);
-        home.run(&format!("restore d --execute -d {target}")).succeeded();
-    }
-    home.produce("t -d d", "c");
-    (0..2).for_each(|base| fs::remove_file(home.path(&format!("d/t-0/{base:020}.log"))).unwrap());
-    let refusal = home.run("restore d --execute --partial -d behind").failed(1);
-    assert!(refusal.contains("neither has offsets 1 to 1 of t-0"), "{refusal}");
-    home.run("restore d --execute --partial -d adjacent").failed(3);
-    for (target, words) in [("behind", "a new"), ("adjacent", "a b c new")] {
-        home.produce(&format!("t -d {target}"), "new");
-        assert_eq!(home.values(&format!("t -d {target}")), words);
+    for lost in [0..3, 1..3] {
+        let home = Home::new();
+        home.produce("t --timestamp -40d -d d", "a");
+        for (days, word, target) in [(30, "b", "behind"), (20, "c", "adjacent")] {
+            home.produce(&format!("t --timestamp -{days}d -d d"), word);
+            home.run(&format!("restore d --execute -d {target}")).succeeded();
+        }
+        home.produce("t -d d", "d");
+        lost.for_each(|base| fs::remove_file(home.path(&format!("d/t-0/{base:020}.log"))).unwrap());
+        let refusal = home.run("restore d --execute --partial -d behind").failed(1);
+        assert!(refusal.contains("neither has offsets 2 to 2 of t-0"), "{refusal}");
+        home.run("restore d --execute --partial -d adjacent").failed(3);
+        for (target, words) in [("behind", "a b new"), ("adjacent", "a b c d new")] {
+            home.produce(&format!("t -d {target}"), "new");
+            assert_eq!(home.values(&format!("t -d {target}")), words);
+        }
     }
 }
 
