@@ -174,8 +174,7 @@ impl Log {
 
     /// Whether the topic id cannot wait for the first flush. A node of a cluster gives up a log that has lost it.
     pub(super) fn must_sync_topic_id(&self) -> bool {
-        let is_replica = self.gap_checkpoint.is_some();
-        is_replica && self.has_unsynced_topic_id
+        self.is_replica() && self.has_unsynced_topic_id
     }
 
     fn topic_id_files(&self) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {

@@ -28,6 +28,11 @@ impl Log {
         Ok(())
     }
 
+    /// Whether other brokers have the partition too. Unlike `LogOptions::is_replicated`, this also holds for a new log.
+    pub(super) fn is_replica(&self) -> bool {
+        self.gap_checkpoint.is_some()
+    }
+
     /// Gives a log that is to replace `current` a checkpoint, if that has one.
     pub(super) fn follow_gap_checkpoint(&mut self, current: &Self) -> Result<(), StorageError> {
         if current.gap_checkpoint.is_some() { self.start_gap_checkpoint() } else { Ok(()) }

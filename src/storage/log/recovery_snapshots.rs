@@ -80,18 +80,19 @@ impl Log {
             return;
         }
         let base = self.active_segment_base_offset();
+        let is_replica = self.is_replica();
         let state = self.recovery_snapshot.get_or_insert_default();
         let passed_ms = state.checked_ms.map_or(u64::MAX, |checked_ms| checked_ms.abs_diff(now_ms));
         if passed_ms < self.options.recovery_step_ms {
             return;
         }
         state.checked_ms = Some(now_ms);
-        if self.options.is_replicated && (!state.is_sustained || passed_ms >= PAUSE_MS) {
+        if is_replica && (!state.is_sustained || passed_ms >= PAUSE_MS) {
             let bytes = state.bytes_after(base, size);
             let burst = state.burst.get_or_insert_with(|| Burst::among(&self.bursts));
             state.is_sustained = burst.resize(bytes) >= self.options.burst_bytes;
         }
-        if state.is_sustained || !self.options.is_replicated {
+        if state.is_sustained || !is_replica {
             self.request_recovery_snapshot_after_step();
         }
     }

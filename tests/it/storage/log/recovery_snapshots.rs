@@ -113,10 +113,10 @@ fn appends_ask_for_a_flush_at_most_once_a_second() {
 #[test]
 fn a_replica_flushes_a_burst_only_afterwards() {
     let mut world = world_on(FaultyDisk::new());
-    world.options.is_replicated = true;
     world.options.burst_bytes = 10 * STEP_BYTES;
     let mut log = world.create();
     log.rely_on_flusher();
+    log.start_gap_checkpoint().unwrap();
     assert!((0..3).all(|_| !step_is_flushed(&mut log, NOW)));
     log.request_recovery_snapshot_if_due();
     assert_eq!(log.take_flush_request(), Some(FlushKind::Background));
@@ -128,12 +128,12 @@ fn a_replica_flushes_a_burst_only_afterwards() {
 #[test]
 fn the_bursts_of_a_directory_share_one_limit() {
     let mut world = world_on(FaultyDisk::new());
-    world.options.is_replicated = true;
     world.options.burst_bytes = 4 * STEP_BYTES;
     let create = |name: &str| {
         let path = world.log_dir.path().join(name);
         let mut log = Log::create(&world.home, &path, partition(name), None, world.options, NOW).unwrap();
         log.rely_on_flusher();
+        log.start_gap_checkpoint().unwrap();
         log
     };
     let [mut first, mut second] = ["t-0", "t-1"].map(create);
