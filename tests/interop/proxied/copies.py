@@ -54,7 +54,7 @@ def backup(continues: bool, trial: Trial) -> None:
         trial.check(backed_up(trial) == topic.values(), "the next run does not complete the backup")
 
 
-def check_copy(trial: Trial, run: Running, topic: FilledTopic, target: Witness) -> None:
+def check_copy(trial: Trial, run: Running, topic: FilledTopic, target: Witness, earlier_offsets: dict[int, int] | None = None) -> None:
     exists = topic.name in target.topics()
     if exists:
         target.await_markers(topic.name)
@@ -64,7 +64,7 @@ def check_copy(trial: Trial, run: Running, topic: FilledTopic, target: Witness) 
         return
     trial.check(target.settings(topic.name)["retention.ms"] == RETENTION_MS, "it succeeds, but has not copied the topic's settings")
     offsets = target.committed(trial.name, topic.name)
-    trial.check(offsets == COMMITTED, f"it succeeds, but has not copied the group's offsets: {offsets}")
+    trial.check(offsets in (COMMITTED, earlier_offsets), f"it succeeds, but has not copied the group's offsets: {offsets}")
 
 
 def restore(flags: tuple[str, ...], trial: Trial) -> None:
@@ -81,10 +81,9 @@ def mirror_from(follows: bool, trial: Trial) -> None:
     topic = fill_source(trial, trial.witness)
     manner = ("--interval", "500ms") if follows else ("--once",)
     run = trial.start("mirror", "run", topic.name, *manner, "-b", target.bootstrap, flag="--from")
-    if follows:
-        follow(trial, run, topic, target)
+    earlier_offsets = follow(trial, run, topic, target) if follows else None
     trial.finish(run)
-    check_copy(trial, run, topic, target)
+    check_copy(trial, run, topic, target, earlier_offsets)
 
 
 def mirror_into(follows: bool, trial: Trial) -> None:
@@ -92,16 +91,19 @@ def mirror_into(follows: bool, trial: Trial) -> None:
     topic = fill_source(trial, source)
     manner = ("--interval", "500ms") if follows else ("--once",)
     run = trial.start("mirror", "run", topic.name, *manner, "--from", source.bootstrap)
-    if follows:
-        follow(trial, run, topic, trial.witness)
+    earlier_offsets = follow(trial, run, topic, trial.witness) if follows else None
     trial.finish(run)
-    check_copy(trial, run, topic, trial.witness)
+    check_copy(trial, run, topic, trial.witness, earlier_offsets)
 
 
-def follow(trial: Trial, run: Running, topic: FilledTopic, target: Witness) -> None:
-    """A mirror keeps running after it has reported a partition that it cannot copy."""
+def follow(trial: Trial, run: Running, topic: FilledTopic, target: Witness) -> dict[int, int] | None:
+    """A mirror keeps running after it has reported a partition that it cannot copy. It is then stopped without a wait, so
+    the target may keep the source's previous offsets, which are returned."""
+    def is_excused() -> bool:
+        return not trial.must_finish and run.has_reported_error()
+
     def has_all(offsets: dict[int, int]) -> bool:
-        if not trial.must_finish and run.has_reported_error():
+        if is_excused():
             return True
         if target.committed(trial.name, topic.name) != offsets:
             return False
@@ -113,6 +115,7 @@ def follow(trial: Trial, run: Running, topic: FilledTopic, target: Witness) -> N
         topic.witness.commit(trial.name, topic.name, list(offsets.values()))
         run.wait_for("copied all records and offsets", partial(has_all, offsets))
     run.terminate()
+    return topic.ends() if is_excused() else None
 
 
 def promote(trial: Trial) -> None:
