@@ -20,6 +20,8 @@ pub enum Loss {
     Files,
     /// Batches or segments.
     Records,
+    /// Batches that recovery or a repair has already replaced, so that only a copy can help.
+    Replaced,
     /// Whole partition directories.
     Partitions,
     /// The metadata log, or anything else that no repair mends.
@@ -125,6 +127,7 @@ pub fn advice(loss: Loss, place: &Place) -> String {
         (Loss::Partitions, _) => {
             format!("{}. Without a copy, {}", from_copy(place), rescue::after_damage(&place.dirs))
         }
+        (Loss::Replaced, _) => from_copy(place),
         (Loss::Records, Role::Tiered) => {
             format!("{}. Without a copy, {} takes what the tier has", from_copy(place), place.repair(&[]))
         }

@@ -33,7 +33,10 @@ pub(super) fn messages(checked: &[Checked], pass: &Pass) -> Vec<String> {
         } else if node.iter().any(|one| one.damage > 0) {
             messages.extend(for_damage(node, known.as_deref(), &place, pass.is_for_repair));
         } else if !pass.is_last_replica {
-            messages.extend(for_repaired_replicas(node, place));
+            messages.extend(for_repaired_replicas(node, place.clone()));
+            if !pass.is_for_repair {
+                messages.extend(for_replaced_batches(node, &place));
+            }
         }
     }
     messages
@@ -52,6 +55,27 @@ fn for_repaired_replicas(node: &[&Checked], place: Place) -> Option<String> {
         "there are empty batches in place of lost records in {}. If another replica has those, {}",
         abbreviated_list(folders.iter().map(|folder| folder.display())),
         advice(Loss::Records, &Place { folders: folders.clone(), ..place })
+    ))
+}
+
+/// Recovery replaces a corrupt last batch of an only replica unasked, and leaves no damage behind. The message ends when the
+/// user removes the `.kept` file.
+fn for_replaced_batches(node: &[&Checked], place: &Place) -> Option<String> {
+    let kept = node.iter().flat_map(|one| &one.findings).filter(|finding| finding.remedy == Remedy::Kept);
+    let with_kept_files: BTreeSet<&Path> = kept.filter_map(|finding| finding.file.parent()).collect();
+    let logs = node.iter().flat_map(|one| &one.outcomes);
+    let folders: Vec<PathBuf> = logs
+        .filter(|log| matches!(log.losses.role, Role::Standalone | Role::Tiered))
+        .filter(|log| log.counts.fillers > 0 && with_kept_files.contains(&*log.dir))
+        .map(folder_of)
+        .collect();
+    if folders.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "recovery or a repair has given up records in {}. {}",
+        abbreviated_list(folders.iter().map(|folder| folder.display())),
+        advice(Loss::Replaced, &Place { role: Role::Standalone, ..place.clone() })
     ))
 }
 

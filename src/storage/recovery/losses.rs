@@ -182,7 +182,8 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
         }
         return;
     }
-    let advice = advice(Loss::of_batches_in(&location.dir), &place_of(loader));
+    let loss = if is_filled { Loss::Replaced } else { Loss::of_batches_in(&location.dir) };
+    let advice = advice(loss, &place_of(loader));
     let remedy = if loader.options.is_replicated {
         "They are fetched again if another replica is the leader".to_owned()
     } else if is_filled {

@@ -32,6 +32,18 @@ fn the_advice_for_a_corrupt_batch_brings_it_back_and_keeps_newer_records() {
 }
 
 #[test]
+fn verify_advises_a_copy_after_recovery_has_replaced_a_corrupt_last_batch() {
+    let mut user = with_backup();
+    let advice = "'klamm verify --repair d --from COPY'";
+    user.hears(r"sed -i 's/0\.2/0.X/' d/t-0/*4.log; echo new | klamm produce t -d d", 0, &[advice]);
+    user.hears("klamm verify d", 0, &["has given up records in d/t-0", advice]);
+    assert_eq!(user.run("cp -a d accepted; rm accepted/t-0/*.kept; klamm verify accepted", 0).stderr, "");
+    user.run(REPAIR, 0);
+    user.sees(READ, &format!("{ALL} new"));
+    assert_eq!(user.run("klamm verify d", 0).stderr, "");
+}
+
+#[test]
 fn another_log_is_refused_and_nothing_is_changed() {
     let mut user = with_backup();
     user.run("cp -a d fork; echo own | klamm produce t -d d; seq 2 | klamm produce t -d fork", 0);

@@ -66,6 +66,16 @@ impl User {
         Err(Violation::new("the advice leads nowhere", failure).with(&self.advice))
     }
 
+    /// A directory that works may still lack records. Returns whether a repair from the copies was advised, and has now run.
+    pub fn takes_from_copies(&mut self, shell: &mut Shell) -> Result<bool, Violation> {
+        for command in self.commands() {
+            if command.contains("--from") && self.takes_step(&command) {
+                return self.follow(shell, &command).map(|()| true);
+            }
+        }
+        Ok(false)
+    }
+
     fn follow(&mut self, shell: &mut Shell, command: &str) -> Result<(), Violation> {
         self.advice.clear();
         let output = self.run(shell, command)?;

@@ -124,6 +124,9 @@ fn make_it_work(shell: &mut Shell, user: &mut User, wreck: &Wreck) -> Result<(),
         if output.code == 0 {
             output = user.run(shell, &read)?;
             if output.code == 0 && !output.stderr.contains("an open transaction hides") {
+                if user.takes_from_copies(shell)? {
+                    continue;
+                }
                 return Ok(());
             }
         }
