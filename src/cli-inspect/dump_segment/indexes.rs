@@ -192,12 +192,9 @@ fn is_older_entry(log: &mut Scanner<'_>, offset: Offset, next: u64, scratch: &mu
 
 /// Reports damage that has a line for each entry. A log of stderr gets it as one message.
 fn report_entries(dump: &mut Dump<'_>, head: &str, target: &Target, lines: &[String]) {
-    if !takes_hints() {
-        return dump.damage(format_args!("{head}{target}\n{}", lines.join("\n")));
-    }
     dump.damage(format_args!("{head}{target}"));
     for line in lines {
-        dump.output.info(line.trim_start());
+        dump.output.info(if takes_hints() { line.trim_start() } else { line });
     }
 }
 

@@ -137,6 +137,7 @@ fn damage_is_named_with_file_and_position() {
         ("flipped-0", "00000000000000000000.log", "record 1: it has an invalid number of headers: -1"),
         ("flipped-inside-0", "00000000000000000000.log", "the zstd data is corrupt"),
         ("index-0", "00000000000000000000.index", "Mismatches in :"),
+        ("index-0", "00000000000000000000.index", ".index\n  Index offset: "),
         (
             "timeindex-0",
             "00000000000000000000.timeindex",
