@@ -194,7 +194,8 @@ pub struct Args {
     #[arg(long, value_name = "FIELD", conflicts_with = "key_delimiter", help_heading = RECORDS)]
     pub(super) key_field: Option<String>,
 
-    /// The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, 09:30 (UTC) or -15m
+    /// The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, 09:30 (UTC) or -15m.
+    /// All of them get the same time, also with 'now'
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = RECORDS)]
     pub(super) timestamp: Option<String>,
 
