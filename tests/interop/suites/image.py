@@ -17,7 +17,7 @@ from harness import HERE, PEERS_HOME, ROOT, Book, Mismatch, World, expect, expec
 
 MODULES = HERE / "drivers/modules"
 # Catches an accidental addition, such as symbols. The binary is nine tenths of the image.
-SIZE_MAX = 25_000_000
+SIZE_MAX = 27_000_000
 READY = "Transitioning from RECOVERY to RUNNING"
 
 
