@@ -23,6 +23,7 @@ CLIENTS = 0
 NOWHERE = "02:00:00:00:00:ff"
 PATIENCE = 180
 FAULTS = re.compile(r"panicked|Encountered [\w ]+ fault")
+HOSTS_BYTES = 1024
 numbers = itertools.count()
 
 
@@ -165,7 +166,11 @@ class NamedNetworks(Networks):
         self.published = dict(addresses)
         for reader, own in self.addresses.items():
             lines = [f"{address} {self.host(node)}\n" for node, address in (addresses | {reader: own}).items()]
-            (self.folder / f"hosts-{reader}").write_text("".join(["127.0.0.1 localhost\n", *lines]))
+            path = self.folder / f"hosts-{reader}"
+            path.touch()
+            # A node may be reading the file, and its mount would not follow a rename. So it is never empty, and keeps its length.
+            with path.open("r+") as file:
+                file.write("".join(["127.0.0.1 localhost\n", *lines]).ljust(HOSTS_BYTES, "\n"))
 
     def move(self, addresses: dict[int, str]) -> None:
         """Gives stopped nodes other addresses. Their names stay as they are until `mend`."""
