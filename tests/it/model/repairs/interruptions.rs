@@ -21,6 +21,8 @@ struct Scene {
     history: History,
     dir: PathBuf,
     copy: PathBuf,
+    /// Damage between the markers of an earlier repair needs two runs.
+    runs_max: usize,
 }
 
 impl Scene {
@@ -35,7 +37,11 @@ impl Scene {
 
     fn repair(&self, disk: &Arc<FaultyDisk>) -> anyhow::Result<Exit> {
         let disk: Arc<dyn Disk> = disk.clone();
-        repair_from(&disk, &self.dir, std::slice::from_ref(&self.copy), &mut Output::discard())
+        let run = || repair_from(&disk, &self.dir, std::slice::from_ref(&self.copy), &mut Output::discard());
+        match run()? {
+            Exit::Damage if self.runs_max > 1 => run(),
+            exit => Ok(exit),
+        }
     }
 
     fn content(&self, disk: &FaultyDisk, extension: &str) -> Vec<u8> {
@@ -54,10 +60,11 @@ impl Scene {
     }
 }
 
-fn check(damage: impl Fn(&Path, &mut Random)) {
+fn check(runs_max: usize, damage: impl Fn(&Path, &mut Random)) {
     let (template, home, mut random) = (Template::new(), tempfile::tempdir().unwrap(), Random::new());
     let history = History::generate(&mut random);
-    let scene = Scene { history, dir: home.path().join("d"), copy: home.path().join("copy") };
+    let (dir, copy) = (home.path().join("d"), home.path().join("copy"));
+    let scene = Scene { history, dir, copy, runs_max };
     for dir in [&scene.dir, &scene.copy] {
         template.write(dir, "t", &scene.history.entries, &scene.history.bases, 0);
     }
@@ -89,7 +96,7 @@ fn check(damage: impl Fn(&Path, &mut Random)) {
 
 #[test]
 fn the_repair_of_damaged_segments_can_be_repeated() {
-    check(|folder, random| {
+    check(2, |folder, random| {
         (0..2).for_each(|_| _ = harm(folder, random));
         super::repair(folder.parent().unwrap(), &[]);
         (0..3).for_each(|_| _ = harm(folder, random));
@@ -98,7 +105,7 @@ fn the_repair_of_damaged_segments_can_be_repeated() {
 
 #[test]
 fn a_damaged_marker_of_an_earlier_repair_is_restored() {
-    check(|folder, _| {
+    check(1, |folder, _| {
         damage_first_marker(folder);
         super::repair(folder.parent().unwrap(), &[]);
         damage_first_marker(folder);
@@ -118,5 +125,5 @@ fn damage_first_marker(folder: &Path) {
 
 #[test]
 fn the_repair_of_a_lost_folder_can_be_repeated() {
-    check(|folder, _| fs::remove_dir_all(folder).unwrap());
+    check(1, |folder, _| fs::remove_dir_all(folder).unwrap());
 }

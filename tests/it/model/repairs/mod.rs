@@ -13,11 +13,13 @@ use std::sync::Arc;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::verify::{Pass, repair_from};
+use klamm_storage::fillers::MARKER_BYTES;
 use klamm_storage::{Disk, RealDisk};
 
 use self::logs::{Entry, History, Template, committed, last_values, outline};
 use super::segments::segments;
 use crate::support::random::{Random, sampled};
+use crate::support::{self, klamm};
 
 fn repair(dir: &Path, copies: &[PathBuf]) -> Exit {
     let disk: Arc<dyn Disk> = RealDisk::new();
@@ -152,6 +154,23 @@ fn an_aborted_transaction_stays_aborted_if_its_segment_is_cut_inside_an_earlier_
     let home = tempfile::tempdir().unwrap();
     let effects = run(&Template::new(), home.path(), &mut Random::from_seed(86));
     assert!(effects.contains(&"a cut segment"));
+}
+
+#[test]
+fn a_batch_that_spans_an_intact_and_a_damaged_marker_of_a_repair_is_taken_in_a_second_run() {
+    let (template, home) = (Template::new(), tempfile::tempdir().unwrap());
+    let history = History::generate(&mut Random::from_seed(990_417));
+    let (dir, copy) = (home.path().join("d"), home.path().join("copy"));
+    let folder = template.write(&dir, "t", &history.entries, &history.bases, 0);
+    template.write(&copy, "t", &history.entries, &history.bases, 0);
+    let segment = folder.join("00000000000000000034.log");
+    fs::remove_file(&segment).unwrap();
+    repair(&dir, &[]);
+    fs::write(&segment, &fs::read(&segment).unwrap()[..2 * MARKER_BYTES - 5]).unwrap();
+    let first = support::run(klamm().args(["verify", "--repair"]).arg(&dir).arg("--from").arg(&copy));
+    assert!(first.failed(3).contains("run this repair again"));
+    assert_eq!(repair(&dir, &[copy]), Exit::Done);
+    assert_eq!(logs::read(&folder), history.entries);
 }
 
 #[test]

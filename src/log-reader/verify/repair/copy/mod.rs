@@ -50,6 +50,8 @@ pub enum Lack {
     Damaged(String),
     OtherEpoch,
     OtherBatches,
+    /// The rest of the repair makes one hole of the two.
+    InTwoHoles,
     Uncommitted,
     Compacted,
     MayBeDeleted,
@@ -63,6 +65,7 @@ impl fmt::Display for Lack {
             Self::Damaged(why) => return write!(f, "they are damaged in the copy too ({why})"),
             Self::OtherEpoch => "this log's leader epochs contradict the copy's batches",
             Self::OtherBatches => "the copy has other batches there than this log had",
+            Self::InTwoHoles => "an earlier repair's batches are damaged there; run this repair again to take them",
             Self::Uncommitted => {
                 "they are beyond the copy's high watermark, and may be uncommitted; '--last-replica' takes them"
             }

@@ -69,7 +69,18 @@ impl MatchedCopy {
             }
         }
         let begins_inside = hole.is_first || hole.offsets.start <= part.offsets.start;
-        (!begins_inside || part.offsets.end > hole.offsets.end).then_some(Lack::OtherBatches)
+        if begins_inside && part.offsets.end <= hole.offsets.end {
+            return None;
+        }
+        Some(if self.is_in_two_holes(part) { Lack::InTwoHoles } else { Lack::OtherBatches })
+    }
+
+    /// Whether the part has the offsets of both intact and damaged batches of an earlier repair, whose markers take one
+    /// offset each. A replica's damage is not filled, so its holes stay apart.
+    fn is_in_two_holes(&self, part: &Part) -> bool {
+        let ends = self.holes.at(part.offsets.start).zip(self.holes.at(part.offsets.end + -1));
+        let Some((first, last)) = ends else { return false };
+        first.segment == last.segment && first.is_repaired != last.is_repaired && !self.target.is_replica
     }
 
     pub(super) fn is_compacted(&self) -> bool {
