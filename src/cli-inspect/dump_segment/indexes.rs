@@ -190,7 +190,7 @@ fn is_older_entry(log: &mut Scanner<'_>, offset: Offset, next: u64, scratch: &mu
     false
 }
 
-/// Reports damage that has a line for each entry. A log of stderr gets it as one message.
+/// Reports damage that has a line for each entry. Outside a terminal, the lines keep the indentation that Kafka gives them.
 fn report_entries(dump: &mut Dump<'_>, head: &str, target: &Target, lines: &[String]) {
     dump.damage(format_args!("{head}{target}"));
     for line in lines {
