@@ -58,18 +58,16 @@ impl User {
 
     /// `failure` is the output that shows that the directory does not work yet.
     pub fn follow_advice(&mut self, shell: &mut Shell, failure: &Output) -> Result<(), Violation> {
-        for command in self.commands() {
-            if self.takes_step(&command) {
-                return self.follow(shell, &command);
-            }
+        if self.follow_first_with(shell, "")? {
+            return Ok(());
         }
         Err(Violation::new("the advice leads nowhere", failure).with(&self.advice))
     }
 
-    /// A directory that works may still lack records. Returns whether a repair from the copies was advised, and has now run.
-    pub fn takes_from_copies(&mut self, shell: &mut Shell) -> Result<bool, Violation> {
+    /// Runs the first new command that contains `words`. Returns whether there was one.
+    pub fn follow_first_with(&mut self, shell: &mut Shell, words: &str) -> Result<bool, Violation> {
         for command in self.commands() {
-            if command.contains("--from") && self.takes_step(&command) {
+            if command.contains(words) && self.takes_step(&command) {
                 return self.follow(shell, &command).map(|()| true);
             }
         }

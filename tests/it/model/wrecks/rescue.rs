@@ -124,7 +124,8 @@ fn make_it_work(shell: &mut Shell, user: &mut User, wreck: &Wreck) -> Result<(),
         if output.code == 0 {
             output = user.run(shell, &read)?;
             if output.code == 0 && !output.stderr.contains("an open transaction hides") {
-                if user.takes_from_copies(shell)? {
+                // A directory that works may still lack records.
+                if user.follow_first_with(shell, "--from")? {
                     continue;
                 }
                 return Ok(());
