@@ -250,7 +250,7 @@ impl<'a> Looking<'a> {
                 Some((position, basis)) => {
                     let is_in_doubt = (*basis == Basis::Name && !is_copied)
                         || (position.has_sent() && draft.is_ambiguous(candidate));
-                    self.continued(file, position, is_in_doubt).map(Some)
+                    self.continued(file, position, is_in_doubt, &draft.unused).map(Some)
                 }
                 None => self.begun(file, &surroundings),
             };
@@ -286,6 +286,7 @@ impl<'a> Looking<'a> {
         file: &Found,
         stored: &Position,
         is_replaced: bool,
+        unused: &[&Position],
     ) -> Result<Position, FileError> {
         let path = file.path.display();
         let mut position = file.adopt(stored)?;
@@ -314,6 +315,11 @@ impl<'a> Looking<'a> {
             self.warn(format!(
                 "{path} was copied or replaced; if it was replaced, any lines that it got before are lost"
             ));
+        }
+        if !file.stamp.is_same_file(stored.stamp)
+            && let Some(warning) = resemblance::warning_of_continued(file, stored, unused)?
+        {
+            self.warn(warning);
         }
         if position.is_live
             && !stored.is_live

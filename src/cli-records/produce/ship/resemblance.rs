@@ -1,4 +1,4 @@
-//! Warns of a file that is sent from its beginning although this shipper may have sent its lines before.
+//! Warns of a file that is sent although this shipper may have sent its lines before.
 //!
 //! It may be a copy that nothing proves to be one, an edited file, or a file that returns after its position has expired. The
 //! evidence here only causes a warning, so it can be weaker than that of [`super::matching`].
@@ -170,6 +170,25 @@ fn takes_place_of(
         || is_its_compression
         || (begins_alike && (has_its_name || is_current(earlier, surroundings.root)))
         || (file.is_rotated && earlier.fingerprint.head_hash() == start.fingerprint.head_hash())
+}
+
+/// The warning for a `file` that continues at `taken`, but may be the file that had its name and was sent further.
+pub(super) fn warning_of_continued(
+    file: &Found,
+    taken: &Position,
+    unused: &[&Position],
+) -> Result<Option<String>, FileError> {
+    for earlier in unused.iter().filter(|it| it.name == file.name() && it.sent_bytes > taken.sent_bytes) {
+        if file.has(earlier)? {
+            return Ok(Some(format!(
+                "{} continues after the sent lines of {}, although {}; its lines may arrive twice",
+                file.path.display(),
+                taken.name,
+                begins_with(earlier.sent_bytes, &format!("an earlier {}", earlier.name))
+            )));
+        }
+    }
+    Ok(None)
 }
 
 pub(super) fn begins_with(sent_bytes: u64, original: &str) -> String {

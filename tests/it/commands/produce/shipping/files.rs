@@ -275,6 +275,15 @@ fn logs_that_have_moved_to_another_disk_are_sent_again_with_a_warning() {
 }
 
 #[test]
+fn a_copied_file_that_looks_like_a_new_rotation_is_sent_with_a_warning() {
+    let site = Site::new();
+    site.ship_after("mkdir l; seq 2000 > l/a.log", "l/a.log", 0);
+    site.ship_after("mv l/a.log l/2026-01-10-a.log; seq 1000 > l/a.log", "l/a.log", 0);
+    let said = site.ship_after("cp -r l copy; rm -r l; mv copy l", "l/a.log", 0);
+    assert!(said.contains("2026-01-10-a.log continues after the sent lines of a.log, although"), "{said}");
+}
+
+#[test]
 fn a_file_that_returns_after_its_position_has_expired_is_sent_with_a_warning() {
     let site = Site::new();
     site.ship_after("mkdir away; : > a.log; for n in $(seq 9); do echo $n > a.log.$n; done", "a.log*", 0);
