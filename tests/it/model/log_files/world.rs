@@ -206,9 +206,11 @@ impl World {
             let Some(old) = self.files[index].path.take() else { continue };
             if count - index > KEPT_FILES && self.files[index].is_shipped {
                 self.shell.must(&format!("rm {old}"))?;
-                // A file that takes its place and begins with all its lines looks like a longer version of it.
-                self.is_in_doubt |= matches!(self.scheme, Scheme::Log4j | Scheme::NumbersCompressed)
-                    && self.files[index].lines.iter().all(|line| line.starts_with("common"));
+                // A file that takes its place and begins with all its lines looks like a longer version of it, and an equal one
+                // that is compressed without its time looks like its copy.
+                self.is_in_doubt |=
+                    matches!(self.scheme, Scheme::Log4j | Scheme::NumbersCompressed | Scheme::DatesStreamed)
+                        && self.files[index].lines.iter().all(|line| line.starts_with("common"));
                 continue;
             }
             let new = self.rotated_name(index, count - index).unwrap_or_else(|| old.clone());
