@@ -145,7 +145,7 @@ impl<'a> GapDetector<'a> {
         }
         let is_never_cleaned = self.state.policy == CleanupPolicy::Delete && !self.state.is_compacted();
         if self.is_being_cleaned && !(is_never_cleaned && self.state.directory == State::Clean) {
-            return Ok(ALL_EXPLAINED);
+            return Ok(self.lost_segment(segment, gap)?.unwrap_or(ALL_EXPLAINED));
         }
         let is_inside = self.logs.range(gap.start.next()..).next().is_none_or(|next| *next > gap.end);
         let lost = |kind| GapVerdict::Lost { kind, segment, cause: GapCause::Unknown };
@@ -201,9 +201,10 @@ impl<'a> GapDetector<'a> {
             if !has_time_entries(self.source, segment) {
                 continue;
             }
-            // The cleaner removes a segment's files one by one.
+            // The cleaner removes a segment's files one by one. If it was killed, the listing hides those that it has left.
             let names = self.source.file_names()?;
-            if !is_being_cleaned(&names) && bases_in(&names, Suffix::TimeIndex).contains(&segment) {
+            let may_change = self.state.directory == State::Running && is_being_cleaned(&names);
+            if !may_change && bases_in(&names, Suffix::TimeIndex).contains(&segment) {
                 return Ok(Some(GapVerdict::Lost { kind: DamageKind::Missing, segment, cause }));
             }
         }

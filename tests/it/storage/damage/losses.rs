@@ -188,3 +188,12 @@ fn a_stray_file_of_the_cleaner_excuses_no_gap_in_a_log_that_is_not_compacted() {
     fs::write(dir.path().join(segment(0, "log.cleaned")), "").unwrap();
     assert!(on(dir.path(), "consume t -e", "").failed(3).contains("missing"));
 }
+
+#[test]
+fn the_files_of_a_killed_cleaner_hide_no_missing_segment_from_readers() {
+    let dir = sound();
+    fs::remove_file(dir.path().join(CLEAN_MARK)).unwrap();
+    fs::write(dir.path().join(segment(0, "log.cleaned")), "").unwrap();
+    fs::remove_file(dir.path().join(segment(1, "log"))).unwrap();
+    assert!(on(dir.path(), "consume t -e", "").failed(3).contains("offsets 20 to 39 are missing"));
+}
