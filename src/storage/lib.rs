@@ -51,6 +51,7 @@ pub mod tier_file;
 mod time_index;
 pub mod time_ranges;
 pub mod transaction_index;
+mod unfinished_round;
 mod verifications;
 
 pub use damage::{Damage, DamageKind, describe_offsets};

@@ -18,6 +18,7 @@ use crate::log_files::{
     CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name, swap_name,
 };
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
+use crate::unfinished_round::UnfinishedRound;
 
 /// Retention can delete another segment between any two listings.
 const LISTINGS_MAX: usize = 8;
@@ -155,6 +156,12 @@ impl Listing {
 /// `.kept` files, because the new ones may be damaged. Returns whether anything has changed. The caller holds the directory's lock.
 pub fn finish_swap(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
     let listing = Listing::read_once(disk, dir)?;
+    let round = UnfinishedRound::among(listing.entries.iter().map(|entry| entry.name.as_str()));
+    // After the repair, recovery would not see that a segment was missing.
+    if round.has_missing_segment {
+        round.discard(disk, dir)?;
+        return finish_swap(disk, dir).map(|_| true);
+    }
     let swapped: BTreeSet<(Offset, Suffix)> = listing.entries.iter().filter_map(Listed::swapped).collect();
     if swapped.is_empty() {
         return Ok(false);

@@ -15,13 +15,14 @@ use crate::gaps::has_time_entries;
 use crate::guard::is_refusal;
 use crate::kept::rename_to_kept;
 use crate::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, LogLocation, RECOVERY_SNAPSHOT_FILE, SWAP_SUFFIX, Suffix,
-    UNFINISHED_REPAIR_FILE, file_name, gap_checkpoint_name, parse_file_name, parse_gap_checkpoint,
+    DELETED_SUFFIX, LogLocation, RECOVERY_SNAPSHOT_FILE, SWAP_SUFFIX, Suffix, UNFINISHED_REPAIR_FILE,
+    file_name, gap_checkpoint_name, parse_file_name, parse_gap_checkpoint,
 };
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
 use crate::segment::Segment;
 use crate::source::PartitionFiles;
+use crate::unfinished_round::UnfinishedRound;
 
 /// The base offsets of a partition's files, by kind.
 #[derive(Default)]
@@ -49,7 +50,10 @@ pub(super) struct Files {
 /// Lists the directory once, removes temporary files, and completes swaps.
 pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>), StorageError> {
     let dir = &location.dir;
-    let entries = location.disk.list(dir).map_err(StorageError::io("list", dir))?;
+    let mut entries = location.disk.list(dir).map_err(StorageError::io("list", dir))?;
+    entries.retain(|entry| !entry.is_dir);
+    let round = UnfinishedRound::among(entries.iter().map(|entry| entry.name.as_str()));
+    round.discard(&*location.disk, dir).map_err(StorageError::io("remove the cleaner's files in", dir))?;
     let remove = |name: &str| {
         let path = location.named(name);
         match location.disk.remove_file(&path) {
@@ -58,11 +62,10 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
         }
     };
     let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
-    let mut cleaned = Vec::new();
-    let mut cleaned_from: Option<Offset> = None;
+    let mut deleted_indexes = BTreeSet::new();
     let mut names = Vec::with_capacity(entries.len());
     let mut files = Files::default();
-    for entry in entries.into_iter().filter(|entry| !entry.is_dir) {
+    for entry in entries.into_iter().filter(|entry| !round.contains(&entry.name)) {
         let name = entry.name;
         if let Some(offset) = parse_gap_checkpoint(&name) {
             // A copy that rsync has updated without --delete also has the earlier ones.
@@ -73,33 +76,21 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
         } else if name == RECOVERY_SNAPSHOT_FILE {
             files.has_recovery_snapshot = true;
         } else if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") {
-            if let Some((base, Suffix::Log)) = name.strip_suffix(DELETED_SUFFIX).and_then(parse_file_name) {
-                files.deleted.insert(base);
+            match name.strip_suffix(DELETED_SUFFIX).and_then(parse_file_name) {
+                Some((base, Suffix::Log)) => _ = files.deleted.insert(base),
+                Some((base, Suffix::TimeIndex)) => _ = deleted_indexes.insert(base),
+                _ => {}
             }
             remove(&name)?;
-        } else if let Some(rest) = name.strip_suffix(CLEANED_SUFFIX) {
-            if let Some((base, _)) = parse_file_name(rest) {
-                cleaned_from = Some(cleaned_from.map_or(base, |least| least.min(base)));
-            }
-            cleaned.push(name);
         } else if let Some((base, _)) = name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name) {
             swaps.entry(base).or_default().push(name);
         } else {
             names.push(name);
         }
     }
-    // While a `.cleaned` file remains, that round has not started to delete the original segments.
-    let unfinished: Vec<Offset> =
-        swaps.keys().copied().filter(|base| cleaned_from.is_some_and(|least| *base >= least)).collect();
-    for name in unfinished.iter().filter_map(|base| swaps.remove(base)).flatten() {
-        remove(&name)?;
-    }
-    if !unfinished.is_empty() {
-        // After another crash, no such `.swap` file may outlast the `.cleaned` files.
-        location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
-    }
-    cleaned.iter().try_for_each(|name| remove(name))?;
     names.iter().for_each(|name| files.add(name));
+    // A deletion leaves no time index under both names. The cleaner does, and its `.log.deleted` is only an older version.
+    files.deleted.retain(|base| !(deleted_indexes.contains(base) && files.time_indexes.contains(base)));
     if !swaps.is_empty() {
         swap_in(location, &swaps, &mut files)?;
     }
@@ -255,6 +246,23 @@ impl Files {
     }
 }
 
+/// Removes the indexes that the `swaps` have left of old segments, which would otherwise show those as lost.
+fn remove_replaced_indexes(
+    location: &LogLocation,
+    swaps: &BTreeMap<Offset, Vec<String>>,
+    files: &mut Files,
+) -> Result<(), StorageError> {
+    let Some(first) = swaps.keys().next() else { return Ok(()) };
+    let mut replaced = BTreeSet::new();
+    for bases in [&mut files.offset_indexes, &mut files.time_indexes, &mut files.transaction_indexes] {
+        replaced.extend(
+            bases.range(first..).filter(|base| !files.logs.contains(base) && !swaps.contains_key(base)),
+        );
+        bases.retain(|base| !replaced.contains(base));
+    }
+    replaced.into_iter().try_for_each(|base| remove_indexes(location, base))
+}
+
 /// A `.log.swap` is complete: deletes the segments that it covers, then renames it.
 fn swap_in(
     location: &LogLocation,
@@ -262,6 +270,7 @@ fn swap_in(
     files: &mut Files,
 ) -> Result<(), StorageError> {
     let sync_dir = || location.disk.sync_dir(&location.dir).map_err(StorageError::io("sync", &location.dir));
+    remove_replaced_indexes(location, swaps, files)?;
     // After a kill, the new names may not be durable yet. A power failure could then leave neither segment.
     sync_dir()?;
     for (base, names) in swaps {
@@ -270,8 +279,8 @@ fn swap_in(
             let end = end_of_swap(location, &location.named(log), *base)?;
             let covered: Vec<Offset> = files.logs.range(*base..end.max(base.next())).copied().collect();
             for covered in covered {
-                files.logs.remove(&covered);
                 for suffix in Suffix::ALL.into_iter().filter(|suffix| *suffix != Suffix::Snapshot) {
+                    files.of(suffix).remove(&covered);
                     let path = location.file(covered, suffix);
                     location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
                 }

@@ -94,9 +94,7 @@ pub(super) fn sort_out_orphans(
     loaded: &mut LoadedLog,
     files: &Files,
 ) -> Result<(), StorageError> {
-    let LogLoader { location, options, hints, .. } = loader;
-    // The cleaner removes a segment's files one by one.
-    let may_be_cleaned = !hints.clean && (options.compact || hints.cleaner_point.is_some());
+    let location = loader.location;
     let local_start = loaded.segments.first().map_or(Offset::ZERO, |it| it.base).max(loaded.log_start_offset);
     let start = loaded.losses.start.as_ref().map_or(local_start, |lost| lost.offset);
     for &base in &files.orphans {
@@ -114,8 +112,7 @@ pub(super) fn sort_out_orphans(
         let next_orphan = files.orphans.range(base.next()..).next().copied().unwrap_or(Offset(i64::MAX));
         let is_lost = loaded.segments.get(slot).is_some_and(|next| next.base.min(next_orphan) > start)
             && gap_start <= base
-            && loader.is_partition()
-            && (before.is_none() || !may_be_cleaned);
+            && loader.is_partition();
         if !is_lost {
             remove_indexes(location, base)?;
             continue;
@@ -155,9 +152,7 @@ pub(super) fn log_missing_segments(loader: &LogLoader<'_>, loaded: &LoadedLog, f
         let is_lost = || !is_compacted || is_loss(location, options, hints.cleaner_point, &(base..end));
         if pair[0].size == 0 && is_lost() {
             log(base, base.max(start)..end, "the segment is empty");
-        } else if let Some(gone) =
-            files.orphans.range(base..end).next().filter(|_| hints.clean || !is_compacted)
-        {
+        } else if let Some(gone) = files.orphans.range(base..end).next() {
             log(*gone, start.max(*gone)..end, "the segment is missing");
         }
     }
