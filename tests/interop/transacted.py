@@ -40,6 +40,8 @@ class Transacted:
         self.found: list[str] = []
         self.transactions: list[Transaction] = []
         self.log: dict[int, dict[int, int]] = defaultdict(dict)
+        self.acknowledged: dict[tuple[int, int], int] = {}
+        """The offset of each partition and record."""
 
     def client(self, title: str, lines: Iterable[str]) -> None:
         """What one client printed."""
@@ -50,6 +52,8 @@ class Transacted:
                 self.transactions.append(now)
             elif words[0] == "s":
                 now.sent.append((int(words[1]), (int(words[2]) << SHIFT) + int(words[3])))
+            elif words[0] == "+":
+                self.acknowledged[int(words[1]), (int(words[3]) << SHIFT) + int(words[4])] = int(words[2])
             elif words[0] == "r":
                 partition, offset, record = int(words[1]), int(words[2]), (int(words[3]) << SHIFT) + int(words[4])
                 if (partition, record) in now.sent:
@@ -73,6 +77,21 @@ class Transacted:
             if elsewhere != one.sent:
                 one.sent = elsewhere
                 return
+
+    def excuse_reused_sequences(self, uncommitted: Iterable[tuple[int, int, int]]) -> list[str]:
+        """An abort makes librdkafka reuse the sequence number of a record that was written without an answer. Apache Kafka and klamm
+        then take the next record for its retry. `uncommitted` has the partition, offset and record of everything in the log."""
+        log = {(partition, offset): record for partition, offset, record in uncommitted}
+        unanswered = {sent: one.client for one in self.transactions if one.end == ABORTED for sent in one.sent
+                      if sent not in self.acknowledged}
+        excused = []
+        for one in self.transactions:
+            for partition, record in list(one.sent):
+                there = log.get((partition, self.acknowledged.get((partition, record), -1)), -1)
+                if unanswered.get((partition, there)) == one.client and there < record:
+                    one.sent.remove((partition, record))
+                    excused.append(f"{name(record)} got the sequence number and the offset of the aborted {name(there)}")
+        return excused
 
     def count(self, end: str) -> int:
         return sum(one.end == end for one in self.transactions)
@@ -194,4 +213,9 @@ def self_test() -> list[str]:
         lost_twice.excuse_skipped_marker(client, partition)
         if len(lost_twice.violations()) != left:
             wrong.append(f"a skipped marker of {client} in partition {partition} leaves {lost_twice.violations()}")
+    for answer, offset, left in (("# none\n", 9, 0), ("+ 0 9 3 0\n", 9, 1), ("# none\n", 10, 1)):
+        reused = planted(["b\n", "s 0 3 0\n", answer, "e aborted\n", "b\n", "s 0 3 1\n", f"+ 0 {offset} 3 1\n", "e committed\n"], [])
+        reused.excuse_reused_sequences([(0, 9, 3 << SHIFT)])
+        if len(reused.violations()) != left:
+            wrong.append(f"after {answer!r}, a record acknowledged at {offset} leaves {reused.violations()}")
     return wrong

@@ -36,7 +36,7 @@ import time
 from pathlib import Path
 
 import confluent_kafka
-from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Message, Producer, TopicPartition
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
@@ -271,8 +271,12 @@ class Transactor:
             return "the transaction had timed out"
         return None
 
-    def delivered(self, error: KafkaError | None, _: object) -> None:
-        self.has_written |= error is None
+    def delivered(self, error: KafkaError | None, message: Message) -> None:
+        if error is None:
+            self.has_written = True
+            offset = message.offset()
+            identity, number = (message.value() or b"").decode().split(" ")[:2]
+            say(f"+ {message.partition()} {-1 if offset is None else offset} {identity} {number}")
 
     def abort(self, producer: Producer) -> None:
         self.is_aborting = True

@@ -377,6 +377,13 @@ def whole_log(cluster, judged):
     judged.whole_log(reads)
 
 
+def transacted_records(cluster, *flags: str) -> list[tuple[int, int, int]]:
+    """Partition, offset, record."""
+    lines = cluster.must("consume", TRANSACTED, "-e", *flags, "-f", "%p %o %s\\n", seconds=PATIENCE).splitlines()
+    reads = (tuple(map(int, line.split(b" ", 4)[:4])) for line in lines)
+    return [(partition, offset, (identity << history.SHIFT) + number) for partition, offset, identity, number in reads]
+
+
 def transaction_violations(cluster, clients, titles):
     """Once the last one is over, that of a client which gave it up too."""
     states = [f"--state={state}" for state in ("Ongoing", "PrepareCommit", "PrepareAbort")]
@@ -384,9 +391,9 @@ def transaction_violations(cluster, clients, titles):
     judged = Transacted()
     for title in titles:
         judged.client(title, clients.lines(title))
-    lines = cluster.must("consume", TRANSACTED, "-e", "-f", "%p %o %s\\n", seconds=PATIENCE).splitlines()
-    reads = (tuple(map(int, line.split(b" ", 4)[:4])) for line in lines)
-    judged.committed_log((partition, offset, (identity << history.SHIFT) + number) for partition, offset, identity, number in reads)
+    judged.committed_log(transacted_records(cluster))
+    for excuse in judged.excuse_reused_sequences(transacted_records(cluster, "--uncommitted")):
+        print(f"        librdkafka lost a record: {excuse}", flush=True)
     for client, partition in markers_skipped_by_kafka(node.out for node in cluster.nodes.values()):
         print(f"        Apache Kafka skipped a marker of {client} in partition {partition} (KAFKA-20734)", flush=True)
         judged.excuse_skipped_marker(client, partition)
