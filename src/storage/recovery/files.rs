@@ -255,9 +255,9 @@ fn remove_replaced_indexes(
     let Some(first) = swaps.keys().next() else { return Ok(()) };
     let mut replaced = BTreeSet::new();
     for bases in [&mut files.offset_indexes, &mut files.time_indexes, &mut files.transaction_indexes] {
-        replaced.extend(
-            bases.range(first..).filter(|base| !files.logs.contains(base) && !swaps.contains_key(base)),
-        );
+        // The cleaner leaves the active segment alone, so later indexes show that it is lost.
+        let sealed = bases.range(first..).take_while(|base| Some(*base) < files.logs.last());
+        replaced.extend(sealed.filter(|base| !files.logs.contains(base) && !swaps.contains_key(base)));
         bases.retain(|base| !replaced.contains(base));
     }
     replaced.into_iter().try_for_each(|base| remove_indexes(location, base))
