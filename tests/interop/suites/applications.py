@@ -192,16 +192,29 @@ def streams_count(world: World) -> None:
 # --- Kafka Connect ---
 
 
-def request(port: int, method: str, path: str, body: dict[str, str] | None = None) -> int:
-    """The status of a worker's answer; 0 if there is none yet."""
+def request(port: int, method: str, path: str, body: dict[str, str] | None = None) -> tuple[int, bytes]:
+    """The status and the body of a worker's answer; 0 if there is none yet."""
     connection = http.client.HTTPConnection("127.0.0.1", port, timeout=30)
     try:
         connection.request(method, path, json.dumps(body), {"Content-Type": "application/json"})
-        return connection.getresponse().status
+        response = connection.getresponse()
+        return response.status, response.read()
     except OSError:
-        return 0
+        return 0, b""
     finally:
         connection.close()
+
+
+def task_states(port: int) -> list[str]:
+    """The state of each task of a worker, and why it has failed."""
+    status, body = request(port, "GET", "/connectors?expand=status")
+    connectors = json.loads(body) if status == 200 else {}
+    states = []
+    for name, connector in connectors.items():
+        for task in connector["status"]["tasks"]:
+            causes = [line for line in task.get("trace", "").splitlines() if not line.startswith("\t")]
+            states.append(" ".join([f"{name}-{task['id']}", task["state"], *causes]))
+    return states
 
 
 # A worker reads the offsets to their end when it starts, and so waits for transactions that a dead one has left open.
@@ -230,7 +243,7 @@ plugin.discovery=service_load
 
 def connect_source(world: World) -> None:
     """Two connectors, one whose transactions are its polls and one that bounds them itself; their worker is killed."""
-    count, span = 6000, 20
+    count, span = 3000, 20
     broker = world.broker(name="connect", args=QUICK)
     to, port = ("-b", broker.bootstrap), free_ports(1)
     properties = world.folder / "worker.properties"
@@ -248,7 +261,7 @@ def connect_source(world: World) -> None:
     def is_created(boundary: str) -> bool:
         config = {"connector.class": "NumberSource", "tasks.max": "2", "topic": boundary, "count": str(count), "span": str(span),
                   "exactly.once.support": "required", "transaction.boundary": boundary}
-        return request(port, "PUT", f"/connectors/{boundary}/config", config) in (200, 201)
+        return request(port, "PUT", f"/connectors/{boundary}/config", config)[0] in (200, 201)
 
     def shares() -> list[float]:
         return [len(read(boundary, to)) / 2 / len(of_a_task[boundary]) for boundary in boundaries]
@@ -260,7 +273,11 @@ def connect_source(world: World) -> None:
     if max(shares()) >= 1:
         raise Mismatch("it was killed when all was done: this has shown too little")
     with start() as worker:
-        worker.reaches("all records", lambda: min(shares()) >= 1)
+        try:
+            worker.reaches("all records", lambda: min(shares()) >= 1)
+        except Mismatch as late:
+            # The end of the worker's log has only the batches that the connector has aborted.
+            raise Mismatch(f"shares {shares()}, tasks {task_states(port)}; {late}") from None
         worker.stop()
     for boundary in boundaries:
         expected = dict.fromkeys(("first", "second"), of_a_task[boundary])

@@ -20,6 +20,7 @@ import org.apache.kafka.connect.source.SourceTask;
 
 public class NumberSource extends SourceConnector {
     private static final int BATCH = 10;
+    private static final int PAUSE_MS = 25;
     private Map<String, String> settings;
 
     @Override public void start(Map<String, String> given) { settings = given; }
@@ -74,6 +75,9 @@ public class NumberSource extends SourceConnector {
                 Thread.sleep(100);
                 return null;
             }
+            // The Java producer can send EndTxn before the records of a transaction that directly follows another, because its
+            // sender thread checks for unsent batches without a lock. Connect does not flush, so its task then fails.
+            if (context.transactionContext() == null || next % span == 0) Thread.sleep(PAUSE_MS);
             List<SourceRecord> batch = new ArrayList<>();
             for (int end = next + BATCH; next < end; next++) {
                 batch.add(new SourceRecord(Map.of("task", name), Map.of("next", next + 1), topic,
