@@ -58,16 +58,20 @@ impl User {
 
     /// `failure` is the output that shows that the directory does not work yet.
     pub fn follow_advice(&mut self, shell: &mut Shell, failure: &Output) -> Result<(), Violation> {
-        if self.follow_first_with(shell, "")? {
+        if self.follow_first(shell, |_| true)? {
             return Ok(());
         }
         Err(Violation::new("the advice leads nowhere", failure).with(&self.advice))
     }
 
-    /// Runs the first new command that contains `words`. Returns whether there was one.
-    pub fn follow_first_with(&mut self, shell: &mut Shell, words: &str) -> Result<bool, Violation> {
+    /// Runs the first new command that is chosen. Returns whether there was one.
+    pub fn follow_first(
+        &mut self,
+        shell: &mut Shell,
+        is_chosen: fn(&str) -> bool,
+    ) -> Result<bool, Violation> {
         for command in self.commands() {
-            if command.contains(words) && self.takes_step(&command) {
+            if is_chosen(&command) && self.takes_step(&command) {
                 return self.follow(shell, &command).map(|()| true);
             }
         }

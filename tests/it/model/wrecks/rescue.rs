@@ -125,7 +125,7 @@ fn make_it_work(shell: &mut Shell, user: &mut User, wreck: &Wreck) -> Result<(),
             output = user.run(shell, &read)?;
             if output.code == 0 && !output.stderr.contains("an open transaction hides") {
                 // A directory that works may still lack records.
-                if user.follow_first_with(shell, "--from")? {
+                if user.follow_first(shell, |command| command.contains("--from"))? {
                     continue;
                 }
                 return Ok(());
