@@ -15,7 +15,8 @@ use klamm_types::Offset;
 use crate::disk::{Access, DirectoryEntry, Disk, ReadFile};
 use crate::kept::rename_to_kept;
 use crate::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name, swap_name,
+    CLEANED_SUFFIX, DELETED_SUFFIX, SWAP_SUFFIX, Suffix, file_name, parse_file_name, parse_swap_name,
+    swap_name,
 };
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, ScannedBatch, Scanner};
 use crate::unfinished_round::UnfinishedRound;
@@ -125,7 +126,7 @@ impl Listing {
         let swapped: BTreeSet<Offset> = swaps.iter().copied().filter(|base| !is_waiting(*base)).collect();
         let mut current = BTreeSet::new();
         for entry in &mut self.entries {
-            if let Some((base, suffix)) = entry.name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name)
+            if let Some((base, suffix)) = parse_swap_name(&entry.name)
                 && (swapped.contains(&base) || (logs.contains(&base) && !drafts.contains(&base)))
             {
                 entry.role = Role::Current(base, suffix);
@@ -157,8 +158,8 @@ impl Listing {
 pub fn finish_swap(disk: &dyn Disk, dir: &Path) -> io::Result<bool> {
     let listing = Listing::read_once(disk, dir)?;
     let round = UnfinishedRound::among(listing.entries.iter().map(|entry| entry.name.as_str()));
-    // After the repair, recovery would not see that a segment was missing.
-    if round.has_missing_segment {
+    // The old segments must be compared before the repair changes them.
+    if !round.is_empty() {
         round.discard(disk, dir)?;
         return finish_swap(disk, dir).map(|_| true);
     }
@@ -200,7 +201,7 @@ fn batch_from(disk: &dyn Disk, dir: &Path, base: Offset, offset: Offset) -> Opti
 fn last_batch_of_swap(disk: &dyn Disk, dir: &Path, base: Offset) -> Option<ScannedBatch> {
     let open = |suffix| disk.open(&dir.join(swap_name(base, suffix)), Access::Read).ok();
     let file = open(Suffix::Log)?;
-    let indexed = open(Suffix::OffsetIndex).and_then(|index| last_position(&*index));
+    let indexed = open(Suffix::OffsetIndex).and_then(|index| last_entry_value(&*index));
     let mut scanner = Scanner::reading(&*file, indexed.unwrap_or(0), file.len().ok()?, LOOKUP_WINDOW);
     let mut last = None;
     while let Some(batch) = scanner.next().ok()? {
@@ -209,10 +210,10 @@ fn last_batch_of_swap(disk: &dyn Disk, dir: &Path, base: Offset) -> Option<Scann
     last
 }
 
-/// The position in the last entry of a sealed offset index.
-fn last_position(index: &dyn ReadFile) -> Option<u64> {
-    let mut position = [0; 4];
-    let at = index.len().ok()?.checked_sub(position.len() as u64)?;
-    index.read_at(&mut position, at).ok()?;
-    Some(u32::from_be_bytes(position).into())
+/// The position in the last entry of a sealed offset index, or the relative offset in that of a time index.
+pub(crate) fn last_entry_value(index: &dyn ReadFile) -> Option<u64> {
+    let mut value = [0; 4];
+    let at = index.len().ok()?.checked_sub(value.len() as u64)?;
+    index.read_at(&mut value, at).ok()?;
+    Some(u32::from_be_bytes(value).into())
 }

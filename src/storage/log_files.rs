@@ -78,6 +78,11 @@ pub fn parse_file_name(name: &str) -> Option<(Offset, Suffix)> {
     Some((Offset(digits.parse().ok()?), suffix))
 }
 
+/// The inverse of [`swap_name`].
+pub(crate) fn parse_swap_name(name: &str) -> Option<(Offset, Suffix)> {
+    name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name)
+}
+
 pub(crate) fn gap_checkpoint_name(offset: Offset) -> String {
     format!("{:020}{GAP_CHECKPOINT_SUFFIX}", offset.0)
 }

@@ -1,13 +1,14 @@
 //! The first step of recovery: lists a partition's files, removes temporary ones, and completes interrupted cleaner
 //! swaps.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
 use klamm_record::{BatchHeader, BatchRef};
 use klamm_types::Offset;
 
+use super::swaps::{Swaps, complete_swaps};
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::disk::Access;
 use crate::error::StorageError;
@@ -15,8 +16,8 @@ use crate::gaps::has_time_entries;
 use crate::guard::is_refusal;
 use crate::kept::rename_to_kept;
 use crate::log_files::{
-    DELETED_SUFFIX, LogLocation, RECOVERY_SNAPSHOT_FILE, SWAP_SUFFIX, Suffix, UNFINISHED_REPAIR_FILE,
-    file_name, gap_checkpoint_name, parse_file_name, parse_gap_checkpoint,
+    DELETED_SUFFIX, LogLocation, RECOVERY_SNAPSHOT_FILE, Suffix, UNFINISHED_REPAIR_FILE, file_name,
+    gap_checkpoint_name, parse_file_name, parse_gap_checkpoint, parse_swap_name,
 };
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
@@ -61,7 +62,8 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
             removed => removed.map_err(StorageError::io("remove", &path)),
         }
     };
-    let mut swaps: BTreeMap<Offset, Vec<String>> = BTreeMap::new();
+    let mut swaps = Swaps::new();
+    let mut temporary = Vec::new();
     let mut deleted_indexes = BTreeSet::new();
     let mut names = Vec::with_capacity(entries.len());
     let mut files = Files::default();
@@ -81,19 +83,19 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
                 Some((base, Suffix::TimeIndex)) => _ = deleted_indexes.insert(base),
                 _ => {}
             }
-            remove(&name)?;
-        } else if let Some((base, _)) = name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name) {
-            swaps.entry(base).or_default().push(name);
+            temporary.push(name);
+        } else if let Some((base, suffix)) = parse_swap_name(&name) {
+            swaps.entry(base).or_default().insert(suffix);
         } else {
             names.push(name);
         }
     }
     names.iter().for_each(|name| files.add(name));
+    complete_swaps(location, &swaps, &mut files)?;
+    // Only now, because a `.log.deleted` shows which indexes a swap has replaced.
+    temporary.iter().try_for_each(|name| remove(name))?;
     // A deletion leaves no time index under both names. The cleaner does, and its `.log.deleted` is only an older version.
     files.deleted.retain(|base| !(deleted_indexes.contains(base) && files.time_indexes.contains(base)));
-    if !swaps.is_empty() {
-        swap_in(location, &swaps, &mut files)?;
-    }
     correct_names(location, &mut files)?;
     // Apache Kafka leaves them behind when it deletes a segment.
     for base in files.time_ranges.difference(&files.logs) {
@@ -223,7 +225,7 @@ fn first_offset(location: &LogLocation, path: &Path) -> io::Result<Option<Offset
 }
 
 impl Files {
-    fn of(&mut self, suffix: Suffix) -> &mut BTreeSet<Offset> {
+    pub(super) fn of(&mut self, suffix: Suffix) -> &mut BTreeSet<Offset> {
         match suffix {
             Suffix::Log => &mut self.logs,
             Suffix::OffsetIndex => &mut self.offset_indexes,
@@ -244,75 +246,6 @@ impl Files {
             self.has_unfinished_repair |= name == UNFINISHED_REPAIR_FILE;
         }
     }
-}
-
-/// Removes the indexes that the `swaps` have left of old segments, which would otherwise show those as lost.
-fn remove_replaced_indexes(
-    location: &LogLocation,
-    swaps: &BTreeMap<Offset, Vec<String>>,
-    files: &mut Files,
-) -> Result<(), StorageError> {
-    let Some(first) = swaps.keys().next() else { return Ok(()) };
-    let mut replaced = BTreeSet::new();
-    for bases in [&mut files.offset_indexes, &mut files.time_indexes, &mut files.transaction_indexes] {
-        // The cleaner leaves the active segment alone, so later indexes show that it is lost.
-        let sealed = bases.range(first..).take_while(|base| Some(*base) < files.logs.last());
-        replaced.extend(sealed.filter(|base| !files.logs.contains(base) && !swaps.contains_key(base)));
-        bases.retain(|base| !replaced.contains(base));
-    }
-    replaced.into_iter().try_for_each(|base| remove_indexes(location, base))
-}
-
-/// A `.log.swap` is complete: deletes the segments that it covers, then renames it.
-fn swap_in(
-    location: &LogLocation,
-    swaps: &BTreeMap<Offset, Vec<String>>,
-    files: &mut Files,
-) -> Result<(), StorageError> {
-    let sync_dir = || location.disk.sync_dir(&location.dir).map_err(StorageError::io("sync", &location.dir));
-    remove_replaced_indexes(location, swaps, files)?;
-    // After a kill, the new names may not be durable yet. A power failure could then leave neither segment.
-    sync_dir()?;
-    for (base, names) in swaps {
-        let log = names.iter().find(|name| parse_swap(name).is_some_and(|(_, suffix)| suffix == Suffix::Log));
-        if let Some(log) = log {
-            let end = end_of_swap(location, &location.named(log), *base)?;
-            let covered: Vec<Offset> = files.logs.range(*base..end.max(base.next())).copied().collect();
-            for covered in covered {
-                for suffix in Suffix::ALL.into_iter().filter(|suffix| *suffix != Suffix::Snapshot) {
-                    files.of(suffix).remove(&covered);
-                    let path = location.file(covered, suffix);
-                    location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
-                }
-            }
-            // Without the `.swap` file, an old segment that came back would stay.
-            sync_dir()?;
-        }
-        // The log is first, as in the cleaner's own swap: readers tell old indexes from new ones by that.
-        for (base, suffix) in BTreeSet::from_iter(names.iter().filter_map(|name| parse_swap(name))) {
-            let from = location.swap().file(base, suffix);
-            let to = location.file(base, suffix);
-            location.disk.rename(&from, &to).map_err(StorageError::io("rename", &from))?;
-            files.of(suffix).insert(base);
-        }
-    }
-    Ok(())
-}
-
-fn parse_swap(name: &str) -> Option<(Offset, Suffix)> {
-    name.strip_suffix(SWAP_SUFFIX).and_then(parse_file_name)
-}
-
-fn end_of_swap(location: &LogLocation, path: &Path, base: Offset) -> Result<Offset, StorageError> {
-    let file = location.disk.open(path, Access::Read).map_err(StorageError::io("open", path))?;
-    let len = file.len().map_err(StorageError::io("stat", path))?;
-    let mut window = vec![0; SCAN_WINDOW];
-    let mut scanner = Scanner::new(&*file, 0, len, &mut window);
-    let mut end = base;
-    while let Some(scanned) = scanner.next().map_err(|error| error.at(path))? {
-        end = scanned.last_offset.next();
-    }
-    Ok(end)
 }
 
 fn list_segments(location: &LogLocation, files: &Files) -> Result<Vec<Segment>, StorageError> {

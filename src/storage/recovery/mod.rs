@@ -22,6 +22,7 @@ mod files;
 mod losses;
 mod replay;
 mod resume;
+mod swaps;
 mod transactions;
 
 use std::cell::OnceCell;

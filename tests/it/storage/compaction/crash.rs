@@ -80,7 +80,8 @@ impl Expected {
         assert!(after.iter().all(|entry| self.records.contains(entry)), "{what}");
         assert_eq!(log.active_producers().collect::<Vec<_>>(), self.producers, "{what}");
         for name in names(disk) {
-            let is_left = [".cleaned", ".swap", ".deleted"].iter().any(|suffix| name.ends_with(suffix));
+            let is_left =
+                [".cleaned", ".swap", ".deleted", ".kept"].iter().any(|suffix| name.ends_with(suffix));
             assert!(!is_left, "{what}: {name} is left");
         }
         let later_ms = START_MS + 20_000;

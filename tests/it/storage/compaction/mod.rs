@@ -2,6 +2,7 @@
 
 mod broker;
 mod crash;
+mod damaged_rounds;
 mod edges;
 mod holes;
 mod old_formats;

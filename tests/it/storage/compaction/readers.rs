@@ -15,16 +15,14 @@ use klamm_storage::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError,
 };
 use klamm_storage::listing::finish_swap;
-use klamm_storage::log_files::{Suffix, file_name};
 use klamm_test_support::faulty_disk::{CrashPoint, FaultyDisk, Survival};
-use klamm_types::Offset;
 
 use super::crash::{options, read_directory, recorded};
 use super::world::{START_MS, last_values, names, open, partition_dir};
 use crate::support::random::{Random, sampled};
 
 /// The first moment, and each at which a file has got another name.
-fn renames(mut moments: Vec<CrashPoint>) -> Vec<CrashPoint> {
+pub(super) fn renames(mut moments: Vec<CrashPoint>) -> Vec<CrashPoint> {
     moments.dedup_by_key(|moment| names(&moment.restart(Survival::Everything)));
     moments
 }
@@ -65,45 +63,6 @@ fn the_recovery_of_a_swap_leaves_no_index_of_an_old_segment() {
         let hints = OpenHints { recovery_point: expected.end, ..OpenHints::default() };
         drop(open(&disk, options(), hints, START_MS));
         assert_intact(&disk, &format!("recovered from {moment:?}"));
-    }
-}
-
-/// Removes the `.log` of a segment, and returns its base offset.
-fn lose_segment(disk: &Arc<FaultyDisk>, slot: usize) -> Offset {
-    let base =
-        LogReader::in_dir(Arc::<FaultyDisk>::clone(disk), &partition_dir()).segments().unwrap()[slot].base;
-    disk.remove_file(&partition_dir().join(file_name(base, Suffix::Log))).unwrap();
-    base
-}
-
-#[test]
-fn an_unfinished_round_explains_no_missing_segment_and_its_files_are_saved() {
-    let (expected, moments) = recorded();
-    let is_unfinished = |disk: &Arc<FaultyDisk>| {
-        let has = |ending: &str| names(disk).iter().any(|name| name.ends_with(ending));
-        has("000.log.cleaned") || (has("000.log.swap") && has(".cleaned"))
-    };
-    let disks = renames(moments).into_iter().map(|moment| moment.restart(Survival::Everything));
-    let disks = Vec::from_iter(disks.filter(is_unfinished));
-    assert!(disks.len() > 2);
-    for disk in disks {
-        let lost = lose_segment(&disk, 1);
-        let hints = OpenHints { recovery_point: expected.end, ..OpenHints::default() };
-        assert_eq!(open(&disk, options(), hints, START_MS).first_lost_offset(), Some(lost));
-        assert!(names(&disk).iter().any(|name| name.ends_with(".kept")), "{:#?}", names(&disk));
-    }
-}
-
-#[test]
-fn a_finished_round_explains_no_missing_segment() {
-    let (expected, moments) = recorded();
-    for slot in [0, 1] {
-        let disk = moments.last().unwrap().restart(Survival::Everything);
-        let lost = lose_segment(&disk, slot);
-        for _ in 0..2 {
-            let hints = OpenHints { recovery_point: expected.end, ..OpenHints::default() };
-            assert_eq!(open(&disk, options(), hints, START_MS).first_lost_offset(), Some(lost));
-        }
     }
 }
 

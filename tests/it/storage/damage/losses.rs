@@ -133,6 +133,16 @@ fn an_index_with_entries_reveals_a_last_segment_that_is_lost_after_a_crash() {
 }
 
 #[test]
+fn the_completion_of_a_swap_hides_no_lost_last_segment() {
+    let dir = sound();
+    make_crashed(dir.path());
+    fs::rename(dir.path().join(segment(0, "log")), dir.path().join(segment(0, "log.swap"))).unwrap();
+    Fault::Missing.apply(&dir.path().join(segment(3, "log")), 0);
+    let output = on(dir.path(), "produce t", "new\n");
+    assert!(output.err.contains("the records from offset 60 on are missing"), "{output:?}");
+}
+
+#[test]
 fn an_emptied_metadata_directory_is_damage() {
     let dir = sound();
     empty_directory(&dir.path().join("__cluster_metadata-0"));
@@ -180,20 +190,14 @@ fn a_truncated_segment_is_reported_unless_only_its_last_batch_is_torn_and_can_be
 }
 
 #[test]
-fn a_stray_file_of_the_cleaner_excuses_no_gap_in_a_log_that_is_not_compacted() {
-    let dir = four_batches("--config segment.ms=1");
-    for suffix in ["log", "index", "timeindex"] {
-        fs::remove_file(dir.path().join(format!("t-0/{:020}.{suffix}", 1))).unwrap();
-    }
-    fs::write(dir.path().join(segment(0, "log.cleaned")), "").unwrap();
-    assert!(on(dir.path(), "consume t -e", "").failed(3).contains("missing"));
-}
-
-#[test]
 fn the_files_of_a_killed_cleaner_hide_no_missing_segment_from_readers() {
-    let dir = sound();
-    fs::remove_file(dir.path().join(CLEAN_MARK)).unwrap();
-    fs::write(dir.path().join(segment(0, "log.cleaned")), "").unwrap();
-    fs::remove_file(dir.path().join(segment(1, "log"))).unwrap();
-    assert!(on(dir.path(), "consume t -e", "").failed(3).contains("offsets 20 to 39 are missing"));
+    for (is_clean, lost) in [(true, &["log", "index", "timeindex"][..]), (false, &["log"])] {
+        let dir = sound();
+        if !is_clean {
+            fs::remove_file(dir.path().join(CLEAN_MARK)).unwrap();
+        }
+        fs::write(dir.path().join(segment(0, "log.cleaned")), "").unwrap();
+        lost.iter().for_each(|suffix| fs::remove_file(dir.path().join(segment(1, suffix))).unwrap());
+        assert!(on(dir.path(), "consume t -e", "").failed(3).contains("offsets 20 to 39 are missing"));
+    }
 }
