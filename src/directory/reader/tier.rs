@@ -9,7 +9,7 @@ use klamm_bucket::{PartitionKey, ReplicaLog, Tier, TierManifest};
 use klamm_log_reader::LogReader;
 use klamm_storage::checkpoint::LOG_START_OFFSET_FILE;
 use klamm_storage::source::PartitionFiles;
-use klamm_storage::tier_file::read_tier_url;
+use klamm_storage::tier_file::{TIER_FILE, read_tier_url};
 use klamm_storage::{DamageKind, StorageError};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 use parking_lot::Mutex;
@@ -167,7 +167,8 @@ impl Directory {
                 end + -1
             ),
             None => format!(
-                "records before offset {end} are in remote storage, which klamm does not read: use a broker, with -b"
+                "records before offset {end} are in remote storage, which klamm does not read: use a broker, with -b. \
+                 If klamm has uploaded them, write the address of its tier into the file {TIER_FILE} of the log directory"
             ),
         };
         (!offsets.is_empty()).then(|| Finding::new(Severity::Failure, text))

@@ -11,7 +11,7 @@ use super::advice::User;
 use super::copies;
 use super::harms::{self, Harm};
 use super::original::{Original, TOPICS};
-use super::plan::{Wreck, one_of};
+use super::plan::{Setting, Wreck, one_of};
 use super::rule::{Owed, Reading};
 use super::tally::{Effect, Tally};
 use crate::support::random::Random;
@@ -64,7 +64,19 @@ pub fn run(
         top_up(shell, one_of(random, &["earlier", "busy"]), source, tally)?;
     }
     make_it_work(shell, &mut user, wreck)?;
+    if wreck.setting == Setting::Tiered {
+        name_the_tier(shell, &mut user)?;
+    }
     owed.check(shell, &user, tally)
+}
+
+/// The user knows the address of the tier, and writes it down if a reader asks for it.
+fn name_the_tier(shell: &mut Shell, user: &mut User) -> Result<(), Violation> {
+    let output = user.run(shell, &format!("klamm consume orders -e -d {} > /dev/null", user.dir))?;
+    if output.stderr.contains("into the file tier-url") {
+        shell.must(&format!("echo s3://b/tier > {}/tier-url", user.dir))?;
+    }
+    Ok(())
 }
 
 /// The second restore may refuse, but its target keeps every record, also those that the source has trimmed since.

@@ -164,7 +164,8 @@ fn a_partition_on_a_second_disk_is_read_and_compared_with_its_tier() {
     assert_eq!(offline(format!("consume t:{number} -e -d {second}")).succeeded(), lines(0..100));
     offline(format!("verify {first} {second}")).succeeded();
     std::fs::remove_file(format!("{second}/tier-url")).unwrap();
-    assert!(offline(format!("consume t:{number} -e -d {second}")).failed(1).contains("in remote storage"));
+    let message = offline(format!("consume t:{number} -e -d {second}")).failed(1);
+    assert!(message.contains("in remote storage") && message.contains("the file tier-url"), "{message}");
     bucket.store.lock().objects.retain(|key, _| !key.starts_with(&format!("p/tiered/t-{number}.")));
     let verified = offline(format!("verify {first} {second}"));
     assert!(verified.code == Some(3) && verified.out.contains("neither here nor in"), "{verified:?}");
