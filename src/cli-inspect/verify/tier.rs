@@ -25,9 +25,13 @@ pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec
     let files = DirectoryReader::open(RealDisk::new(), dir)?;
     let mut findings = Vec::new();
     for PartitionDir { partition, .. } in files.dirs()?.into_iter().filter(|it| it.kind == DirKind::Current) {
-        let is_tiered = directory.image().is_some_and(|it| it.is_tiered(partition.topic.as_str()));
-        let Some(key) = directory.tier_key(&partition).filter(|_| is_tiered) else { continue };
-        let Some((log, tier)) = files.log(&partition)?.zip(directory.named_tier()?) else { continue };
+        let Some((key, log)) = directory.tier_key(&partition).zip(files.log(&partition)?) else { continue };
+        if !directory.image().is_some_and(|it| it.is_tiered(partition.topic.as_str())) {
+            // The log has a finding of its own, so a tier that is out of reach is no failure.
+            findings.extend(start_in_tier(&directory, &log, &key, dir).unwrap_or_default());
+            continue;
+        }
+        let Some(tier) = directory.named_tier()? else { continue };
         // A corrupt checkpoint has a finding of its own.
         if log.leader_epochs().is_err() {
             continue;
@@ -72,6 +76,25 @@ fn check_seam(
         Some(offset) => Some(format!("{url} has other records at offset {offset} than this log")),
         None => None,
     })
+}
+
+/// Names the tier as a copy of a log's lost start. The metadata log may have lost the record that made the topic tiered.
+fn start_in_tier(
+    directory: &Directory,
+    log: &LogReader,
+    key: &PartitionKey,
+    dir: &Path,
+) -> anyhow::Result<Option<Finding>> {
+    let Some(lost) = log.damage_at_start()?.map(|damage| damage.offsets) else { return Ok(None) };
+    let Some(tier) = directory.named_tier()? else { return Ok(None) };
+    if tier.manifest(key)?.is_none_or(|it| it.is_swept()) {
+        return Ok(None);
+    }
+    let what = format!(
+        "the tier has records of this log, although the metadata log does not say so; {} takes the missing ones",
+        suggest!("verify --repair {} --from {}", dir.display(), tier.url().display()).without_target()
+    );
+    Ok(Some(Finding::damage(log.dir(), what, Remedy::Fill { first: lost.start, last: lost.end + -1 })))
 }
 
 /// A note for each topic in the tier that the metadata neither has nor has deleted.

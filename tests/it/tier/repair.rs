@@ -80,6 +80,23 @@ fn what_the_tier_has_is_taken_from_there() {
 }
 
 #[test]
+fn the_tier_is_named_if_the_metadata_log_has_lost_that_the_topic_is_tiered() {
+    let mut scene = Scene::with("");
+    scene.run("topics create t --config internal.segment.bytes=4096").succeeded();
+    scene.user().produce("t", 0..200);
+    let metadata = scene.dir().join("__cluster_metadata-0/00000000000000000000.log");
+    let earlier = fs::read(&metadata).unwrap();
+    scene.run("configs set topic:t remote.storage.enable=true local.retention.ms=1").succeeded();
+    scene.user().await_all_remote();
+    scene.server.stop_with(Signal::SIGKILL);
+    fs::write(&metadata, earlier).unwrap();
+    let verified = scene.offline("verify DIR -q");
+    assert!(verified.code == Some(3) && verified.out.contains("--from s3://b/p' takes"), "{verified:?}");
+    scene.offline("verify --repair DIR --from s3://b/p").succeeded();
+    assert_eq!(scene.offline("consume t -e -d DIR").succeeded(), lines(0..200));
+}
+
+#[test]
 fn nothing_is_given_up_while_the_tier_cannot_be_read() {
     let scene = in_three_parts();
     let (path, _) = find(&scene, 220);
