@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use anyhow::anyhow;
 use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
-use klamm_log_reader::verify::{Lack, MatchedCopy, RepairTarget, Taken};
+use klamm_log_reader::verify::{Lack, LogCopy, MatchedCopy, RepairTarget, Taken};
 use klamm_storage::StorageError;
 use klamm_types::{Offset, suggest};
 
@@ -74,14 +74,7 @@ impl Copies {
                 continue;
             };
             let is_longer = may_be_same_topic(target, &log) && log.log.log_end_offset()? > target.end;
-            if is_longer && !target.may_continue && !target.is_replica {
-                compared.warnings.push(format!(
-                    "{}: {name} also has offsets from {} on, which are not taken: nothing shows that this log had them. {}",
-                    dir.display(),
-                    target.end,
-                    copy.how_to_read(&target.partition, target.end)
-                ));
-            }
+            compared.warnings.extend(left_in_copy(copy, &log, target)?);
             let may_gain = target.has_holes || (is_longer && target.may_continue);
             if !may_gain {
                 continue;
@@ -113,6 +106,26 @@ impl Copies {
         }
         Ok(start)
     }
+}
+
+/// Names the records of the copy that are in no hole of the log.
+fn left_in_copy(copy: &NamedCopy, log: &LogCopy, target: &RepairTarget) -> anyhow::Result<Option<String>> {
+    if target.is_replica || !may_be_same_topic(target, log) {
+        return Ok(None);
+    }
+    let (first, what, why) = match log.divergence_from(target)? {
+        Some(first) => (first, "has other records at the", "this log has its own there"),
+        None if log.log.log_end_offset()? > target.end && !target.may_continue => {
+            (target.end, "also has", "nothing shows that this log had them")
+        }
+        None => return Ok(None),
+    };
+    Ok(Some(format!(
+        "{}: {} {what} offsets from {first} on, which are not taken: {why}. {}",
+        near(&target.dir).display(),
+        copy.name,
+        copy.how_to_read(&target.partition, first)
+    )))
 }
 
 #[derive(Default)]

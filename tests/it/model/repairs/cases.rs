@@ -72,6 +72,18 @@ fn another_log_is_refused_and_nothing_is_changed() {
 }
 
 #[test]
+fn the_records_that_only_a_copy_has_are_named_from_the_first_one() {
+    let mut user = with_backup();
+    user.run("cp -a d fork; seq 2 | klamm produce t -d fork", 0);
+    for (write, words) in
+        [("", "also has offsets from 6 on"), ("own", "other records at the offsets from 6 on")]
+    {
+        user.run(&format!("printf '{write}' | klamm produce t -d d"), 0);
+        user.hears("klamm verify --repair d --from fork", 0, &[words, "klamm consume t:0 -o 6 -e -d fork"]);
+    }
+}
+
+#[test]
 fn a_lost_folder_returns_without_its_trimmed_records_and_no_offset_is_used_again() {
     let mut user = with_backup();
     user.run("klamm offsets trim t:0=2 --execute -d d && klamm backup safe -d d && rm -r d/t-0", 0);

@@ -54,13 +54,7 @@ pub(super) fn compare(
     {
         return Err(refusal(format!("its topic ID is {other}, not {own}")));
     }
-    let mut comparison = Comparison {
-        target,
-        holes,
-        snapshot: (Offset::UNKNOWN, BTreeMap::new()),
-        shared_end: Offset::ZERO,
-        confirmed_end: Offset::ZERO,
-    };
+    let mut comparison = Comparison::new(target, holes);
     let copy_end = copy.log.log_end_offset()?;
     let mut agreement = Agreement::up_to(copy_end);
     if let Some(difference) = comparison.first_difference(copy)? {
@@ -83,6 +77,22 @@ pub(super) fn compare(
     }
     agreement.shared_end = comparison.shared_end;
     Ok(agreement)
+}
+
+/// The offset from which the copy has other records. The logs are read only if they differ where the shorter one ends.
+pub(super) fn divergence(target: &RepairTarget, copy: &LogCopy) -> Result<Option<Offset>, StorageError> {
+    let last = target.end.min(copy.log.log_end_offset()?) + -1;
+    if last < target.first_offset() {
+        return Ok(None);
+    }
+    let own = target.parts(last)?.at(last)?;
+    let other = Parts::new(Some(&copy.log), last)?.at(last)?;
+    if own.batch().zip(other.batch()).is_none_or(|(own, other)| are_versions(&own, &other)) {
+        return Ok(None);
+    }
+    let holes = Holes::find(target)?;
+    let difference = Comparison::new(target, &holes).first_difference(copy)?;
+    Ok(difference.map(|it| it.offset))
 }
 
 struct Difference {
@@ -110,7 +120,17 @@ struct Comparison<'a> {
     confirmed_end: Offset,
 }
 
-impl Comparison<'_> {
+impl<'a> Comparison<'a> {
+    fn new(target: &'a RepairTarget, holes: &'a Holes) -> Self {
+        Self {
+            target,
+            holes,
+            snapshot: (Offset::UNKNOWN, BTreeMap::new()),
+            shared_end: Offset::ZERO,
+            confirmed_end: Offset::ZERO,
+        }
+    }
+
     fn first_difference(&mut self, copy: &LogCopy) -> Result<Option<Difference>, StorageError> {
         let mut offset = self.target.first_offset();
         let mut own_parts = self.target.parts(offset)?;

@@ -43,6 +43,13 @@ pub struct LogCopy {
     pub high_watermark: Option<Offset>,
 }
 
+impl LogCopy {
+    /// The offset from which it has other records than `target`, as after a recovery has cut that log.
+    pub fn divergence_from(&self, target: &RepairTarget) -> Result<Option<Offset>, StorageError> {
+        comparison::divergence(target, self)
+    }
+}
+
 /// Why lost offsets are not taken from a copy.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Lack {
