@@ -113,12 +113,16 @@ fn left_in_copy(copy: &NamedCopy, log: &LogCopy, target: &RepairTarget) -> anyho
     if target.is_replica || !may_be_same_topic(target, log) {
         return Ok(None);
     }
-    let (first, what, why) = match log.divergence_from(target)? {
-        Some(first) => (first, "has other records at the", "this log has its own there"),
-        None if log.log.log_end_offset()? > target.end && !target.may_continue => {
-            (target.end, "also has", "nothing shows that this log had them")
-        }
-        None => return Ok(None),
+    let offsets = log.log.log_start_offset()?..log.log.log_end_offset()?;
+    let (first, what, why) = if let Some(first) = log.divergence_from(target)? {
+        (first, "has other records at the", "this log has its own there")
+    } else if target.start == Some(target.end) && offsets.start < target.end.min(offsets.end) {
+        // A restore creates such a log for a partition that its source lacks.
+        (offsets.start, "has", "this log is empty, and starts later")
+    } else if offsets.end > target.end && !target.may_continue {
+        (target.end, "also has", "nothing shows that this log had them")
+    } else {
+        return Ok(None);
     };
     Ok(Some(format!(
         "{}: {} {what} offsets from {first} on, which are not taken: {why}. {}",

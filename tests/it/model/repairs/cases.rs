@@ -81,6 +81,8 @@ fn the_records_that_only_a_copy_has_are_named_from_the_first_one() {
         user.run(&format!("printf '{write}' | klamm produce t -d d"), 0);
         user.hears("klamm verify --repair d --from fork", 0, &[words, "klamm consume t:0 -o 6 -e -d fork"]);
     }
+    user.run("klamm offsets trim t:0=7 --execute -d d", 0);
+    user.hears(REPAIR, 0, &["safe has offsets from 0 on, which are not taken: this log is empty"]);
 }
 
 #[test]
