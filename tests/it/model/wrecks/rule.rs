@@ -144,8 +144,13 @@ impl<'a> Owed<'a> {
         let Wreck { was_killed, writes_first, ref harms, .. } = *self.wreck;
         let is_at_end =
             !self.in_wreck.iter().any(|it| it.partition == record.partition && it.offset > record.offset);
+        let has_folder = self.with_folders.contains(&&*record.partition);
         // Nothing shows that the log of a node that did not shut down was ever longer.
-        if was_killed && is_at_end && self.with_folders.contains(&&*record.partition) {
+        if was_killed && is_at_end && has_folder {
+            return true;
+        }
+        // The restore has suggested a second one, into a topic of its own.
+        if self.in_tier.contains(record) && !has_folder && user.said.contains("--as orders-tier") {
             return true;
         }
         // Indexes and snapshots show a segment to be foreign. Recovery rebuilds them, and a tiered log deletes the old ones.
