@@ -89,6 +89,8 @@ impl Wreck {
             Self { tops_up: true, ..of(Harm::MissingSegment) },
             Self { copies: vec![CopyKind::Backup], ..of(Harm::MissingSegment) },
             Self { setting: Setting::Cluster, ..of(Harm::CorruptBatch) },
+            // A corrupt batch in a merged segment, beside a leftover.
+            Self::of_seed(1_799_027_326_082),
         ]
     }
 
