@@ -35,7 +35,8 @@ impl Directory {
         }
         let url = read_tier_url(&*self.location.disk(), self.path())?;
         let open = |url: String| {
-            Tier::open(Path::new(&url), None).map_err(|error| anyhow::anyhow!("{url}: {error}"))
+            Tier::open(Path::new(&url), None)
+                .map_err(|error| anyhow::anyhow!("{url} (from the file {TIER_FILE}): {error}"))
         };
         let tier = url.map(open).transpose()?;
         Ok(self.named_tier.tier.get_or_init(|| tier).clone())
