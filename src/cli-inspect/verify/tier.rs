@@ -13,6 +13,8 @@ use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{DirKind, PartitionDir, RealDisk};
 use klamm_types::{Offset, suggest};
 
+use super::report::near;
+
 /// `metadata_dir` is the directory of the same node that has the metadata log. Fails if the tier cannot be read.
 pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec<Finding>> {
     if !metadata_dir.join(TIER_FILE).is_file() {
@@ -92,7 +94,7 @@ fn start_in_tier(
     }
     let what = format!(
         "the tier has records of this log, although the metadata log does not say so; {} takes the missing ones",
-        suggest!("verify --repair {} --from {}", dir.display(), tier.url().display()).without_target()
+        suggest!("verify --repair {} --from {}", near(dir).display(), tier.url().display()).without_target()
     );
     Ok(Some(Finding::damage(log.dir(), what, Remedy::Fill { first: lost.start, last: lost.end + -1 })))
 }

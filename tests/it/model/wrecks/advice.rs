@@ -6,6 +6,7 @@ use super::super::check::Violation;
 use super::super::shell::{Output, Shell};
 use crate::support::suggestions::suggested;
 
+pub const TIER: &str = "s3://b/tier";
 const STEPS_MAX: usize = 3;
 const FROM_COPY: &str = " --from COPY";
 
@@ -29,6 +30,9 @@ impl User {
     pub fn run(&mut self, shell: &mut Shell, line: &str) -> Result<Output, Violation> {
         let output = shell.run(line)?;
         let text = format!("{}{}", output.stdout, output.stderr);
+        if text.contains(&format!("--from {TIER}")) && !self.copies.iter().any(|copy| copy == TIER) {
+            self.copies.push(TIER.to_owned());
+        }
         self.said += &text;
         self.advice += &text;
         Ok(output)

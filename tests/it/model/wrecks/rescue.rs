@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use super::super::check::Violation;
 use super::super::shell::{Output, Shell};
-use super::advice::User;
+use super::advice::{TIER, User};
 use super::copies;
 use super::harms::{self, Harm};
 use super::original::{Original, TOPICS};
@@ -63,18 +63,23 @@ pub fn run(
         let source = if backup.code == 0 { one_of(random, &["w", "safe"]) } else { "w" };
         top_up(shell, one_of(random, &["earlier", "busy"]), source, tally)?;
     }
-    make_it_work(shell, &mut user, wreck)?;
     if wreck.setting == Setting::Tiered {
-        name_the_tier(shell, &mut user)?;
+        name_the_tier(shell)?;
     }
+    make_it_work(shell, &mut user, wreck)?;
     owed.check(shell, &user, tally)
 }
 
-/// The user knows the address of the tier, and writes it down if a reader asks for it.
-fn name_the_tier(shell: &mut Shell, user: &mut User) -> Result<(), Violation> {
-    let output = user.run(shell, &format!("klamm consume orders -e -d {} > /dev/null", user.dir))?;
-    if output.stderr.contains("into the file tier-url") {
-        shell.must(&format!("echo s3://b/tier > {}/tier-url", user.dir))?;
+/// The user knows the address of the tier, and writes it down if a reader asks for it or shows a wrong one.
+fn name_the_tier(shell: &mut Shell) -> Result<(), Violation> {
+    let stored = fs::read(shell.path("w/tier-url")).unwrap_or_default();
+    let stored = String::from_utf8_lossy(&stored);
+    if stored.trim() == TIER {
+        return Ok(());
+    }
+    let said = shell.query("klamm consume orders -e -d w > /dev/null")?.stderr;
+    if said.contains("tier-url") || (!stored.is_empty() && said.contains(stored.trim())) {
+        shell.must(&format!("echo {TIER} > w/tier-url"))?;
     }
     Ok(())
 }

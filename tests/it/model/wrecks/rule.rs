@@ -6,6 +6,7 @@
 //! | A copy or the tier | Still there. Read at its offset, unless `Owed::may_stay_in_copy` says why not. |
 
 use std::collections::BTreeSet;
+use std::fs;
 use std::sync::LazyLock;
 
 use regex::Regex;
@@ -15,9 +16,11 @@ use super::super::shell::{Output, Shell};
 use super::advice::User;
 use super::copies::UserCopy;
 use super::harms::Harm;
-use super::original::{Original, PARTITIONS, Record, Records, contents, names_in, records_in};
+use super::original::{MOMENTS, Original, PARTITIONS, Record, Records, contents, names_in, records_in};
 use super::plan::Wreck;
 use super::tally::{Effect, Tally};
+
+const EPOCHS: &str = "leader-epoch-checkpoint";
 
 /// All committed records of a directory or a cluster.
 pub struct Reading {
@@ -88,6 +91,8 @@ pub struct Owed<'a> {
     copies: Vec<UserCopy>,
     /// The partitions that still had a folder.
     with_folders: Vec<&'static str>,
+    /// Those that still had their leader epochs.
+    with_epochs: Vec<&'static str>,
 }
 
 impl<'a> Owed<'a> {
@@ -98,7 +103,14 @@ impl<'a> Owed<'a> {
             in_wreck.extend(records_in(&dir, "adopted-0"));
         }
         let with_folders = PARTITIONS.into_iter().filter(|it| dir.join(it).exists()).collect();
-        Self { original, wreck, in_wreck, in_tier: original.in_bucket("tier/"), copies, with_folders }
+        let epochs = |dir, partition| fs::read(shell.path(dir).join(partition).join(EPOCHS)).ok();
+        let has_epochs = |partition: &&'static str| {
+            let mut intact = MOMENTS.into_iter().chain(["earlier", "clean"]);
+            intact.any(|dir| epochs(dir, *partition) == epochs("w", *partition))
+        };
+        let with_epochs = PARTITIONS.into_iter().filter(has_epochs).collect();
+        let in_tier = original.in_bucket("tier/");
+        Self { original, wreck, in_wreck, in_tier, copies, with_folders, with_epochs }
     }
 
     pub fn check(&self, shell: &mut Shell, user: &User, tally: &mut Tally) -> Result<(), Violation> {
@@ -149,13 +161,20 @@ impl<'a> Owed<'a> {
         if was_killed && is_at_end && has_folder {
             return true;
         }
+        // Only the leader epochs tell a lost first segment from one that retention has deleted.
+        let is_at_start =
+            self.in_wreck.iter().all(|it| it.partition != record.partition || it.offset > record.offset);
+        if is_at_start && !is_at_end && !self.with_epochs.contains(&&*record.partition) {
+            return true;
+        }
         // The restore has suggested a second one, into a topic of its own.
         if self.in_tier.contains(record) && !has_folder && user.said.contains("--as orders-tier") {
             return true;
         }
         // Indexes and snapshots show a segment to be foreign. Recovery rebuilds them, and a tiered log deletes the old ones.
         let lacks_signs = (was_killed && writes_first) || self.in_tier.contains(record);
-        if lacks_signs && harms.contains(&Harm::ForeignSegment) && record.partition == "orders-1" {
+        let may_be_replaced = harms.contains(&Harm::ForeignSegment) && record.partition == "orders-1";
+        if lacks_signs && may_be_replaced {
             return true;
         }
         let reasons = [
@@ -163,6 +182,8 @@ impl<'a> Owed<'a> {
             record.partition == "state-0",
             // Recovery has cut the log at its first damage, as Kafka's does, and new records have the offsets.
             was_killed && writes_first,
+            // A broker detects no foreign segment, and its appends to one replace the signs.
+            may_be_replaced && writes_first,
             // A restored log does not know that its source ended later.
             user.has_run("klamm restore") && is_at_end,
             // The mark of an earlier shutdown says where the log ended.
