@@ -15,7 +15,7 @@ from exact_requests import Partition, batch
 from harness import Driver, build_java, wait_until
 from measured_cluster import PATIENCE, are_whole, cpu_seconds, note
 
-DEFAULTS = {"seconds": 8, "warm_up": 240, "partitions": 1_000}
+DEFAULTS = {"seconds": 8, "warm_up": 180, "partitions": 1_000}
 SETTINGS = ("log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=0")
 JVM = ("-Xms1g", "-Xmx1g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch")
 FEW, FULL_SPEED = 12, 0
@@ -109,7 +109,8 @@ def warm_up(subject: Subject, client: Driver) -> None:
                 client.finish()
             seconds = await_compilers(subject, client, deadline)
             note(f"warming up {subject.name} and the client: compiled for {seconds:.0f} s after the load")
-            if seconds < 1:
+            # Kafka's brokers can pause, and then compile for minutes again.
+            if seconds < 1 and subject.name != "kafka":
                 break
 
 
