@@ -20,8 +20,6 @@ use super::original::{MOMENTS, Original, PARTITIONS, Record, Records, contents, 
 use super::plan::Wreck;
 use super::tally::{Effect, Tally};
 
-const EPOCHS: &str = "leader-epoch-checkpoint";
-
 /// All committed records of a directory or a cluster.
 pub struct Reading {
     pub lines: BTreeSet<String>,
@@ -93,6 +91,8 @@ pub struct Owed<'a> {
     with_folders: Vec<&'static str>,
     /// Those that still had their leader epochs.
     with_epochs: Vec<&'static str>,
+    /// After a kill, only a checkpoint without a checksum may have the log start offset.
+    shows_trim: bool,
 }
 
 impl<'a> Owed<'a> {
@@ -103,14 +103,11 @@ impl<'a> Owed<'a> {
             in_wreck.extend(records_in(&dir, "adopted-0"));
         }
         let with_folders = PARTITIONS.into_iter().filter(|it| dir.join(it).exists()).collect();
-        let epochs = |dir, partition| fs::read(shell.path(dir).join(partition).join(EPOCHS)).ok();
-        let has_epochs = |partition: &&'static str| {
-            let mut intact = MOMENTS.into_iter().chain(["earlier", "clean"]);
-            intact.any(|dir| epochs(dir, *partition) == epochs("w", *partition))
-        };
+        let has_epochs = |partition: &&str| is_intact(shell, &format!("{partition}/leader-epoch-checkpoint"));
         let with_epochs = PARTITIONS.into_iter().filter(has_epochs).collect();
+        let shows_trim = !wreck.was_killed || is_intact(shell, "log-start-offset-checkpoint");
         let in_tier = original.in_bucket("tier/");
-        Self { original, wreck, in_wreck, in_tier, copies, with_folders, with_epochs }
+        Self { original, wreck, in_wreck, in_tier, copies, with_folders, with_epochs, shows_trim }
     }
 
     pub fn check(&self, shell: &mut Shell, user: &User, tally: &mut Tally) -> Result<(), Violation> {
@@ -192,11 +189,14 @@ impl<'a> Owed<'a> {
         reasons.contains(&true) && reading.names(record)
     }
 
-    /// Unless the wreck itself is from before the trim, only a warning excuses a trimmed record.
+    /// Unless the wreck has no sign of the trim, only a warning excuses a trimmed record.
     fn check_trim(&self, reading: &Reading) -> Result<(), Violation> {
         let is_older =
             |harm: &Harm| matches!(harm, Harm::EarlierFolder | Harm::RepeatedCopy | Harm::LiveCopy);
-        if self.wreck.harms.iter().any(is_older) || reading.said.contains("Records that were trimmed") {
+        if !self.shows_trim
+            || self.wreck.harms.iter().any(is_older)
+            || reading.said.contains("Records that were trimmed")
+        {
             return Ok(());
         }
         match reading.lines.iter().find(|line| line.contains("old-t")) {
@@ -204,4 +204,10 @@ impl<'a> Owed<'a> {
             None => Ok(()),
         }
     }
+}
+
+/// Whether a file of the wreck is as it was at some time.
+fn is_intact(shell: &Shell, file: &str) -> bool {
+    let read = |dir| fs::read(shell.path(dir).join(file)).ok();
+    MOMENTS.into_iter().chain(["earlier", "clean"]).any(|dir| read(dir) == read("w"))
 }
