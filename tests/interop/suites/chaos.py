@@ -136,12 +136,13 @@ class Clients:
         try:
             return process.wait(seconds)
         except subprocess.TimeoutExpired:
-            is_locked_up = locks_itself_up(process)
+            stacks = stacks_of(process)
             process.kill()
-            if is_locked_up:
+            if locks_itself_up(stacks):
                 self.locked_up.append(title)
                 return process.wait() and None
-            raise Mismatch(f"{title} did not end within {seconds} s: {self.tail(title)}") from None
+            threads = "".join(f"\n    a thread: {stack}" for stack in sorted(set(stacks)))
+            raise Mismatch(f"{title} did not end within {seconds} s: {self.tail(title)}{threads}") from None
 
     def leave(self, title):
         """In the middle of faults a member may wait for a coordinator that is not there: then it is killed."""
@@ -179,18 +180,27 @@ class Clients:
             process.kill()
 
 
-def locks_itself_up(process):
-    """librdkafka #5476: its main thread has a partition's lock and waits for the client's, a broker's thread the other way round.
-    Seen by their stacks, where there is a debugger."""
+def stacks_of(process: subprocess.Popen[bytes]) -> list[str]:
+    """The functions of each thread, from the innermost one on. There are none without a debugger."""
     if not shutil.which("gdb"):
-        return False
-    with contextlib.suppress(subprocess.TimeoutExpired):
-        stacks = subprocess.run(["gdb", "-p", str(process.pid), "-batch", "-ex", "thread apply all bt 14"], capture_output=True, text=True, timeout=60)
-        threads = stacks.stdout.split("\nThread ")
-        waits = [thread for thread in threads if "rwlock_wrlock" in thread and "rd_kafka_toppar_handle_OffsetForLeaderEpoch" in thread]
-        holds = [thread for thread in threads if "mutex_lock" in thread and "rd_kafka_toppar_forget_leader" in thread]
-        return bool(waits and holds)
-    return False
+        return []
+    try:
+        shown = subprocess.run(["gdb", "-p", str(process.pid), "-batch", "-ex", "thread apply all bt 14"],
+                               capture_output=True, text=True, timeout=PATIENCE).stdout
+    except subprocess.TimeoutExpired:
+        return []
+    return [" ".join(re.findall(r"^#\d+ +(?:0x\w+ in )?(\w+)", thread, re.MULTILINE)) for thread in shown.split("\nThread ")[1:]]
+
+
+def locks_itself_up(stacks: list[str]) -> bool:
+    """Whether librdkafka waits for its own threads, and not for a broker."""
+    # Its #4131 and #4674: after brokers have restarted, a leaked reference keeps a thread from ending.
+    if any("rd_kafka_destroy" in stack and "thrd_join" in stack for stack in stacks):
+        return True
+    # Its #5476: the main thread has a partition's lock and waits for the client's, a broker's thread the other way round.
+    waits = any("rwlock_wrlock" in stack and "rd_kafka_toppar_handle_OffsetForLeaderEpoch" in stack for stack in stacks)
+    holds = any("mutex_lock" in stack and "rd_kafka_toppar_forget_leader" in stack for stack in stacks)
+    return waits and holds
 
 
 class Mover(threading.Thread):
@@ -322,7 +332,7 @@ def conclude(cluster, clients, storm, mover):
           f"{mover.done} partitions moved ({mover.refused} commands in vain); {len(violations)} violations", flush=True)
     print(f"        {storm.tally()}", flush=True)
     if clients.locked_up:
-        print(f"        locked up by librdkafka itself (#5476), and killed: {', '.join(clients.locked_up)}", flush=True)
+        print(f"        locked up by librdkafka itself, and killed: {', '.join(clients.locked_up)}", flush=True)
     if judged.excused:
         print(f"        {len(judged.excused)} fatal errors excused: Apache Kafka rejected the retry of a batch that it had", flush=True)
     if judged.sent_again:
