@@ -6,7 +6,7 @@
 //! | Where a segment has left its time index behind | Always |
 //! | Before the empty batch that recovery writes after a lost end | The log was not compacted that far |
 //! | Inside a segment | The log was never compacted |
-//! | Between segments | The log was never compacted, or not that far, or a crash has left it above the gap checkpoint |
+//! | Between segments | The log was never compacted, or not that far, or the gap is above the gap checkpoint |
 //!
 //! The cleaner's checkpoint says how far a log was compacted, but a follower, a backup and a mirror also have the gaps
 //! of their source, and a copied partition directory has no checkpoint. So the batches count too: a gap in a segment,
@@ -177,10 +177,10 @@ impl<'a> GapDetector<'a> {
         Ok(lost(if may_be_outdated || is_undecided { DamageKind::Possible } else { DamageKind::Missing }))
     }
 
-    /// Whether a replica's recovery would end the log at this gap. A running cleaner may raise the checkpoint at any time.
+    /// Whether a replica's gap checkpoint rules this gap out. A running cleaner may raise the checkpoint at any time.
     fn is_above_gap_checkpoint(&self, gap: &Range<Offset>) -> bool {
         let Some(checkpoint) = self.gap_checkpoint else { return false };
-        if self.state.directory != State::Unclean || self.is_copy() {
+        if matches!(self.state.directory, State::Running | State::Copy) || self.is_copy() {
             return false;
         }
         let explained_to = checkpoint.max(self.state.cleaner_point.unwrap_or_default()).max(gap.start);

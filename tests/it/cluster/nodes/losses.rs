@@ -94,6 +94,28 @@ async fn a_replica_fetches_again_what_a_power_failure_took_from_a_compacted_log(
     assert!(has_kept(&dir.join("c-0"), "later"));
 }
 
+#[test]
+fn a_lost_segment_of_a_compacted_replica_is_reported_and_repaired_after_a_clean_shutdown() {
+    let mut nodes = Nodes::start();
+    let create = "topics create c --replica-assignment 1:2:3 --config cleanup.policy=compact --config segment.ms=1 \
+        --config min.compaction.lag.ms=1h --config min.insync.replicas=3";
+    nodes.output_of(&words(create), "");
+    for line in ["a:old\n", "a:new\n", "b:later\n"] {
+        nodes.output_of(&words("produce c -K :"), line);
+    }
+    nodes.stop(2);
+    nodes.kill(1);
+    let dir = nodes.dir(2);
+    for ending in [".log", ".index", ".timeindex"] {
+        fs::remove_file(&files(&dir.join("c-0"), ending)[1]).unwrap();
+    }
+    run(klamm().arg("verify").arg(&dir)).failed(3);
+    run(klamm().args(["verify", "--repair"]).arg(&dir).arg("--from").arg(nodes.dir(1))).succeeded();
+    // The follower may not have learned that the last record is committed.
+    let values = run(klamm().args(words("consume c -e -d")).arg(&dir)).succeeded();
+    assert!(values.starts_with("old\nnew\n"), "{values}");
+}
+
 #[tokio::test]
 async fn a_replica_that_returns_late_saves_its_records_only_after_an_unclean_election() {
     let mut nodes = Nodes::start();
