@@ -306,9 +306,14 @@ impl<'a> Looking<'a> {
             // An append changes the time just before the size.
             && file.open_file()?.metadata()?.len() == stored.sent_bytes;
         if (is_replaced || is_rewritten) && stored.has_sent() {
+            let loss = if is_replaced {
+                ". If it was replaced, any other lines that it got before are lost"
+            } else {
+                ""
+            };
             self.warn(format!(
                 "{path} was written again or copied, and begins with the {} that were sent of it, so those are not sent \
-                 again; '--start-over' sends them",
+                 again; '--start-over' sends them{loss}",
                 plural(stored.sent_bytes, "byte")
             ));
         } else if is_replaced {
