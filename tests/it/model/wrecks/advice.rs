@@ -20,11 +20,20 @@ pub struct User {
     /// Paths and URLs.
     copies: Vec<String>,
     steps: Vec<String>,
+    /// Aborts that were refused because a coordinator tracks the transaction. They do not count as steps.
+    refused_aborts: usize,
 }
 
 impl User {
     pub fn new(dir: &str, copies: Vec<String>) -> Self {
-        Self { dir: dir.to_owned(), said: String::new(), advice: String::new(), copies, steps: Vec::new() }
+        Self {
+            dir: dir.to_owned(),
+            said: String::new(),
+            advice: String::new(),
+            copies,
+            steps: Vec::new(),
+            refused_aborts: 0,
+        }
     }
 
     pub fn run(&mut self, shell: &mut Shell, line: &str) -> Result<Output, Violation> {
@@ -44,7 +53,8 @@ impl User {
 
     /// Counts a step, unless it was taken before or is one too many.
     pub fn takes_step(&mut self, step: &str) -> bool {
-        let is_taken = self.steps.len() < STEPS_MAX && !self.steps.iter().any(|taken| taken == step);
+        let has_steps_left = self.steps.len() < STEPS_MAX + self.refused_aborts;
+        let is_taken = has_steps_left && !self.steps.iter().any(|taken| taken == step);
         if is_taken {
             self.steps.push(step.to_owned());
         }
@@ -85,6 +95,7 @@ impl User {
     fn follow(&mut self, shell: &mut Shell, command: &str) -> Result<(), Violation> {
         self.advice.clear();
         let output = self.run(shell, command)?;
+        self.refused_aborts += usize::from(output.stderr.contains("is not hanging"));
         if command.starts_with("klamm restore")
             && let Some((_, target)) = command.split_once(" -d ")
         {

@@ -181,6 +181,8 @@ impl<'a> Owed<'a> {
             was_killed && writes_first,
             // A broker detects no foreign segment, and its appends to one replace the signs.
             may_be_replaced && writes_first,
+            // A foreign last segment contradicts a copy, and the repair then changes nothing.
+            may_be_replaced && user.said.contains("is not a copy of"),
             // A restored log does not know that its source ended later.
             user.has_run("klamm restore") && is_at_end,
             // The mark of an earlier shutdown says where the log ended.
