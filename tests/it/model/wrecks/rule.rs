@@ -174,6 +174,10 @@ impl<'a> Owed<'a> {
         if lacks_signs && may_be_replaced {
             return true;
         }
+        // An undetected foreign segment contradicts a copy. The repair changes nothing, and names only the first difference.
+        if may_be_replaced && user.said.contains("orders-1: it has other records") {
+            return true;
+        }
         let reasons = [
             // A repair brings back no key that compaction may have deleted.
             record.partition == "state-0",
@@ -181,8 +185,6 @@ impl<'a> Owed<'a> {
             was_killed && writes_first,
             // A broker detects no foreign segment, and its appends to one replace the signs.
             may_be_replaced && writes_first,
-            // A foreign last segment contradicts a copy, and the repair then changes nothing.
-            may_be_replaced && user.said.contains("is not a copy of"),
             // A restored log does not know that its source ended later.
             user.has_run("klamm restore") && is_at_end,
             // The mark of an earlier shutdown says where the log ended.
