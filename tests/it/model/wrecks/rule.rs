@@ -175,7 +175,9 @@ impl<'a> Owed<'a> {
             return true;
         }
         // An undetected foreign segment contradicts a copy. The repair changes nothing, and names only the first difference.
-        if may_be_replaced && user.said.contains("orders-1: it has other records") {
+        let is_refused =
+            harms.contains(&Harm::ForeignSegment) && user.said.contains("orders-1: it has other records");
+        if is_refused && may_be_replaced {
             return true;
         }
         let reasons = [
@@ -185,6 +187,8 @@ impl<'a> Owed<'a> {
             was_killed && writes_first,
             // A broker detects no foreign segment, and its appends to one replace the signs.
             may_be_replaced && writes_first,
+            // The refusal also stops the repair of the other partitions.
+            is_refused,
             // A restored log does not know that its source ended later.
             user.has_run("klamm restore") && is_at_end,
             // The mark of an earlier shutdown says where the log ended.
