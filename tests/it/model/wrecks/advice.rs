@@ -20,20 +20,11 @@ pub struct User {
     /// Paths and URLs.
     copies: Vec<String>,
     steps: Vec<String>,
-    /// Aborts that were refused because a coordinator tracks the transaction. They do not count as steps.
-    refused_aborts: usize,
 }
 
 impl User {
     pub fn new(dir: &str, copies: Vec<String>) -> Self {
-        Self {
-            dir: dir.to_owned(),
-            said: String::new(),
-            advice: String::new(),
-            copies,
-            steps: Vec::new(),
-            refused_aborts: 0,
-        }
+        Self { dir: dir.to_owned(), said: String::new(), advice: String::new(), copies, steps: Vec::new() }
     }
 
     pub fn run(&mut self, shell: &mut Shell, line: &str) -> Result<Output, Violation> {
@@ -53,7 +44,9 @@ impl User {
 
     /// Counts a step, unless it was taken before or is one too many.
     pub fn takes_step(&mut self, step: &str) -> bool {
-        let has_steps_left = self.steps.len() < STEPS_MAX + self.refused_aborts;
+        // An abort that is refused because a coordinator tracks the transaction is no step.
+        let refused_aborts = self.said.matches("is not hanging").count();
+        let has_steps_left = self.steps.len() < STEPS_MAX + refused_aborts;
         let is_taken = has_steps_left && !self.steps.iter().any(|taken| taken == step);
         if is_taken {
             self.steps.push(step.to_owned());
@@ -95,7 +88,6 @@ impl User {
     fn follow(&mut self, shell: &mut Shell, command: &str) -> Result<(), Violation> {
         self.advice.clear();
         let output = self.run(shell, command)?;
-        self.refused_aborts += usize::from(output.stderr.contains("is not hanging"));
         if command.starts_with("klamm restore")
             && let Some((_, target)) = command.split_once(" -d ")
         {
