@@ -19,6 +19,16 @@ fn files(dir: &Path, ending: &str) -> Vec<PathBuf> {
     paths
 }
 
+/// Creates `c` on all three nodes, with three segments that the cleaner leaves alone.
+fn write_compacted_topic(nodes: &Nodes) {
+    let create = "topics create c --replica-assignment 1:2:3 --config cleanup.policy=compact --config segment.ms=1 \
+        --config min.compaction.lag.ms=1h --config min.insync.replicas=3";
+    nodes.output_of(&words(create), "");
+    for line in ["a:old\n", "a:new\n", "b:later\n"] {
+        nodes.output_of(&words("produce c -K :"), line);
+    }
+}
+
 fn has_kept(dir: &Path, value: &str) -> bool {
     files(dir, ".kept").iter().any(|path| String::from_utf8_lossy(&fs::read(path).unwrap()).contains(value))
 }
@@ -68,14 +78,9 @@ async fn a_replica_without_checkpoints_saves_the_batches_after_its_damage() {
 #[tokio::test]
 async fn a_replica_fetches_again_what_a_power_failure_took_from_a_compacted_log() {
     let mut nodes = Nodes::start();
-    let create = "topics create c --replica-assignment 1:2:3 --config cleanup.policy=compact --config segment.ms=1 \
-        --config min.compaction.lag.ms=1h --config min.insync.replicas=3";
-    nodes.output_of(&words(create), "");
     nodes.output_of(&words("topics create t --replica-assignment 1:2:3 --config min.insync.replicas=3"), "");
     nodes.output_of(&words("produce t"), "first\n");
-    for line in ["a:old\n", "a:new\n", "b:later\n"] {
-        nodes.output_of(&words("produce c -K :"), line);
-    }
+    write_compacted_topic(&nodes);
     nodes.kill(2);
     let dir = nodes.dir(2);
     fs::write(&files(&dir.join("c-0"), ".log")[1], "").unwrap();
@@ -97,12 +102,7 @@ async fn a_replica_fetches_again_what_a_power_failure_took_from_a_compacted_log(
 #[test]
 fn a_lost_segment_of_a_compacted_replica_is_reported_and_repaired_after_a_clean_shutdown() {
     let mut nodes = Nodes::start();
-    let create = "topics create c --replica-assignment 1:2:3 --config cleanup.policy=compact --config segment.ms=1 \
-        --config min.compaction.lag.ms=1h --config min.insync.replicas=3";
-    nodes.output_of(&words(create), "");
-    for line in ["a:old\n", "a:new\n", "b:later\n"] {
-        nodes.output_of(&words("produce c -K :"), line);
-    }
+    write_compacted_topic(&nodes);
     nodes.stop(2);
     nodes.kill(1);
     let dir = nodes.dir(2);
