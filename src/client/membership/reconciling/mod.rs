@@ -55,6 +55,8 @@ pub(super) struct Reconciling {
     /// The partitions that the application is revoking.
     releasing: Option<BTreeSet<TopicIdPartition>>,
     heartbeat_interval: Duration,
+    /// When the last heartbeat was sent. Its response may be as old, if the process was suspended since.
+    heartbeat_sent_at: Duration,
     next_heartbeat: Duration,
     /// The next heartbeat includes all fields.
     sends_all: bool,
@@ -91,6 +93,7 @@ impl Reconciling {
             target: None,
             releasing: None,
             heartbeat_interval: options.heartbeat_interval,
+            heartbeat_sent_at: Duration::ZERO,
             next_heartbeat: Duration::ZERO,
             sends_all: true,
             sends_owned: false,
@@ -105,7 +108,8 @@ impl Reconciling {
         self.options.instance_id.as_deref().map(Into::into)
     }
 
-    fn heartbeat(&mut self) -> Step {
+    fn heartbeat(&mut self, now: Duration) -> Step {
+        self.heartbeat_sent_at = now;
         let all = std::mem::take(&mut self.sends_all) || self.epoch == JOINING;
         let sends_owned = std::mem::take(&mut self.sends_owned) || all;
         let sends_topics = std::mem::take(&mut self.sends_topics) || all;
@@ -157,7 +161,7 @@ impl Reconciling {
         if interval > 0 {
             self.heartbeat_interval = Duration::from_millis(interval);
         }
-        self.next_heartbeat = now + self.heartbeat_interval;
+        self.next_heartbeat = self.heartbeat_sent_at + self.heartbeat_interval;
         if self.owned.is_empty() && now < self.joined_at + EARLY_PERIOD {
             self.next_heartbeat = self.next_heartbeat.min(now + EARLY_INTERVAL);
         }
@@ -249,7 +253,7 @@ impl Protocol for Reconciling {
             return step;
         }
         if now >= self.next_heartbeat {
-            return self.heartbeat();
+            return self.heartbeat(now);
         }
         let names = (self.target.is_some() && self.releasing.is_none()).then_some(self.lookup_names_at);
         Step::Wait(Some(names.map_or(self.next_heartbeat, |names| names.min(self.next_heartbeat))))

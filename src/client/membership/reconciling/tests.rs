@@ -123,6 +123,14 @@ fn a_member_that_is_fenced_has_lost_everything_and_starts_again() {
 }
 
 #[test]
+fn a_response_that_is_read_after_a_suspension_does_not_delay_the_next_heartbeat() {
+    let mut member = settled(&[0]);
+    heartbeat(&mut member, at(5));
+    respond(&mut member, at(600), 3, None);
+    assert_eq!(heartbeat(&mut member, at(600)).member_epoch, 3);
+}
+
+#[test]
 fn after_a_lost_response_all_fields_are_sent_again() {
     let mut member = settled(&[0]);
     heartbeat(&mut member, at(5));
