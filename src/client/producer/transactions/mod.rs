@@ -381,6 +381,10 @@ impl Transactions {
                 | ErrorCode::RebalanceInProgress) => {
                     TransactionError::Rebalanced { group: group.to_owned(), code }
                 }
+                // The group has expired, or was deleted, while this member was away.
+                code @ ErrorCode::GroupIdNotFound if member.is_member() => {
+                    TransactionError::Rebalanced { group: group.to_owned(), code }
+                }
                 _ => TransactionError::Rejected(error.into()),
             }
         })

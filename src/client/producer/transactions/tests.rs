@@ -370,13 +370,15 @@ async fn a_fenced_producer_fails_and_may_initialize_again() {
 
 #[tokio::test]
 async fn a_group_that_has_moved_on_takes_no_offsets() {
-    let mut client = Client::new(true).await;
-    client.reject(ApiKey::TxnOffsetCommit, ErrorCode::IllegalGeneration);
-    client.producer.begin().await.unwrap();
-    let error = client.offsets().await.unwrap_err();
-    assert!(matches!(error, TransactionError::Rebalanced { .. }), "{error}");
-    client.producer.abort().await.unwrap();
-    client.transaction().await.unwrap();
+    for code in [ErrorCode::IllegalGeneration, ErrorCode::GroupIdNotFound] {
+        let mut client = Client::new(true).await;
+        client.reject(ApiKey::TxnOffsetCommit, code);
+        client.producer.begin().await.unwrap();
+        let error = client.offsets().await.unwrap_err();
+        assert!(matches!(error, TransactionError::Rebalanced { .. }), "{error}");
+        client.producer.abort().await.unwrap();
+        client.transaction().await.unwrap();
+    }
 }
 
 #[tokio::test]
