@@ -444,9 +444,10 @@ impl Processor<'_> {
                     self.output.warn(format_args!("{what}; retrying in {pause}"));
                 }
             }
-            // A rebalance is in progress. The next membership event tells whether the partition is still assigned.
+            // A heartbeat tells whether the partition is still assigned. Until then, each retry runs the command in vain.
             AbortReason::Cluster(TransactionError::Rebalanced { .. }) => {
-                assigned.failed(partition, now, |_| CLUSTER_BACKOFF.first);
+                self.membership.heartbeat_now();
+                assigned.failed(partition, now, |failures| CLUSTER_BACKOFF.after(failures));
             }
             AbortReason::Cluster(error) => {
                 let (failures, since) = self.state.failures.get_or_insert((0, now));

@@ -40,6 +40,7 @@ const REGEX_FROM: i16 = 1;
 pub(super) enum Command {
     Released,
     RefreshTopics,
+    Heartbeat,
     Leave,
 }
 
@@ -169,6 +170,7 @@ impl Driver {
                     }
                 }
                 Wakeup::Command(Some(Command::RefreshTopics)) => self.refresh_at = Duration::ZERO,
+                Wakeup::Command(Some(Command::Heartbeat)) => self.protocol.heartbeat_now(clock.elapsed()),
                 Wakeup::Command(Some(Command::Leave)) => {
                     self.renewal.finish(self.protocol.identity()).await;
                     return self.leave().await;

@@ -179,6 +179,11 @@ impl Membership {
         let _ = self.commands.send(driver::Command::RefreshTopics);
     }
 
+    /// Sends a heartbeat now instead of at the next interval, to find out whether the assignment still holds.
+    pub fn heartbeat_now(&self) {
+        let _ = self.commands.send(driver::Command::Heartbeat);
+    }
+
     /// Starts the `max.poll.interval.ms` timer.
     pub fn start_processing(&self) {
         let now_ms = self.group.cluster().options().clock.elapsed_ms();

@@ -85,6 +85,9 @@ pub(super) trait Protocol: Send {
     /// The application has finished revoking partitions.
     fn released(&mut self, now: Duration);
 
+    /// Makes the next heartbeat due.
+    fn heartbeat_now(&mut self, now: Duration);
+
     fn common(&mut self) -> &mut Common;
 
     /// Topics outside the subscription whose partition counts this member must monitor, as the group leader.

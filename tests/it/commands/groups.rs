@@ -3,8 +3,10 @@
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, Stdio};
 
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 use nix::sys::signal::Signal;
 
+use crate::support::nodes::connect;
 use crate::support::{
     CommandOutput, Process, Server, eventually_blocking, klamm, run, run_with_input, send_signal,
 };
@@ -431,4 +433,39 @@ fn a_suspended_member_whose_group_is_deleted_warns_and_starts_anew() {
     member.signal(Signal::SIGCONT);
     member.wait_for_log("were deleted or have expired");
     assert_eq!(member.line(), "x");
+}
+
+async fn remove_the_only_member(broker: &Server) {
+    let described = broker.run(&["groups", "describe", "g", "--json"]).json();
+    let member_id = described[0]["members"][0]["member"].as_str().unwrap().into();
+    let members = vec![MemberIdentity { member_id, ..Default::default() }];
+    let request = LeaveGroupRequest { group_id: "g".into(), members, ..Default::default() };
+    let port = broker.address().rsplit_once(':').unwrap().1.parse().unwrap();
+    assert_eq!(connect(port).await.call(&request).await.unwrap().members[0].error_code, 0);
+}
+
+/// No heartbeat is due during the test, as after a suspension of the machine, which stops the monotonic clock.
+#[tokio::test]
+async fn a_pipe_whose_commit_is_rejected_rejoins_without_waiting_for_its_next_heartbeat() {
+    let settings = [
+        "group.initial.rebalance.delay.ms=0",
+        "group.consumer.assignment.interval.ms=0",
+        "group.consumer.heartbeat.interval.ms=1000000",
+        "group.consumer.max.heartbeat.interval.ms=1000000",
+        "group.consumer.session.timeout.ms=1800000",
+        "group.consumer.max.session.timeout.ms=1800000",
+    ];
+    let classic = "-Xgroup.protocol=classic -Xheartbeat.interval.ms=1000000 -Xsession.timeout.ms=1800000";
+    for flags in [classic, "-Xgroup.protocol=consumer"] {
+        let broker = Server::start(&settings.map(|setting| ["--set", setting]).concat());
+        for line in ["topics create out", "produce t"] {
+            run_line(&broker, line).succeeded();
+        }
+        let line = format!("pipe t out -g g -b {} {flags} -- cat", broker.address());
+        let _pipe = Process::start(klamm().args(line.split(' ')));
+        assert_eq!(run_line(&broker, "consume out -c 1").succeeded(), "x\n");
+        remove_the_only_member(&broker).await;
+        run_line(&broker, "produce t").succeeded();
+        assert_eq!(run_line(&broker, "consume out -c 2").succeeded(), "x\nx\n", "{flags}");
+    }
 }

@@ -404,6 +404,10 @@ impl Protocol for Classic {
         }
     }
 
+    fn heartbeat_now(&mut self, now: Duration) {
+        self.next_heartbeat = now;
+    }
+
     fn watched(&self) -> Vec<Arc<str>> {
         self.assigned_counts.iter().flatten().map(|(topic, _)| Arc::clone(topic)).collect()
     }

@@ -289,6 +289,10 @@ impl Protocol for Reconciling {
         self.next_heartbeat = now;
     }
 
+    fn heartbeat_now(&mut self, now: Duration) {
+        self.next_heartbeat = now;
+    }
+
     fn watched(&self) -> Vec<Arc<str>> {
         Vec::new()
     }
