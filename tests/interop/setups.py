@@ -208,6 +208,7 @@ class RunningGroups(Setup):
     def suspend_until(self, day: float) -> None:
         wait_until("the printed lines are committed", lambda: not any(row["lag"] for row in self.host.objects(f"groups lag printing {self.to}")))
         super().suspend_until(day)
+        self.host.await_members(self.to, "piping", "printing")
 
 
 class Queue(Setup):

@@ -96,6 +96,10 @@ class Host:
     def group_states(self, to: str) -> dict[str, str]:
         return {row["group"]: row["state"] for row in self.objects(f"groups list {to}")}
 
+    def await_members(self, to: str, *groups: str) -> None:
+        """Waits until resumed members have rejoined. One that reads records before that cannot commit, and reads them again."""
+        wait_until("the members rejoin", lambda: all(self.group_states(to).get(group) == "Stable" for group in groups))
+
     def let_state_expire(self, day: float, topic: str, to: str) -> None:
         """Sets the clock more than a week ahead, and waits until a broker has removed an unused group and transactional ID."""
         self.run(f"groups reset unused {topic} --to earliest --execute {to}")

@@ -60,6 +60,7 @@ def a_suspended_pipe_repeats_nothing(host: Host, setting: str = f"session.timeou
     wait_until("the session expires", lambda: host.group_states(to)["g"] == "Empty")
     host.let_state_expire(8, "in", to)
     pipe.send_signal(signal.SIGCONT)
+    host.await_members(to, "g")
     host.run(f"produce in {to}", ["4"])
     wait_until("the last line", lambda: "4" in kcat(broker, "out"), 60)
     expect("the topic", kcat(broker, "out"), [*LINES, "4"])
