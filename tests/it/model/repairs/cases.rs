@@ -51,6 +51,8 @@ fn another_log_is_refused_and_nothing_is_changed() {
     user.run("rm d/t-0/*2.log; cp -a d before", 0);
     for (copy, why) in [
         ("other", "its topic ID is"),
+        ("other", "name another copy"),
+        ("fork", "move its files out of the folder"),
         ("fork", "other records at offset 6"),
         ("safe --from fork", "other records at offset 6"),
         ("unrelated", "none of the partitions"),

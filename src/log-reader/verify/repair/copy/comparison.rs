@@ -18,6 +18,11 @@ use super::parts::{Part, Parts};
 use super::{Lack, LogCopy, RepairTarget};
 use crate::log::is_last_batch_of;
 
+/// The remedies that end a refusal.
+const WRONG_COPY: &str = "; name another copy, or only other partitions";
+const FOREIGN_SEGMENT: &str = ". If the log's segment with that offset was copied in from another partition, move its files out of \
+                               the folder, and repeat the repair";
+
 /// How far a copy is the same log.
 #[derive(Debug)]
 pub(super) struct Agreement {
@@ -44,28 +49,31 @@ pub(super) fn compare(
     holes: &Holes,
     copy: &LogCopy,
 ) -> Result<Agreement, StorageError> {
-    let refusal = |why: String| {
+    let refusal = |why: String, remedy: &str| {
         let (name, dir) = (&copy.name, target.dir.display());
-        StorageError::Rejected(format!("{name} is not a copy of {dir}: {why}"))
+        // An intact log needs no remedy.
+        let remedy = if target.has_holes { remedy } else { "" };
+        StorageError::Rejected(format!("{name} is not a copy of {dir}: {why}{remedy}"))
     };
     let ids = target.topic_id.zip(copy.topic_id);
     if let Some((own, other)) = ids
         && own != other
     {
-        return Err(refusal(format!("its topic ID is {other}, not {own}")));
+        return Err(refusal(format!("its topic ID is {other}, not {own}"), WRONG_COPY));
     }
     let mut comparison = Comparison::new(target, holes);
     let copy_end = copy.log.log_end_offset()?;
     let mut agreement = Agreement::up_to(copy_end);
     if let Some(difference) = comparison.first_difference(copy)? {
         if !difference.is_uncommitted_tail(target) {
-            return Err(refusal(format!("it has other records at offset {}", difference.offset)));
+            let why = format!("it has other records at offset {}", difference.offset);
+            return Err(refusal(why, &format!("{WRONG_COPY}{FOREIGN_SEGMENT}")));
         }
         agreement.unusable.start = difference.offset;
         agreement.why_unusable = Lack::OtherEpoch;
     }
     if ids.is_none() && comparison.shared_end == Offset::ZERO {
-        return Err(refusal("they have neither a topic ID nor a batch in common".to_owned()));
+        return Err(refusal("they have neither a topic ID nor a batch in common".to_owned(), WRONG_COPY));
     }
     let committed_end = copy.high_watermark.map_or(copy_end, |mark| mark.max(comparison.confirmed_end));
     if committed_end < agreement.unusable.start {
