@@ -43,6 +43,29 @@ fn verify_advises_a_copy_after_recovery_has_replaced_a_corrupt_last_batch() {
     assert_eq!(user.run("klamm verify d", 0).stderr, "");
 }
 
+/// Four segments each of `t` and `u`, at the same offsets. A segment of `u` replaces the second of `t`.
+fn with_foreign_segment() -> User {
+    let produce = "seq -f $topic$age.%g 2 | klamm produce $topic --timestamp -${age}d -d d";
+    User::after(&format!(
+        "for age in 40 30 20 0; do for topic in t u; do {produce}; done; done; klamm backup safe -d d; mkdir out; \
+         cp d/u-0/*02.* d/t-0"
+    ))
+}
+
+const ALL_OF_T: &str = "t40.1 t40.2 t30.1 t30.2 t20.1 t20.2 t0.1 t0.2";
+const ABOUT_FOREIGN_SEGMENTS: &str = "'Segments that do not belong'";
+
+#[test]
+fn a_refusal_names_each_file_of_a_foreign_segment_that_contradicts_the_copy() {
+    let mut user = with_foreign_segment();
+    user.run("rm d/t-0/*00.log d/u-0/*00.log", 0);
+    user.hears(REPAIR, 1, &["offset 0 than 00000000000000000002.snapshot", ABOUT_FOREIGN_SEGMENTS]);
+    user.run("klamm verify --repair d/u-0 --from safe", 0);
+    user.hears(&format!("mv d/t-0/*02.snapshot out; {REPAIR}"), 1, &["other records at offset 2;"]);
+    user.run(&format!("mv d/t-0/*02.* out; {REPAIR}"), 0);
+    user.sees(READ, ALL_OF_T);
+}
+
 #[test]
 fn another_log_is_refused_and_nothing_is_changed() {
     let mut user = with_backup();
@@ -52,7 +75,6 @@ fn another_log_is_refused_and_nothing_is_changed() {
     for (copy, why) in [
         ("other", "its topic ID is"),
         ("other", "name another copy"),
-        ("fork", "move its files out of the folder"),
         ("fork", "other records at offset 6"),
         ("safe --from fork", "other records at offset 6"),
         ("unrelated", "none of the partitions"),

@@ -9,6 +9,7 @@ use std::ops::Range;
 use klamm_record::{Batch, BatchHeader, DecompressionLimits, Record};
 use klamm_storage::fillers::stands_for_loss;
 use klamm_storage::gaps::shows_compaction;
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::producer_snapshot::SnapshotEntry;
 use klamm_storage::{StorageError, epoch_at};
 use klamm_types::{LeaderEpoch, Offset};
@@ -19,9 +20,9 @@ use super::{Lack, LogCopy, RepairTarget};
 use crate::log::is_last_batch_of;
 
 /// The remedies that end a refusal.
-const WRONG_COPY: &str = "; name another copy, or only other partitions";
-const FOREIGN_SEGMENT: &str = ". If the log's segment with that offset was copied in from another partition, move its files out of \
-                               the folder, and repeat the repair";
+const WRONG_COPY: &str = "; name another copy, or only the folders of other partitions";
+const FOREIGN_SEGMENT: &str =
+    ". If a segment was copied in from another partition, see 'Segments that do not belong' in the manual";
 
 /// How far a copy is the same log.
 #[derive(Debug)]
@@ -66,8 +67,7 @@ pub(super) fn compare(
     let mut agreement = Agreement::up_to(copy_end);
     if let Some(difference) = comparison.first_difference(copy)? {
         if !difference.is_uncommitted_tail(target) {
-            let why = format!("it has other records at offset {}", difference.offset);
-            return Err(refusal(why, &format!("{WRONG_COPY}{FOREIGN_SEGMENT}")));
+            return Err(refusal(difference.why(), &format!("{WRONG_COPY}{FOREIGN_SEGMENT}")));
         }
         agreement.unusable.start = difference.offset;
         agreement.why_unusable = Lack::OtherEpoch;
@@ -107,9 +107,19 @@ struct Difference {
     offset: Offset,
     own_epoch: Option<LeaderEpoch>,
     other_epoch: LeaderEpoch,
+    /// The offset of the producer snapshot that shows it, unless a segment does.
+    snapshot: Option<Offset>,
 }
 
 impl Difference {
+    fn why(&self) -> String {
+        let why = format!("it has other records at offset {}", self.offset);
+        match self.snapshot {
+            Some(offset) => format!("{why} than {} describes", file_name(offset, Suffix::Snapshot)),
+            None => why,
+        }
+    }
+
     /// Whether the log with the older epoch has missed a change of leader.
     fn is_uncommitted_tail(&self, target: &RepairTarget) -> bool {
         let Some(own_epoch) = self.own_epoch else { return false };
@@ -169,6 +179,7 @@ impl<'a> Comparison<'a> {
                     offset: other.header.base_offset,
                     own_epoch: Some(own.header.leader_epoch),
                     other_epoch: other.header.leader_epoch,
+                    snapshot: None,
                 });
             }
         }
@@ -186,6 +197,7 @@ impl<'a> Comparison<'a> {
             offset: header.base_offset,
             own_epoch,
             other_epoch: header.leader_epoch,
+            snapshot: None,
         };
         if let Some(damaged) = hole.header.filter(|damaged| is_other_batch(damaged, &header)) {
             return Some(difference(Some(damaged.leader_epoch)));
@@ -197,7 +209,7 @@ impl<'a> Comparison<'a> {
         }
         let mut entries = self.snapshot.1.range(other.offsets.clone());
         if entries.any(|(_, entry)| !is_last_batch_of(entry, &scanned)) {
-            return Some(difference(listed));
+            return Some(Difference { snapshot: Some(end), ..difference(listed) });
         }
         if [listed, hole.epoch_after, self.target.leader_epoch].contains(&Some(header.leader_epoch)) {
             self.confirmed_end = other.offsets.end;
