@@ -115,7 +115,12 @@ fn left_in_copy(copy: &NamedCopy, log: &LogCopy, target: &RepairTarget) -> anyho
     }
     let offsets = log.log.log_start_offset()?..log.log.log_end_offset()?;
     let (first, what, why) = if let Some(first) = log.divergence_from(target)? {
-        (first, "has other records at the", "this log has its own there")
+        let why = if target.may_have_foreign_segment() {
+            "this log has a segment there, which may be foreign; see 'Segments that do not belong' in the manual"
+        } else {
+            "this log has its own there"
+        };
+        (first, "has other records at the", why)
     } else if target.start == Some(target.end) && offsets.start < target.end.min(offsets.end) {
         // A restore creates such a log for a partition that its source lacks.
         (offsets.start, "has", "this log is empty, and starts later")

@@ -66,6 +66,13 @@ impl LogReader {
         Ok(false)
     }
 
+    /// Whether one other file contradicts a segment, so that either may be from another log.
+    pub(crate) fn may_have_foreign_segment(&self) -> bool {
+        let Ok(segments) = self.segments() else { return false };
+        let mut found = (0..segments.len()).filter_map(|slot| self.foreign_segment(&segments, slot).ok()?);
+        found.any(|damage| damage.kind == DamageKind::Possible)
+    }
+
     fn is_suspect(&self, segments: &[SegmentFile], slot: usize) -> Result<bool, StorageError> {
         let segment = segments[slot];
         let end = self.segment_end(segment)?;

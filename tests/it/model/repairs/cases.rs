@@ -67,6 +67,16 @@ fn a_refusal_names_each_file_of_a_foreign_segment_that_contradicts_the_copy() {
 }
 
 #[test]
+fn a_repair_says_that_the_copy_contradicts_a_segment_that_may_be_foreign() {
+    let mut user = with_foreign_segment();
+    user.hears(REPAIR, 0, &["other records at the offsets from 2 on", ABOUT_FOREIGN_SEGMENTS]);
+    // That repair has rebuilt the next snapshot from the foreign records.
+    user.hears(&format!("mv d/t-0/*02.* out; {REPAIR}"), 1, &["than 00000000000000000004.snapshot"]);
+    user.run(&format!("mv d/t-0/*04.snapshot out; {REPAIR}"), 0);
+    user.sees(READ, ALL_OF_T);
+}
+
+#[test]
 fn another_log_is_refused_and_nothing_is_changed() {
     let mut user = with_backup();
     user.run("cp -a d fork; echo own | klamm produce t -d d; seq 2 | klamm produce t -d fork", 0);

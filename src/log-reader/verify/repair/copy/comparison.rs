@@ -87,7 +87,8 @@ pub(super) fn compare(
     Ok(agreement)
 }
 
-/// The offset from which the copy has other records. The logs are read only if they differ where the shorter one ends.
+/// The offset from which the copy has other records. The logs are read only if they differ where the shorter one ends,
+/// or if a segment may be foreign.
 pub(super) fn divergence(target: &RepairTarget, copy: &LogCopy) -> Result<Option<Offset>, StorageError> {
     let last = target.end.min(copy.log.log_end_offset()?) + -1;
     if last < target.first_offset() {
@@ -95,7 +96,8 @@ pub(super) fn divergence(target: &RepairTarget, copy: &LogCopy) -> Result<Option
     }
     let own = target.parts(last)?.at(last)?;
     let other = Parts::new(Some(&copy.log), last)?.at(last)?;
-    if own.batch().zip(other.batch()).is_none_or(|(own, other)| are_versions(&own, &other)) {
+    let ends_alike = own.batch().zip(other.batch()).is_none_or(|(own, other)| are_versions(&own, &other));
+    if ends_alike && !target.may_have_foreign_segment() {
         return Ok(None);
     }
     let holes = Holes::find(target)?;

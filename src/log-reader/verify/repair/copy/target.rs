@@ -165,6 +165,11 @@ impl RepairTarget {
     }
 
     /// For its small files, which may outlast its segments.
+    /// Whether a segment that counts as intact may be from another log.
+    pub fn may_have_foreign_segment(&self) -> bool {
+        self.files().may_have_foreign_segment()
+    }
+
     pub(super) fn files(&self) -> LogReader {
         LogReader::in_dir(Arc::clone(&self.disk), &self.dir)
     }
