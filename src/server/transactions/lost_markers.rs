@@ -140,13 +140,13 @@ impl OpenTransaction {
         } else {
             core.target_flags()
         };
+        let first = self.first_offset;
         warn!(
-            "{id}: the transaction of producer {} from offset {} has no marker, as after a power failure, and the \
-             transaction log does not prove its outcome. It hides all later records until {} aborts it",
+            "{id}: the transaction of producer {} from offset {first} has no marker, as after a power failure, and \
+             the transaction log does not prove its outcome. It hides all later records until {} aborts it. It may have \
+             been committed; 'consume --uncommitted' still prints the records from {first} on",
             self.producer.producer_id,
-            self.first_offset,
-            suggest!("transactions abort {}:{}={} --execute", id.topic, id.partition, self.first_offset)
-                .at(&target)
+            suggest!("transactions abort {}:{}={} --execute", id.topic, id.partition, first).at(&target)
         );
     }
 }

@@ -94,6 +94,7 @@ fn without_proof_the_warnings_name_the_command_that_ends_the_transaction() {
     let of_writer = dir.run("produce t", "b\n").err;
     let read = dir.run("consume t -e", "");
     assert!(read.out == "a\n" && read.err.contains("transactions abort t:0=2 --execute"), "{read:?}");
+    assert!(of_writer.contains("may have been committed"), "{of_writer}");
     follow_advice(&dir, &of_writer);
     assert_eq!(dir.output_of("consume t -e", ""), "a\nb\n");
 }
