@@ -189,6 +189,8 @@ impl<'a> Owed<'a> {
             may_be_replaced && writes_first,
             // The refusal also stops the repair of the other partitions.
             is_refused,
+            // So does the refusal of a copy that has lost its topic ID. The user does not name the other partitions.
+            user.said.contains("neither a topic ID nor a batch in common"),
             // A restored log does not know that its source ended later.
             user.has_run("klamm restore") && is_at_end,
             // The mark of an earlier shutdown says where the log ended.
