@@ -665,5 +665,5 @@ fn lost(group: &str, partitions: &[TopicPartition], uncommitted: usize) -> Strin
     let names: Vec<String> = partitions.iter().map(ToString::to_string).collect();
     let again =
         if uncommitted > 0 { "; records printed since the last commit may be read again" } else { "" };
-    format!("group {group} has assigned {} to other members{again}", names.join(", "))
+    format!("group {group} has taken {} from this member{again}", names.join(", "))
 }
