@@ -164,12 +164,12 @@ impl RepairTarget {
         Parts::new(Some(&self.files().for_salvage()?), from)
     }
 
-    /// For its small files, which may outlast its segments.
     /// Whether a segment that counts as intact may be from another log.
     pub fn may_have_foreign_segment(&self) -> bool {
         self.files().may_have_foreign_segment()
     }
 
+    /// For its small files, which may outlast its segments.
     pub(super) fn files(&self) -> LogReader {
         LogReader::in_dir(Arc::clone(&self.disk), &self.dir)
     }
