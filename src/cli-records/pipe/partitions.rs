@@ -10,7 +10,7 @@ use std::time::Duration;
 use klamm_cli_base::render::LogRecord;
 use klamm_client::{Assignment, Committed, Fetched, ReadState};
 use klamm_record::BatchError;
-use klamm_types::{TopicName, TopicPartition, Uuid};
+use klamm_types::{Backoff, TopicName, TopicPartition, Uuid};
 
 use crate::program::Input;
 
@@ -273,16 +273,11 @@ impl Partitions {
         }
     }
 
-    /// Schedules the retry of an aborted batch. `after` maps the number of failures to the backoff, which is returned.
-    pub(super) fn failed(
-        &mut self,
-        partition: &TopicPartition,
-        now: Duration,
-        after: impl Fn(u32) -> Duration,
-    ) -> Duration {
+    /// Schedules the retry of an aborted batch, and returns the pause before it.
+    pub(super) fn failed(&mut self, partition: &TopicPartition, now: Duration, backoff: Backoff) -> Duration {
         let Some(state) = self.of.get_mut(partition) else { return Duration::ZERO };
         state.failures += 1;
-        let pause = after(state.failures);
+        let pause = backoff.after(state.failures);
         state.retry_at = now + pause;
         pause
     }

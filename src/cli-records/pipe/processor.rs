@@ -439,7 +439,7 @@ impl Processor<'_> {
                     self.output
                         .error(format_args!("{what}; batch aborted: no records or offsets were committed"));
                 } else {
-                    let pause = assigned.failed(partition, now, |failures| COMMAND_BACKOFF.after(failures));
+                    let pause = assigned.failed(partition, now, COMMAND_BACKOFF);
                     let pause = print_duration(pause);
                     self.output.warn(format_args!("{what}; retrying in {pause}"));
                 }
@@ -447,7 +447,7 @@ impl Processor<'_> {
             // A heartbeat tells whether the partition is still assigned. Until then, each retry runs the command in vain.
             AbortReason::Cluster(TransactionError::Rebalanced { .. }) => {
                 self.membership.heartbeat_now();
-                assigned.failed(partition, now, |failures| CLUSTER_BACKOFF.after(failures));
+                assigned.failed(partition, now, CLUSTER_BACKOFF);
             }
             AbortReason::Cluster(error) => {
                 let (failures, since) = self.state.failures.get_or_insert((0, now));
