@@ -216,7 +216,7 @@ impl ShareConsumer {
         self.running.shutdown().await;
         let mut counting = 0;
         for (leader, session) in std::mem::take(&mut self.sessions) {
-            self.lose_locks(leader);
+            self.lose_locks(leader, None);
             if session.epoch != OPEN {
                 self.start(leader, CLOSE, Vec::new(), None);
                 counting += 1;

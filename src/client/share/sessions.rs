@@ -215,11 +215,11 @@ impl ShareConsumer {
             failures: session.failures + 1,
             ..Default::default()
         };
-        self.lose_locks(leader);
+        self.lose_locks(leader, Some(&error));
         self.tolerate(error)
     }
 
-    pub(super) fn lose_locks(&mut self, leader: BrokerId) {
+    pub(super) fn lose_locks(&mut self, leader: BrokerId, cause: Option<&ClientError>) {
         let unconfirmed_count = self.locks.lose(leader, &mut self.unconfirmed);
         if unconfirmed_count > 0 {
             let why = match unconfirmed_count {
@@ -230,7 +230,8 @@ impl ShareConsumer {
                     "broker {leader} did not confirm the acknowledgement of {unconfirmed_count} records: they may be redelivered"
                 ),
             };
-            self.events.push_back(ShareEvent::Unconfirmed(why));
+            let cause = cause.map(|error| format!(": {error}")).unwrap_or_default();
+            self.events.push_back(ShareEvent::Unconfirmed(format!("{why}{cause}")));
         }
     }
 
