@@ -120,6 +120,9 @@ def fail_acknowledgements(error: str, is_applied: bool, exchange: Exchange) -> b
         return None
     if is_applied:
         exchange.forward()
+    else:
+        # A broker advances the session's epoch also if the partitions fail.
+        exchange.forward_instead({**exchange.body, "topics": []})
     response = exchange.codec.read_response(exchange.request, exchange.refusal(error))
     failure = {"errorCode": response["errorCode"], "errorMessage": None, "currentLeader": {"leaderId": -1, "leaderEpoch": -1}}
     response["errorCode"] = 0

@@ -71,6 +71,11 @@ class Exchange:
             self.forwarded = receive_frame(self.broker)
         return self.forwarded
 
+    def forward_instead(self, body: Body) -> None:
+        """Lets the broker apply another request of this API, and discards its response."""
+        send_frame(self.broker, self.codec.write_request(self.api, self.version, body))
+        receive_frame(self.broker)
+
     def forward_and_read(self) -> Body:
         return self.codec.read_response(self.request, self.forward())
 
