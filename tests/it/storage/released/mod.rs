@@ -1,6 +1,7 @@
 //! The directories that released versions wrote open whole. `testdata/released/README.md` says what they hold.
 
 mod buckets;
+mod crash;
 mod rescue;
 mod times;
 
