@@ -26,7 +26,7 @@ from mixed_load import Load
 from nodes import PATIENCE
 from suites.chaos import findings
 
-RELEASED = "ecf2e104"
+RELEASED = "ba40afe2"
 KLAMM, KAFKA_4, KAFKA_3 = Klamm(), Kafka("4.4.0"), Kafka("3.9.1")
 COMBINATIONS = [
     (KAFKA_4, Layout("static", "combined", "plaintext")),
