@@ -110,15 +110,23 @@ pub struct ClientProperties {
     /// Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = CONNECTION_HEADING)]
     pub x: Vec<(String, String)>,
+
+    /// For a command's second cluster, the flag that takes the place of `-F`.
+    #[arg(skip)]
+    pub(crate) file_flag: Option<&'static str>,
 }
 
 impl ClientProperties {
     /// The properties for a command's second cluster: only those in `file`, because `-F`, `-X` and the environment have
     /// the credentials of the first. `flag` is the argument that named the file.
-    pub fn of_second_cluster(flag: &str, file: Option<&Path>) -> anyhow::Result<Self> {
+    pub fn of_second_cluster(flag: &'static str, file: Option<&Path>) -> anyhow::Result<Self> {
         let properties = file.map(Properties::read).transpose();
         let properties = properties.map_err(|error| bad_file(format!("'{flag}': {error}")))?;
-        Ok(Self { command_config: Some(Ok(properties.unwrap_or_default())), x: Vec::new() })
+        Ok(Self {
+            command_config: Some(Ok(properties.unwrap_or_default())),
+            x: Vec::new(),
+            file_flag: Some(flag),
+        })
     }
 
     /// The file given by `-F`. It is read once, during argument parsing, because it may be a pipe.
@@ -172,6 +180,7 @@ impl ClientProperties {
         let mut config = ClientConfig::default();
         config.client.bootstrap_timeout = timeout;
         config.client.warn = |message| warn_directly(message);
+        config.client.properties_flag = self.file_flag;
         config.client.is_stopping = is_signalled;
         fn pairs(all: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
             all.iter().map(|(key, value)| (key.as_str(), value.as_str()))

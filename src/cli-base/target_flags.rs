@@ -18,7 +18,10 @@ pub fn of_arguments(matches: &ArgMatches) -> TargetFlags {
         bootstrap: first(matches, "bootstrap"),
         dir: first::<PathBuf>(matches, "dir").or_else(|| first(matches, "dirs")),
         timeout: Timeout { time: Duration::ZERO, is_given: false },
-        properties: ClientProperties { command_config: first(matches, "command_config"), x: Vec::new() },
+        properties: ClientProperties {
+            command_config: first(matches, "command_config"),
+            ..ClientProperties::default()
+        },
     };
     connection.target_flags()
 }

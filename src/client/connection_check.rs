@@ -155,11 +155,12 @@ impl Checker<'_> {
 
     /// Resolves the host and connects to the first address that accepts. A Unix socket needs no resolution.
     async fn connect(&mut self) -> Result<Option<TcpStream>, FailedStep> {
-        let (host, port) = match self.address {
+        let described = self.options.connect_to.describe(self.address);
+        let (host, port) = match self.options.connect_to.reachable(self.address) {
             Address::Unix(path) => {
                 let made = self.with_timeout(UnixStream::connect(path)).await;
-                made.map_err(|why| failed_step(Step::Port, format!("{}: {why}", self.address)))?;
-                self.pass(Step::Port, self.address.to_string());
+                made.map_err(|why| failed_step(Step::Port, format!("{described}: {why}")))?;
+                self.pass(Step::Port, described);
                 return Ok(None);
             }
             Address::Tcp { host, port } => (host.as_str(), *port),
@@ -197,7 +198,7 @@ impl Checker<'_> {
                 Ok(Some(tcp))
             }
             (Err(why), _) if rejected.is_empty() => {
-                Err(failed_step(Step::Port, format!("{}: {why}", self.address)))
+                Err(failed_step(Step::Port, format!("{described}: {why}")))
             }
             _ => Err(failed_step(Step::Port, rejected.join(", "))),
         }
@@ -245,7 +246,10 @@ impl Checker<'_> {
 
     /// Explains a failed ApiVersions request. A TLS listener gives a plaintext client no hint, so probe for TLS.
     async fn explain_no_response(&self, error: &ConnectionError) -> String {
-        let Address::Tcp { host, port } = self.address else { return reason(error) };
+        let reachable = self.options.connect_to.reachable(self.address);
+        let (Some(name), Address::Tcp { host, port }) = (self.address.host(), reachable) else {
+            return reason(error);
+        };
         if self.options.tls.is_some() {
             return reason(error);
         }
@@ -253,7 +257,7 @@ impl Checker<'_> {
         let Ok(tls) = TlsClient::new(&settings, &|path| std::fs::read(path)) else { return reason(error) };
         let tls_handshake = async {
             let tcp = TcpStream::connect((host.as_str(), *port)).await?;
-            tls.connect(host, tcp).await
+            tls.connect(name, tcp).await
         };
         if self.with_timeout(tls_handshake).await.is_err() {
             return reason(error);

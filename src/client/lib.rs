@@ -45,6 +45,7 @@ mod share;
 pub mod shipping;
 mod time_lookup;
 pub mod transaction_versions;
+mod tunnel_advice;
 
 pub use address::Bootstrap;
 pub use admin::{ShareOffset, ShareOffsets};
@@ -65,7 +66,8 @@ pub use empty_fetch::{EmptyFetch, EmptyFetches};
 pub use error::{BrokerError, ClientError, optional};
 pub use klamm_net::http::{HttpError, HttpRequest, HttpResponse, Url};
 pub use klamm_net::outgoing::{
-    Address, ApiVersions, Connection, ConnectionError, Dial, Dialed, Entered, Entry, Login, Pending,
+    Address, ApiVersions, ConnectTo, Connection, ConnectionError, Dial, Dialed, Entered, Entry, Login,
+    Pending,
 };
 pub use klamm_net::tls::{BlockingTlsStream, TlsClient};
 pub use lag::{Position, Unread};
@@ -87,3 +89,4 @@ pub use producer::{
 pub use retry::Retry;
 pub use share::{AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent};
 pub use time_lookup::UncheckedOffset;
+pub use tunnel_advice::tunnel_advice;

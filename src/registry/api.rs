@@ -300,9 +300,14 @@ impl Api {
             body: &incoming.body,
         };
         let tls = self.forwarding_tls.as_ref();
+        let url = self.cluster.options().connect_to.apply(url.clone());
         let response = url.send(&request, tls, BODY_BYTES_MAX, &**self.cluster.clock()).await;
         let response = response.map_err(|error| {
-            ApiError::new(50003, format!("Error while forwarding the request to the leader {url}: {error}"))
+            let leader = url.describe();
+            ApiError::new(
+                50003,
+                format!("Error while forwarding the request to the leader {leader}: {error}"),
+            )
         })?;
         let body: Value = serde_json::from_slice(&response.body).unwrap_or(Value::Null);
         if response.status < 300 {

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use klamm_client::{
-    Address, BrokerMetadata, ClientOptions, ClusterMetadata, Connection, ConnectionCheck, ConnectionError,
-    FailedStep, ReachedBroker, Step, check_broker,
+    Address, BrokerMetadata, ClientOptions, ClusterMetadata, ConnectTo, Connection, ConnectionCheck,
+    ConnectionError, FailedStep, ReachedBroker, Step, check_broker, tunnel_advice,
 };
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_types::BrokerId;
@@ -40,18 +40,22 @@ pub(super) async fn check_bootstrap(
                 }
                 _ => None,
             };
+            let is_mapped = options.connect_to.reachable(address) != address;
+            let why = if is_mapped { at_address(&options.connect_to.describe(address), &why) } else { why };
             report.add(&Finding::failed(step.to_string(), why, remedy.map(str::to_owned)))?;
             Ok(None)
         }
     }
 }
 
-/// Connects to all brokers of `cluster` concurrently.
+/// Connects concurrently to all brokers that `home`, one of the `bootstrap` servers, lists.
 pub(super) async fn check_brokers(
-    cluster: &ClusterMetadata,
+    bootstrap: &[Address],
+    home: &ReachedBroker,
     options: &ClientOptions,
     report: &mut Report<'_>,
 ) -> anyhow::Result<ReachableBrokers> {
+    let cluster = &home.metadata;
     let mut approaches = JoinSet::new();
     for (id, broker) in &cluster.brokers {
         let id = *id;
@@ -67,6 +71,7 @@ pub(super) async fn check_brokers(
     }
     let mut ends: BTreeMap<BrokerId, Option<ConnectionCheck>> =
         approaches.join_all().await.into_iter().collect();
+    let advice = advice_if_unreachable(bootstrap, home, &ends, options);
     let mut reached = ReachableBrokers::new();
     for (id, broker) in &cluster.brokers {
         let approach = ends.remove(id).flatten();
@@ -76,7 +81,10 @@ pub(super) async fn check_brokers(
         let end = approach.map(|approach| approach.end);
         let other =
             end.as_ref().map(|end| end.as_ref().map(|arrival| arrival.metadata.cluster_id.as_deref()));
-        let mut finding = evaluate(*id, broker, other, cluster.cluster_id.as_deref());
+        let mut finding = evaluate(*id, broker, other, cluster.cluster_id.as_deref(), &options.connect_to);
+        if let (Some(remedy), Some(advice)) = (&mut finding.remedy, &advice) {
+            *remedy = format!("{remedy}; or, {advice}");
+        }
         if let Some(Ok(arrival)) = end {
             if finding.is_ok
                 && options.checks_nodes
@@ -90,6 +98,24 @@ pub(super) async fn check_brokers(
         report.add(&finding)?;
     }
     Ok(reached)
+}
+
+/// The setting for a tunnel, if no advertised address leads to the cluster of `home`.
+fn advice_if_unreachable(
+    bootstrap: &[Address],
+    home: &ReachedBroker,
+    checks: &BTreeMap<BrokerId, Option<ConnectionCheck>>,
+    options: &ClientOptions,
+) -> Option<String> {
+    let answers = |check: &ConnectionCheck| match &check.end {
+        Ok(arrival) => arrival.metadata.cluster_id == home.metadata.cluster_id,
+        Err(failed) => !matches!(failed.step, Step::Name | Step::Port),
+    };
+    if checks.values().flatten().any(answers) {
+        return None;
+    }
+    let advertised = Vec::from_iter(home.metadata.brokers.values().filter_map(|it| it.address.clone()));
+    tunnel_advice(bootstrap, home.connection.address()?, &advertised, options)
 }
 
 /// Reports brokers of `cluster` that keep listing different brokers. One that is cut off still answers with what it knew.
@@ -130,10 +156,11 @@ fn evaluate(
     broker: &BrokerMetadata,
     end: Option<Result<Option<&str>, &FailedStep>>,
     cluster_id: Option<&str>,
+    connect_to: &ConnectTo,
 ) -> Finding {
     let step = format!("broker {id}");
     let address = match &broker.address {
-        Some(address) => address.to_string(),
+        Some(address) => connect_to.describe(address),
         None => format!("{}:{}", broker.host, broker.port),
     };
     let why = match end {
@@ -142,13 +169,7 @@ fn evaluate(
             let other = other.unwrap_or("without an id");
             format!("{address} leads to another cluster, {other}")
         }
-        Some(Err(FailedStep { step: Step::Name | Step::Port, why })) => {
-            if why.starts_with(&address) {
-                why.clone()
-            } else {
-                format!("{address}: {why}")
-            }
-        }
+        Some(Err(FailedStep { step: Step::Name | Step::Port, why })) => at_address(&address, why),
         // The address is reachable, so the problem is not `advertised.listeners`.
         Some(Err(FailedStep { step: at, why })) => {
             return Finding::failed(step, format!("{address}: {at}: {why}"), None);
@@ -162,6 +183,11 @@ fn evaluate(
     Finding::failed(step, why, Some(remedy))
 }
 
+/// `why`, beginning with the address once.
+fn at_address(address: &str, why: &str) -> String {
+    if why.starts_with(address) { why.to_owned() } else { format!("{address}: {why}") }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -173,7 +199,7 @@ mod tests {
             BrokerMetadata { host: "kafka2".to_owned(), port: 9092, address: Some(address), rack: None };
         let blockers =
             [Step::Name, Step::Port, Step::Tls].map(|step| FailedStep { step, why: "no".to_owned() });
-        let judged = |end| evaluate(BrokerId(2), &broker, end, Some("c"));
+        let judged = |end| evaluate(BrokerId(2), &broker, end, Some("c"), &ConnectTo::default());
         assert_eq!(judged(Some(Ok(Some("c")))), Finding::ok("broker 2", "kafka2:9092"));
         let elsewhere = judged(Some(Ok(Some("d"))));
         assert_eq!(elsewhere.found, "kafka2:9092 leads to another cluster, d");

@@ -10,6 +10,7 @@ mod resources;
 
 use std::path::{Path, PathBuf};
 
+use anyhow::Context as _;
 use klamm_cli_base::args::{Connection, Target, parse_property};
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
@@ -100,7 +101,7 @@ pub fn run(
             arrivals.extend(connect::check_bootstrap(address, &options, &mut report).await?);
         }
         let Some(home) = arrivals.first() else { return Ok(report.exit()) };
-        let reached = connect::check_brokers(&home.metadata, &options, &mut report).await?;
+        let reached = connect::check_brokers(&addresses, home, &options, &mut report).await?;
         let connections = arrivals.iter().map(|it| &it.connection).chain(reached.values());
         connect::check_agreement(&Vec::from_iter(connections), &home.metadata, &options, &mut report).await?;
         let who = options.login.as_ref().and_then(|login| login.user());
@@ -119,7 +120,7 @@ pub fn run(
         match &all {
             Ok(all) => {
                 let mut warnings = outages::warnings(&home.connection, all).await;
-                let address = home.connection.peer().parse()?;
+                let address = home.connection.address().cloned().context("the broker has no address")?;
                 let brokers = Vec::from_iter(reached.keys().copied());
                 match internal_topics::warnings(address, &brokers, all, &options).await {
                     Ok(more) => warnings.extend(more),

@@ -107,6 +107,7 @@ impl RegistryArgs {
     pub fn registry(&self, config: &ClientConfig) -> anyhow::Result<Registry> {
         let text = self.named().unwrap_or_else(|| DEFAULT_REGISTRY.to_owned());
         let url: Url = text.parse().map_err(|why| usage(format!("'--schemas {text}': {why}")))?;
+        let url = config.client.connect_to.apply(url);
         let tls = if url.has_tls {
             Some(config.http_tls_client().map_err(|error| usage(error.to_string()))?)
         } else {
@@ -183,7 +184,7 @@ impl Registry {
             let outcome = self.url.send(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
             let HttpResponse { status, body, .. } = outcome.with_context(|| {
             format!("request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
-                 one", self.url)
+                 one", self.url.describe())
         })?;
             let response: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
             if (200..300).contains(&status) {

@@ -9,7 +9,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::partition_hint;
 use klamm_cli_base::selector::{self, TopicSelector};
-use klamm_client::{Address, Bootstrap, BrokerError};
+use klamm_client::{Address, Bootstrap, BrokerError, tunnel_advice};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
@@ -19,7 +19,7 @@ use klamm_protocol::messages::metadata_response::{MetadataResponsePartition, Met
 use klamm_types::{Order as _, suggest};
 use nix::poll::PollTimeout;
 
-use super::wire::{Security, Wire};
+use super::wire::{Wire, WireOptions};
 
 /// The backoff between retries.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -39,12 +39,12 @@ pub struct PartitionLeader {
     pub topic: String,
     pub partition: i32,
     pub address: Address,
-    pub security: Security,
+    pub options: WireOptions,
 }
 
 impl PartitionLeader {
     pub fn connect(&self, timeout: Duration) -> anyhow::Result<Wire> {
-        Wire::connect(&self.address, &self.security, timeout)
+        Wire::connect(&self.address, &self.options, timeout)
     }
 }
 
@@ -66,9 +66,8 @@ pub fn targets(
     else {
         bail!("no address in {bootstrap}");
     };
-    let client = connection.client_config(output)?.client;
-    let security = Security { tls: client.tls, login: client.login };
-    let mut wire = connect_to_any(&addresses, &security, connection.timeout.time)?;
+    let mut options = WireOptions { client: connection.client_config(output)?.client, advice: None };
+    let (answering, mut wire) = connect_to_any(&addresses, &options, connection.timeout.time)?;
     let mut existing = Vec::new();
     if selector::has_pattern(&selectors) {
         let all = wire.call(&MetadataRequest { topics: None, ..Default::default() })?;
@@ -87,9 +86,11 @@ pub fn targets(
         .iter()
         .filter_map(|broker| Some((broker.node_id, Address::from_metadata(&broker.host, broker.port)?)))
         .collect();
+    let advertised = Vec::from_iter(brokers.values().cloned());
+    options.advice = tunnel_advice(&addresses, answering, &advertised, &options.client);
     let mut targets = Vec::new();
     for topic in &response.topics {
-        targets.extend(leaders_of(topic, &brokers, &security)?);
+        targets.extend(leaders_of(topic, &brokers, &options)?);
     }
     for named in &named {
         let own = targets.iter().filter(|it| it.topic == named.topic.as_str());
@@ -105,7 +106,7 @@ pub fn targets(
 fn leaders_of(
     topic: &MetadataResponseTopic,
     brokers: &BTreeMap<i32, Address>,
-    security: &Security,
+    options: &WireOptions,
 ) -> anyhow::Result<Vec<PartitionLeader>> {
     let name = topic.name.as_deref().unwrap_or_default();
     if ErrorCode::from_wire(topic.error_code) == ErrorCode::UnknownTopicOrPartition {
@@ -122,19 +123,23 @@ fn leaders_of(
         let address = address.with_context(|| format!("{name}-{partition_index} has no leader"))?;
         let topic = name.to_owned();
         let address = address.clone();
-        Ok(PartitionLeader { topic, partition: partition_index, address, security: security.clone() })
+        Ok(PartitionLeader { topic, partition: partition_index, address, options: options.clone() })
     };
     topic.partitions.iter().map(target).collect()
 }
 
 /// Tries the addresses in turn until `timeout`, because the broker may still be starting.
-fn connect_to_any(addresses: &[Address], security: &Security, timeout: Duration) -> anyhow::Result<Wire> {
+fn connect_to_any<'a>(
+    addresses: &'a [Address],
+    options: &WireOptions,
+    timeout: Duration,
+) -> anyhow::Result<(&'a Address, Wire)> {
     let begun = Instant::now();
     loop {
         let mut last = None;
         for address in addresses {
-            match Wire::connect(address, security, timeout) {
-                Ok(wire) => return Ok(wire),
+            match Wire::connect(address, options, timeout) {
+                Ok(wire) => return Ok((address, wire)),
                 Err(error) => last = Some(error),
             }
         }

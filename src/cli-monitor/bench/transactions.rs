@@ -103,7 +103,7 @@ impl Transactor {
         let mut coordinator = if address == target.address {
             None
         } else {
-            Some(Wire::connect(&address, &target.security, timeout)?)
+            Some(Wire::connect(&address, &target.options, timeout)?)
         };
         let producer = producer_state(coordinator.as_mut().unwrap_or(&mut leader), Some(&id), timeout)?;
         let spec = BatchSpec {

@@ -12,7 +12,7 @@ use anyhow::{Context, Error, anyhow, bail};
 use bytes::Bytes;
 use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
 use klamm_cli_base::runtime::Runtime;
-use klamm_client::{Address, BlockingTlsStream, BrokerError, Entered, Entry, Login, TlsClient};
+use klamm_client::{Address, BlockingTlsStream, BrokerError, ClientOptions, Entered, Entry, Login};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::{Decoder, EncodedPiece, Request, Str, decode_whole, frame};
 use klamm_types::{Clock, SystemClock, print_duration};
@@ -67,11 +67,11 @@ impl Write for Transport {
     }
 }
 
-/// TLS and SASL settings.
 #[derive(Debug, Clone)]
-pub struct Security {
-    pub tls: Option<Arc<TlsClient>>,
-    pub login: Option<Arc<Login>>,
+pub struct WireOptions {
+    pub client: ClientOptions,
+    /// Added to the error if an address cannot be reached.
+    pub advice: Option<String>,
 }
 
 /// A connection and the API versions that its broker supports.
@@ -85,19 +85,22 @@ pub struct Wire {
 
 impl Wire {
     /// Connects within `timeout`, negotiates API versions and authenticates.
-    pub fn connect(address: &Address, security: &Security, timeout: Duration) -> anyhow::Result<Self> {
-        let socket = connect_any(address, timeout)
-            .with_context(|| format!("cannot connect to a broker at {address}"))?;
+    pub fn connect(address: &Address, options: &WireOptions, timeout: Duration) -> anyhow::Result<Self> {
+        let ClientOptions { connect_to, tls, login, .. } = &options.client;
+        let peer = connect_to.describe(address);
+        let socket = connect_any(connect_to.reachable(address), timeout).map_err(|error| {
+            let advice = options.advice.as_ref().map(|advice| format!("; {advice}")).unwrap_or_default();
+            anyhow!("cannot connect to a broker at {peer}: {error}{advice}")
+        })?;
         socket.set_read_timeout(Some(timeout.max(UNRESPONSIVE_TIMEOUT_MIN)))?;
         socket.set_write_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
-        let transport = match (&security.tls, address) {
+        let transport = match (tls, address) {
             (Some(tls), Address::Tcp { host, .. }) => {
                 Transport::Tls(Box::new(tls.connect_blocking(host, socket)?))
             }
             _ => Transport::Plain(socket),
         };
-        let mut wire =
-            Self { transport, peer: address.to_string(), versions: BTreeMap::new(), next_correlation_id: 0 };
+        let mut wire = Self { transport, peer, versions: BTreeMap::new(), next_correlation_id: 0 };
         // Every broker since 0.10 supports version 0.
         let response = wire.call_version(&ApiVersionsRequest::default(), 0)?;
         BrokerError::check(response.error_code, || wire.peer.clone(), None)?;
@@ -105,7 +108,7 @@ impl Wire {
             response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
         // A quota may delay the responses from here on.
         wire.transport.socket().set_read_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
-        if let Some(login) = &security.login {
+        if let Some(login) = login {
             wire.authenticate(login).with_context(|| format!("authentication with {} failed", wire.peer))?;
         }
         Ok(wire)

@@ -370,7 +370,8 @@ async fn metrics_of(cluster: &Cluster, id: BrokerId) -> Result<Option<Url>, Clie
     let host = latest.brokers.get(&id).map(|broker| broker.host.as_str());
     Ok(host.zip(port).and_then(|(host, port)| {
         let host = if host.contains(':') { format!("[{host}]") } else { host.to_owned() };
-        format!("http://{host}:{port}/metrics").parse().ok()
+        let url: Url = format!("http://{host}:{port}/metrics").parse().ok()?;
+        Some(cluster.options().connect_to.apply(url))
     }))
 }
 

@@ -86,15 +86,22 @@ impl Cluster {
         let address = self.address_in(cluster, broker).ok_or(ClientError::NoSuchBroker(broker))?;
         let cluster_id = cluster.cluster_id.as_deref().filter(|_| self.options().checks_nodes);
         let expected = ExpectedNode { cluster_id: cluster_id.map(Arc::from), node_id: broker.0 };
-        match self.open(&address, Some(expected)).await {
+        self.watch_reachability();
+        let connection = match self.open(&address, Some(expected)).await {
             Err(ClientError::Connection(ConnectionError::WrongNode { .. })) => {
                 let unchecked = ExpectedNode { cluster_id: None, node_id: broker.0 };
                 let connection = self.open(&address, Some(unchecked)).await?;
-                check_broker(&connection, cluster, broker).await?;
-                Ok(connection)
+                let checked = check_broker(&connection, cluster, broker).await;
+                if matches!(checked, Err(ConnectionError::WrongNode { .. })) {
+                    self.reachability_advice(Some(&address)).await;
+                }
+                checked?;
+                connection
             }
-            opened => opened,
-        }
+            opened => opened?,
+        };
+        self.note_reached();
+        Ok(connection)
     }
 }
 

@@ -6,6 +6,7 @@
 pub(crate) mod coordinator;
 pub(crate) mod identity;
 mod lookup;
+mod reachability;
 mod request;
 mod staleness;
 
@@ -21,6 +22,7 @@ use klamm_protocol::{ApiKey, ErrorCode, Request};
 use klamm_types::{Boxed, BrokerId, Clock, Order as _, print_duration};
 use parking_lot::Mutex;
 
+use self::reachability::Reachability;
 pub(crate) use self::request::{Attempts, Changed, Destination, is_busy};
 use crate::address::Bootstrap;
 use crate::error::{BrokerError, ClientError};
@@ -75,6 +77,7 @@ struct Inner {
     any_connection: Slot,
     slots: Mutex<HashMap<(BrokerId, Channel), Slot>>,
     outages: Outages,
+    reachability: Reachability,
     bootstrap_time: Mutex<Duration>,
     /// When the metadata of topics was last compared with that of another broker.
     compared_at: Mutex<Option<Duration>>,
@@ -106,6 +109,7 @@ impl Cluster {
             any_connection: Slot::default(),
             slots: Mutex::default(),
             outages: Outages::default(),
+            reachability: Reachability::default(),
             bootstrap_time: Mutex::default(),
             compared_at: Mutex::default(),
             replaced_since: Mutex::default(),
@@ -306,13 +310,13 @@ impl Cluster {
     ) -> Boxed<'a, ConnectionError> {
         Box::pin(async move {
             let Some(timeout) = self.unresponsive_timeout() else { return std::future::pending().await };
-            let Ok(address) = connection.peer().parse() else { return std::future::pending().await };
+            let Some(address) = connection.address() else { return std::future::pending().await };
             let options =
                 ConnectionOptions { connect_timeout: timeout, ..self.options().connection_options() };
             let probe = || async {
                 self.clock().wait(timeout / PROBES_PER_TIMEOUT).await;
                 // A rejection is a response too. If the broker has died, `connection` breaks by itself.
-                let _ = Connection::connect(&address, &options).await;
+                let _ = Connection::connect(address, &options).await;
             };
             self.clock().wait(wait).await;
             loop {
@@ -344,6 +348,11 @@ impl Cluster {
     /// one that it advertises.
     fn outage_key<'a>(&self, peer: &'a str) -> Option<&'a str> {
         self.unresponsive_timeout().map(|_| if self.has_other_brokers() { peer } else { "" })
+    }
+
+    /// The [`Connection::peer`] of a connection to `address`.
+    fn peer_at(&self, address: &Address) -> String {
+        self.options().connect_to.describe(address)
     }
 
     fn outage(&self, peer: &str) -> Option<Outage> {
@@ -513,8 +522,8 @@ impl Cluster {
                 let mut candidates = self.candidates();
                 let mut is_permanent = !candidates.is_empty();
                 // Try the broker that failed most recently last.
-                if let Some(failed) = any_connection.as_ref().map(|connection| connection.peer().to_owned()) {
-                    candidates.order_by_key(|address| address.to_string() == failed);
+                if let Some(failed) = any_connection.as_ref().and_then(Connection::address) {
+                    candidates.order_by_key(|address| address == failed);
                 }
                 for (tried, address) in candidates.iter().enumerate() {
                     // Divide the time, so that a broker that accepts and never responds cannot use all of it.
@@ -564,7 +573,7 @@ impl Cluster {
     /// When the search for any broker began: now, unless every broker is already in an outage. Fails if all are given up.
     fn start_of_search(&self) -> Result<Duration, ClientError> {
         let outages: Option<Vec<Outage>> =
-            self.candidates().iter().map(|address| self.outage(&address.to_string())).collect();
+            self.candidates().iter().map(|address| self.outage(&self.peer_at(address))).collect();
         match outages.into_iter().flatten().max_by_key(|outage| outage.since) {
             Some(outage) => {
                 outage.check(&self.inner.bootstrap.to_string(), self.options()).map(|()| outage.since)
@@ -593,7 +602,7 @@ impl Cluster {
         address: &Address,
         expected: Option<ExpectedNode>,
     ) -> Result<Connection, ClientError> {
-        let peer = address.to_string();
+        let peer = self.peer_at(address);
         self.check_outage(&peer)?;
         let now = self.clock().elapsed();
         let mut timeout = self.inner.options.connect_timeout;
@@ -614,12 +623,18 @@ impl Cluster {
             Bootstrap::Dial(dial) => Target::Dial(dial.as_ref()),
             Bootstrap::Addresses(_) => Target::Address(address),
         };
+        let is_advertised = expected.is_some();
         let options = ConnectionOptions { expected, ..self.inner.options.connection_options() };
-        let peer = address.to_string();
+        let peer = self.peer_at(address);
         let since = self.outage(&peer).map_or_else(|| self.clock().elapsed(), |outage| outage.since);
         let connect = || async { Ok(Connection::connect_until(&target, &options, deadline).await?) };
-        let opened =
-            self.across_takeovers(connect).await.map_err(|error| self.retriable_if_misdirected(error));
+        let opened = match self.across_takeovers(connect).await {
+            Err(ClientError::Connection(error)) if is_advertised => {
+                Err(self.with_reachability_advice(error).await.into())
+            }
+            opened => opened,
+        };
+        let opened = opened.map_err(|error| self.retriable_if_misdirected(error));
         match &opened {
             Err(ClientError::Connection(error)) if error.is_retriable() => {
                 self.record_failure(&peer, since, error);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_net::outgoing::{Address, Connection};
+use klamm_net::outgoing::Connection;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::metadata_response::MetadataResponse;
 use klamm_types::{BrokerId, random, task};
@@ -86,7 +86,7 @@ impl Cluster {
     }
 
     async fn change_broker_if_stale(&self, own: &ClusterMetadata) -> Option<()> {
-        let peer: Address = self.current_connection()?.peer().parse().ok()?;
+        let peer = self.current_connection()?.address()?.clone();
         let (current, others): (Vec<BrokerId>, Vec<BrokerId>) =
             own.brokers.keys().partition(|id| own.brokers[id].address.as_ref() == Some(&peer));
         // A bootstrap address that no broker advertises may lead to any of them, so two are asked.

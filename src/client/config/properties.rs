@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use klamm_net::outgoing::ConnectTo;
 use klamm_record::Codec;
 use klamm_types::Period;
 
@@ -43,6 +44,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
     (&["socket.connection.setup.timeout.ms"], Sets(|c, v| millis(v).map(|d| c.client.connect_timeout = d))),
     (&["connections.max.idle.ms"], Sets(|c, v| idle_limit(v).map(|d| c.client.idle_max = d))),
     (&["metadata.cluster.check.enable"], Sets(|c, v| boolean(v).map(|b| c.client.checks_nodes = b))),
+    (&[ConnectTo::PROPERTY], Sets(|c, v| c.client.connect_to.add(v))),
     // It is always on.
     (&["socket.keepalive.enable"], Sets(|_, _| Ok(()))),
     (&["retry.backoff.ms"], Sets(|c, v| millis(v).map(|d| c.backoff_mut().first = d))),

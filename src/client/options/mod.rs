@@ -6,7 +6,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_net::outgoing::{ConnectionOptions, Login};
+use klamm_net::outgoing::{ConnectTo, ConnectionOptions, Login};
 use klamm_net::tls::TlsClient;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Backoff, Clock, SystemClock, TargetFlags};
@@ -50,6 +50,10 @@ pub struct ClientOptions {
     pub idle_max: Duration,
     /// `metadata.cluster.check.enable`: whether a broker is told which cluster and node the client expects.
     pub checks_nodes: bool,
+    /// `klamm.connect.to`.
+    pub connect_to: ConnectTo,
+    /// The flag whose file has the properties of a command's second cluster, to which `-X` does not apply.
+    pub properties_flag: Option<&'static str>,
     /// Set by [`crate::ClientConfig::secure`].
     pub tls: Option<Arc<TlsClient>>,
     /// How a suggested command reaches this cluster.
@@ -83,6 +87,8 @@ impl Default for ClientOptions {
             // Azure drops a connection in silence after four minutes.
             idle_max: Duration::from_secs(180),
             checks_nodes: true,
+            connect_to: ConnectTo::default(),
+            properties_flag: None,
             tls: None,
             target_flags: TargetFlags::of_process(),
             warn: |_| {},
@@ -136,6 +142,7 @@ impl ClientOptions {
             request_timeout: self.request_timeout,
             transfer_timeout: self.transfer_timeout,
             receive_bytes_max: self.receive_bytes_max,
+            connect_to: self.connect_to.clone(),
             tls: self.tls.clone(),
             login: self.login.clone(),
             expected: None,

@@ -109,7 +109,10 @@ impl Url {
         bytes_max: usize,
         clock: &dyn Clock,
     ) -> Result<HttpResponse, HttpError> {
-        let tcp = TcpStream::connect((self.host.as_str(), self.port));
+        let tcp = TcpStream::connect(match &self.reachable {
+            Some((host, port)) => (host.as_str(), *port),
+            None => (self.host.as_str(), self.port),
+        });
         self.send_over(tcp, request, tls, bytes_max, clock).await
     }
 

@@ -12,10 +12,12 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 pub struct Url {
     pub has_tls: bool,
     /// An IPv6 address has no brackets here.
-    pub(super) host: String,
-    pub(super) port: u16,
+    pub(crate) host: String,
+    pub(crate) port: u16,
     /// Includes the query.
     pub(super) path: String,
+    /// The host and port to which [`Self::send`] connects in place of its own. TLS and `Host` keep the URL's name.
+    pub(crate) reachable: Option<(String, u16)>,
 }
 
 impl FromStr for Url {
@@ -48,7 +50,7 @@ impl FromStr for Url {
         }
         let path =
             uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path()));
-        Ok(Self { has_tls, host: host.to_owned(), port, path })
+        Ok(Self { has_tls, host: host.to_owned(), port, path, reachable: None })
     }
 }
 
@@ -60,6 +62,14 @@ impl fmt::Display for Url {
 }
 
 impl Url {
+    /// The URL for messages, with the address that stands for its host.
+    pub fn describe(&self) -> String {
+        match &self.reachable {
+            Some((host, port)) => format!("{self} (through {}:{port})", bracketed(host)),
+            None => self.to_string(),
+        }
+    }
+
     /// Whether the response is safe from tampering on the network: the URL uses TLS or loopback.
     pub fn is_safe(&self) -> bool {
         let is_local = |address: IpAddr| address.is_loopback();
@@ -73,12 +83,16 @@ impl Url {
 
     /// The value of the `Host` header.
     pub(super) fn authority(&self) -> String {
-        let host = if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() };
+        let host = bracketed(&self.host);
         match (self.port, self.has_tls) {
             (80, false) | (443, true) => host,
             (port, _) => format!("{host}:{port}"),
         }
     }
+}
+
+fn bracketed(host: &str) -> String {
+    if host.contains(':') { format!("[{host}]") } else { host.to_owned() }
 }
 
 pub(super) fn has_tls(uri: &Uri) -> bool {

@@ -35,6 +35,24 @@ impl Address {
         let port = u16::try_from(port).ok().filter(|&port| port != 0)?;
         (!host.is_empty()).then(|| Self::Tcp { host: host.to_owned(), port })
     }
+
+    /// `None` for a Unix socket.
+    pub fn host(&self) -> Option<&str> {
+        match self {
+            Self::Tcp { host, .. } => Some(host),
+            Self::Unix(_) => None,
+        }
+    }
+
+    /// Whether both have the same text, apart from the case of a host name.
+    pub fn is_spelled_like(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Tcp { host, port }, Self::Tcp { host: other_host, port: other_port }) => {
+                port == other_port && host.eq_ignore_ascii_case(other_host)
+            }
+            _ => self == other,
+        }
+    }
 }
 
 impl FromStr for Address {

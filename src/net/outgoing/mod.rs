@@ -4,6 +4,7 @@
 //! call ends with a response or a [`ConnectionError`]. A broken connection stays broken; its owner opens a new one.
 
 mod address;
+mod connect_to;
 mod connection;
 mod error;
 mod expected;
@@ -16,6 +17,7 @@ mod traffic;
 mod versions;
 
 pub use address::{Address, InvalidAddress};
+pub use connect_to::ConnectTo;
 pub use connection::{Connection, Pending, Written};
 pub use error::ConnectionError;
 pub use expected::{ExpectedNode, api_versions_request};

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use klamm_types::{Clock, SystemClock};
 
+use super::connect_to::ConnectTo;
 use super::expected::ExpectedNode;
 use super::login::Login;
 use super::traffic::Traffic;
@@ -22,6 +23,7 @@ pub struct ConnectionOptions {
     /// Up to this time, arriving bytes prolong the wait for a response.
     pub transfer_timeout: Duration,
     pub receive_bytes_max: usize,
+    pub connect_to: ConnectTo,
     /// Applies to TCP only; `None` is plaintext.
     pub tls: Option<Arc<TlsClient>>,
     /// The SASL credentials.
@@ -40,6 +42,7 @@ impl Default for ConnectionOptions {
             request_timeout: Duration::from_secs(30),
             transfer_timeout: Duration::MAX,
             receive_bytes_max: 256 << 20,
+            connect_to: ConnectTo::default(),
             tls: None,
             login: None,
             expected: None,

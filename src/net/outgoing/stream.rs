@@ -96,14 +96,17 @@ pub(super) enum Endpoint {
     Tls(SocketAddr, String, Arc<TlsClient>),
 }
 
-/// The resolved addresses, in the order in which to try them.
-pub(super) async fn endpoints(address: &Address, tls: Option<&Arc<TlsClient>>) -> io::Result<Vec<Endpoint>> {
+/// The resolved addresses, in the order in which to try them. `tls` has the name that the certificate must have.
+pub(super) async fn endpoints(
+    address: &Address,
+    tls: Option<(&str, &Arc<TlsClient>)>,
+) -> io::Result<Vec<Endpoint>> {
     Ok(match address {
         Address::Unix(path) => vec![Endpoint::Unix(path.clone())],
         Address::Tcp { host, port } => {
             let endpoint = |address| match tls {
                 None => Endpoint::Tcp(address),
-                Some(tls) => Endpoint::Tls(address, host.clone(), Arc::clone(tls)),
+                Some((name, tls)) => Endpoint::Tls(address, name.to_owned(), Arc::clone(tls)),
             };
             tokio::net::lookup_host((host.as_str(), *port)).await?.map(endpoint).collect()
         }

@@ -1,7 +1,7 @@
 //! Connects to the other nodes as the node itself would, with the certificate and the login of its file.
 
 use klamm_client::admin::metadata_at;
-use klamm_client::{Address, ClientOptions, Connection, ConnectionError};
+use klamm_client::{Address, ClientOptions, ConnectTo, Connection, ConnectionError};
 use klamm_config::{BrokerConfig, ListenAddress};
 use klamm_types::{BrokerId, Order as _};
 use tokio::task::JoinSet;
@@ -18,17 +18,19 @@ pub(super) async fn check(
     config: &BrokerConfig,
     snapshot: &Snapshot,
     id: i32,
+    connect_to: &ConnectTo,
 ) -> Vec<Finding> {
-    let is_secured = |client: &&ClientOptions| client.tls.is_some() || client.login.is_some();
+    let secured = |client: &Option<ClientOptions>| {
+        let client = client.as_ref().filter(|client| client.tls.is_some() || client.login.is_some())?;
+        Some(ClientOptions { connect_to: connect_to.clone(), ..client.clone() })
+    };
     let mut findings = Vec::new();
-    if let (Some(client), Some(quorum)) =
-        (review.controller_client.as_ref().filter(is_secured), &config.quorum)
-    {
+    if let (Some(client), Some(quorum)) = (&secured(&review.controller_client), &config.quorum) {
         let listed = quorum.voters.iter().map(|(_, address)| address).chain(&quorum.bootstrap);
         let addresses = listed.map(|it| Address::Tcp { host: it.host.clone(), port: it.port });
         findings.extend(connect_to_all("controller", addresses.collect(), client).await);
     }
-    if let Some(client) = review.broker_client.as_ref().filter(is_secured)
+    if let Some(client) = &secured(&review.broker_client)
         && let Some(own) = inter_broker_address(config, snapshot, id)
     {
         match brokers_behind(&own, client).await {

@@ -166,7 +166,8 @@ impl Replacement<'_> {
             findings.extend(running::differences(review, config, &settings));
             if snapshot.has_other_node_than(id) {
                 findings.extend(running::controller_ports(config, &settings, &snapshot, id));
-                findings.extend(credentials::check(review, config, &snapshot, id).await);
+                let connect_to = &cluster.options().connect_to;
+                findings.extend(credentials::check(review, config, &snapshot, id, connect_to).await);
             }
         }
         let subject = Subject { cluster, review, broker, levels, topics, settings };

@@ -65,6 +65,7 @@ impl WeakConnection {
 
 struct Shared {
     peer: Arc<str>,
+    address: OnceLock<Address>,
     client_id: Str,
     options: ConnectionOptions,
     versions: OnceLock<ApiVersions>,
@@ -114,17 +115,21 @@ impl Connection {
         deadline: Duration,
     ) -> Boxed<'a, Result<Self, ConnectionError>> {
         Box::pin(async move {
-            let peer: Arc<str> = target.to_string().into();
             let address = match target {
-                Target::Address(address) => address,
-                Target::Dial(dial) => return Self::dial(peer, *dial, options).await,
+                Target::Address(address) => *address,
+                Target::Dial(dial) => return Self::dial(target.to_string().into(), *dial, options).await,
             };
+            let peer: Arc<str> = options.connect_to.describe(address).into();
             let is_accepted = Arc::new(AtomicBool::new(false));
             let connecting = async {
-                let endpoints = stream::endpoints(address, options.tls.as_ref())
+                let tls = address.host().zip(options.tls.as_ref());
+                let endpoints = stream::endpoints(options.connect_to.reachable(address), tls)
                     .await
                     .map_err(|error| connect_error(&peer, error))?;
-                Self::connect_by_any(&peer, endpoints, options, deadline, &is_accepted).await
+                let connection =
+                    Self::connect_by_any(&peer, endpoints, options, deadline, &is_accepted).await?;
+                connection.shared.address.get_or_init(|| address.clone());
+                Ok(connection)
             };
             tokio::select! {
                 outcome = connecting => outcome,
@@ -273,6 +278,7 @@ impl Connection {
         };
         let shared = Arc::new(Shared {
             peer,
+            address: OnceLock::new(),
             client_id: (&*options.client_id).into(),
             options,
             versions: OnceLock::new(),
@@ -288,8 +294,14 @@ impl Connection {
         Self { shared }
     }
 
+    /// The other end, for messages.
     pub fn peer(&self) -> &str {
         &self.shared.peer
+    }
+
+    /// The address that was asked for, before [`ConnectionOptions::connect_to`]. `None` for a log directory's broker.
+    pub fn address(&self) -> Option<&Address> {
+        self.shared.address.get()
     }
 
     pub fn versions(&self) -> &ApiVersions {
