@@ -2,6 +2,7 @@
 //!
 //! The client only warns, and retries as usual, because a restarting broker behind a load balancer looks the same.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use klamm_net::outgoing::{Address, ConnectionError, probe_port};
 use klamm_types::{abbreviated_list, task};
+use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
 
@@ -20,6 +22,9 @@ use crate::tunnel_advice::tunnel_advice;
 const PROBE_AFTER: Duration = Duration::from_millis(500);
 /// Leaves time for one repeated SYN, and for a warning within three seconds of the command's start.
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// A command may connect to its cluster more than once, as to ask for the schema registry first.
+static GIVEN_ADVICE: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 #[derive(Default)]
 pub(super) struct Reachability {
@@ -90,7 +95,9 @@ impl Cluster {
             (1, Some(error)) => format!("its broker advertises {names}, which {}", failure_of(&error)),
             _ => format!("its brokers advertise {names}, of which none can be reached"),
         };
-        (options.warn)(&format!("{answering} answers, but {problem}; {advice}"));
+        if GIVEN_ADVICE.lock().insert(advice.clone()) {
+            (options.warn)(&format!("{answering} answers, but {problem}; {advice}"));
+        }
         Some(advice)
     }
 

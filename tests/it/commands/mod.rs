@@ -20,6 +20,7 @@ mod saved_files;
 mod shared_directory;
 mod top;
 mod transcripts;
+mod tunnels;
 mod verify;
 mod verify_directories;
 mod work;
