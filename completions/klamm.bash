@@ -2051,7 +2051,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__consume)
-            opts="-p -o -R -i -v -B -A -r -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --context --before-context --after-context --reverse --cut --indent --color --ansi --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-p -o -R -i -v -B -A -r -e -c -g -f -D -K -Z -u -b -d -F -X -h --partitions --offset --since --until --tail --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --context --before-context --after-context --reverse --cut --indent --color --ansi --exit --count --idle --uncommitted --control-records --skip-damaged --group --commit --cursor --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --unbuffered --decode --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2185,6 +2185,22 @@ _klamm() {
                     COMPREPLY=()
                     return 0
                     ;;
+                --schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
                 --schemas)
                     COMPREPLY=()
                     return 0
@@ -2245,7 +2261,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__count)
-            opts="-p -R -i -v -b -d -F -X -h --by --per --empty-periods --top --sum --min --max --mean --percentiles --distinct --json --partitions --since --until --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-p -R -i -v -b -d -F -X -h --by --per --empty-periods --top --sum --min --max --mean --percentiles --distinct --json --partitions --since --until --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --uncommitted --schemas --schemas-user --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2323,6 +2339,22 @@ _klamm() {
                     COMPREPLY=()
                     return 0
                     ;;
+                --schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
                 --time-zone)
                     COMPREPLY=()
                     return 0
@@ -2367,7 +2399,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-d -f -o -R -h --files --dir --json --raw --summary --batches --format --hex --whole --next-intact --position --from --to --offset --since --until --where --time-zone --raw-input --parse --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -f -o -R -h --files --dir --json --raw --summary --batches --format --hex --whole --next-intact --position --from --to --offset --since --until --where --time-zone --raw-input --parse --schemas --schemas-user --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2441,6 +2473,22 @@ _klamm() {
                     COMPREPLY=()
                     return 0
                     ;;
+                --schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
                 --max-bytes)
                     COMPREPLY=()
                     return 0
@@ -2465,7 +2513,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__erase)
-            opts="-p -o -R -c -d -F -X -h --partitions --record --offset --time-zone --since --until --key --key-encoding --grep --where --raw-input --parse --fixed-strings --tail --count --trimmed --execute --dry-run --values --json --dir --schemas --schemas-user --union-branches --legacy-encoding --no-schemas --command-config --help"
+            opts="-p -o -R -c -d -F -X -h --partitions --record --offset --time-zone --since --until --key --key-encoding --grep --where --raw-input --parse --fixed-strings --tail --count --trimmed --execute --dry-run --values --json --dir --schemas --schemas-user --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2551,6 +2599,22 @@ _klamm() {
                     COMPREPLY=()
                     return 0
                     ;;
+                --schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
                 --command-config)
                     COMPREPLY=()
                     return 0
@@ -2571,7 +2635,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__get)
-            opts="-a -A -p -f -D -K -Z -R -b -d -F -X -h --table --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --raw-input --parse --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-a -A -p -f -D -K -Z -R -b -d -F -X -h --table --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --raw-input --parse --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2626,6 +2690,22 @@ _klamm() {
                     return 0
                     ;;
                 --separator)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-message)
                     COMPREPLY=()
                     return 0
                     ;;
@@ -3703,7 +3783,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__produce)
-            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --no-decompress --null --drain --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --union-branches --delay --at --compression --linger --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-D -K -f -Z -c -k -R -H -p -z -a -T -b -d -F -X -h --delimiter --key-delimiter --format --json --csv --separator --decimal-comma --types --names --skip-lines --no-quotes --json-array --record-start --decompress --no-decompress --null --drain --count --resume --follow --start-over --dry-run --shipper --flush --key --key-field --timestamp --timestamp-field --raw-input --parse --header --file-header --partition --keep-partition --partitioner --schema --key-schema --message --key-message --union-branches --delay --at --compression --linger --acks --rate --wait --transactional-id --commit-every --report --tee --raw --schemas --schemas-user --audit --audit-as --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -3830,6 +3910,10 @@ _klamm() {
                     return 0
                     ;;
                 --message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-message)
                     COMPREPLY=()
                     return 0
                     ;;
@@ -4765,7 +4849,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__tail)
-            opts="-n -p -R -i -v -C -B -A -r -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --context --before-context --after-context --reverse --cut --indent --color --ansi --exit --count --idle --uncommitted --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-n -p -R -i -v -C -B -A -r -e -c -f -D -K -Z -b -d -F -X -h --lines --since --until --partitions --grep --where --raw-input --parse --ignore-case --invert-match --fixed-strings --context --before-context --after-context --reverse --cut --indent --color --ansi --exit --count --idle --uncommitted --window --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4884,6 +4968,22 @@ _klamm() {
                     return 0
                     ;;
                 --separator)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --message)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-schema)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --key-message)
                     COMPREPLY=()
                     return 0
                     ;;

@@ -105,9 +105,10 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l partitioner -d '
 crc32\t''
 random\t''
 round-robin\t''"
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schema -d 'Serialize JSON values with this subject\'s schema. That is its latest version; SUBJECT:N selects version N' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-schema -d 'Serialize JSON keys with the schema of this subject' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l message -d 'With --schema, the Protobuf message type to use [default: the first in the file]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schema -d 'Encode JSON values by a schema file or a registry\'s subject. A file is a .proto or .avsc file, a folder of them or a descriptor set, and its records get no schema ID. Beside a registry, its path must begin with ./, ../ or /. A subject means its latest version; SUBJECT:N selects version N' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-schema -d 'Like --schema, for keys' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l message -d 'With --schema, the name of the values\' message or Avro type, if a file has several [default for a subject: its first message]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l key-message -d 'Like --message, for keys' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l delay -d 'Delay delivery to \'klamm work\' by this long. That applies to all share groups; other consumers see the records immediately. Requires klamm.delivery.delay.enable=true on the topic, which is set if this command creates the topic' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l at -d 'Like --delay, but until a given time: ISO 8601 (UTC by default), epoch milliseconds, +2h' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s z -l compression -d 'Compress with gzip, snappy, lz4 or zstd. A level may follow, as in zstd:9; the default is none' -r
@@ -118,7 +119,7 @@ all\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l rate -d 'Limit records or bytes of input: 100, 10/m, 1MB. Without a period, it is per second' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l transactional-id -d 'Send the whole input in one transaction. read_committed consumers see all of the records or none. With --resume and --follow, this replaces the id that is made from the topic, the shipper\'s name and the files' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l commit-every -d 'Commit every N records, or at an interval. A new transaction then begins. --resume and --follow commit at least every second by default' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l audit -d 'Count records by topic and minute, and write the counts to this topic for \'klamm audit\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l audit-as -d 'The name to report counts under. Consumers with different names are each expected to read every record [default: the group, or else the client.id]' -r
@@ -154,7 +155,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l since -d 'Only r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l tail -d 'Start with the last N records. They are those of all partitions together, in timestamp order' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default, and ! selects the records that do not match. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schema or --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l context -d 'Also print N records around each match (-B, -A). They are from the same partition, and within the selected times and offsets. A terminal shows > before a match and -- between groups, and --json has the fields match and group_start' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s B -l before-context -d 'Also print the N records before each match in its partition' -r
@@ -175,7 +176,11 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -s K -l key-delimit
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l key-schema -d 'Like --schema, for keys' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l key-message -d 'Like --message, for keys' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit -d 'Count records by topic and minute, and write the counts to this topic for \'klamm audit\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l audit-as -d 'The name to report counts under. Consumers with different names are each expected to read every record [default: the group, or else the client.id]' -r
@@ -205,9 +210,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -l align -d 'Like -
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l decimal-comma -d 'With --csv, print 2.5 as 2,5'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l bom -d 'With --csv, begin with a byte-order mark. Excel needs it to read the file as UTF-8'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l union-branches -d 'With a schema, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l no-schemas -d 'Take keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry, or the log directory has schemas'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s u -l unbuffered -d 'Flush the output after each record'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l decode -d 'Print the records of internal topics as JSON. These are __consumer_offsets, __transaction_state, __share_group_state, __remote_log_metadata and, with -d, __cluster_metadata'
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -216,7 +221,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -l since -d 'Only reco
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s p -l partitions -d 'Only these partitions: 0,2-4. It applies to the topics that do not list their own' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default, and ! selects the records that do not match. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schema or --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s C -l context -d 'Also print N records around each match (-B, -A). They are from the same partition, and within the selected times and offsets. A terminal shows > before a match and -- between groups, and --json has the fields match and group_start' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s B -l before-context -d 'Also print the N records before each match in its partition' -r
@@ -233,7 +238,11 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -s K -l key-delimiter 
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l key-schema -d 'Like --schema, for keys' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l key-message -d 'Like --message, for keys' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l time-zone -d 'The zone of times that have none, in lines and in flags. It is a name such as Europe/Berlin, an offset such as +01:00, or local. Local times are then printed in it too; jq\'s localtime follows only TZ' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -259,9 +268,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -l align -d 'Like --cs
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l decimal-comma -d 'With --csv, print 2.5 as 2,5'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l bom -d 'With --csv, begin with a byte-order mark. Excel needs it to read the file as UTF-8'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l union-branches -d 'With a schema, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l no-schemas -d 'Take keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry, or the log directory has schemas'
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s p -l partitions -d 'Search these partitions: 0,2-4' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l partitioner -d 'The producer\'s partitioner: murmur2 (as in the Java client), crc32 (as in librdkafka); with random or round-robin, all partitions are searched' -r -f -a "murmur2\t''
@@ -277,8 +286,12 @@ complete -c klamm -n "__fish_klamm_using_subcommand get" -s K -l key-delimiter -
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l key-schema -d 'Like --schema, for keys' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l key-message -d 'Like --message, for keys' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l time-zone -d 'The zone of times that have none, in lines and in flags. It is a name such as Europe/Berlin, an offset such as +01:00, or local. Local times are then printed in it too; jq\'s localtime follows only TZ' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -297,9 +310,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand get" -l align -d 'Like --csv
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l decimal-comma -d 'With --csv, print 2.5 as 2,5'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l bom -d 'With --csv, begin with a byte-order mark. Excel needs it to read the file as UTF-8'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l raw -d 'Do not escape control characters on a terminal. Nor is invalid UTF-8 escaped then. Pipes and files always receive the exact bytes'
-complete -c klamm -n "__fish_klamm_using_subcommand get" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l union-branches -d 'With a schema, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
-complete -c klamm -n "__fish_klamm_using_subcommand get" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l no-schemas -d 'Take keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry, or the log directory has schemas'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l uncommitted -d 'Also consider records of open and aborted transactions (isolation.level=read_uncommitted)'
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s h -l help -d 'Print help (see more with \'--help\')'
@@ -316,10 +329,14 @@ complete -c klamm -n "__fish_klamm_using_subcommand count" -s p -l partitions -d
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l since -d 'Only records from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l until -d 'Only records before this local time. Reading stops at the current end of the topics' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default, and ! selects the records that do not match. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand count" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schema or --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand count" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l key-schema -d 'Like --schema, for keys' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l key-message -d 'Like --message, for keys' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l time-zone -d 'The zone of times that have none, in lines and in flags. It is a name such as Europe/Berlin, an offset such as +01:00, or local. Local times are then printed in it too; jq\'s localtime follows only TZ' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s d -l dir -d 'Use a klamm or Apache Kafka log directory; no running broker is needed. Commands that read also take s3://BUCKET/PREFIX, or all directories of a node as FIRST,SECOND [env: KLAMM_DIR]' -r -F
@@ -333,6 +350,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand count" -s i -l ignore-case -
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s v -l invert-match -d 'Only records that --grep does not match. With several patterns, those that match none'
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l fixed-strings -d 'Take the pattern of --grep as plain text. It is sought in the value, and has no prefixes such as ! and k:'
 complete -c klamm -n "__fish_klamm_using_subcommand count" -l uncommitted -d 'Include open and aborted transactions. This is isolation.level=read_uncommitted'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l union-branches -d 'With a schema, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
+complete -c klamm -n "__fish_klamm_using_subcommand count" -l no-schemas -d 'Take keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry, or the log directory has schemas'
 complete -c klamm -n "__fish_klamm_using_subcommand count" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -s g -l group -d 'The consumer group that stores the progress and divides the partitions among instances' -r
 complete -c klamm -n "__fish_klamm_using_subcommand pipe" -l batch -d 'The maximum number of records for one run of the command' -r
@@ -385,8 +405,12 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l until -d 'S
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l where -d 'With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see \'klamm consume\'' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l time-zone -d 'The zone of times that have none, in lines and in flags. It is a name such as Europe/Berlin, an offset such as +01:00, or local. Local times are then printed in it too; jq\'s localtime follows only TZ' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l key-schema -d 'Like --schema, for keys' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l key-message -d 'Like --message, for keys' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l max-bytes -d 'Read at most this many bytes of each log' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l max-message-size -d 'No effect: klamm reads batches of any size' -r
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l key-decoder-class -d 'The decoder for keys: StringDecoder, IntegerDecoder, LongDecoder or hex' -r
@@ -399,9 +423,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l hex -d 'Pri
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l whole -d 'With --hex, print all of the batch on a terminal too, and not only its header, the selected record and the damage'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l next-intact -d 'Print each damaged range of bytes with the next intact batch. \'klamm verify --repair\' would continue there'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s R -l raw-input -d 'Give jq expressions each value as a string'
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l union-branches -d 'With a schema, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
-complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
+complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l no-schemas -d 'Take keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry, or the log directory has schemas'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l deep-iteration -d 'Show the records in each batch'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l print-data-log -d 'Show records with their keys and values'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l skip-record-metadata -d 'Show only the keys and values of records, and omit control records'
@@ -441,13 +465,17 @@ complete -c klamm -n "__fish_klamm_using_subcommand erase" -l key-encoding -d 'H
 hex\t''
 base64\t''"
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l grep -d 'Only records that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN; the value is matched by default, and ! selects the records that do not match. If repeated, all patterns must match' -r
-complete -c klamm -n "__fish_klamm_using_subcommand erase" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l where -d 'Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the value, which must be JSON, be decoded by --schema or --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are also available. If repeated, all conditions must be true' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l parse -d 'Read lines by a named format or a regex. The names are json, combined, syslog and logfmt. jq expressions then see the line\'s fields; the record stays the line. json is for a log with other lines, such as a panic, between its JSON objects. combined is the access log of nginx and Apache, with client, ident, user, time, request, method, path, protocol, status, bytes, referer, agent, rest and vhost. syslog has time, host, app, pid, msgid, data, message, facility and severity. A regular expression has its named groups: (?<ms>\\d+)' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l tail -d 'Only the last N of the records. They are those of all partitions together, in timestamp order' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s c -l count -d 'Only the first N of the records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s d -l dir -d 'The log directory; repeat it for a node with several [env: KLAMM_DIR]' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand erase" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l key-schema -d 'Like --schema, for keys' -r -F
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l key-message -d 'Like --message, for keys' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s R -l raw-input -d 'Give jq expressions each value as a string'
@@ -457,9 +485,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand erase" -l execute -d 'Erase 
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l values -d 'Also print each record\'s key and value'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l json -d 'Print one JSON object per line. The last one sums up'
-complete -c klamm -n "__fish_klamm_using_subcommand erase" -l union-branches -d 'With --schemas, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l union-branches -d 'With a schema, print the value of an Avro union as {"BRANCH":value}, for \'klamm produce --union-branches\''
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -l legacy-encoding -d 'With --schemas, read records that older klamm releases wrote differently from Confluent\'s serializers: the Avro schema "bytes" with a length, and Protobuf message indexes that count map fields'
-complete -c klamm -n "__fish_klamm_using_subcommand erase" -l no-schemas -d 'Print keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry'
+complete -c klamm -n "__fish_klamm_using_subcommand erase" -l no-schemas -d 'Take keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema registry, or the log directory has schemas'
 complete -c klamm -n "__fish_klamm_using_subcommand erase" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l exclude -d 'Leave out these topics, in which * matches any text' -r
 complete -c klamm -n "__fish_klamm_using_subcommand backup" -l interval -d 'When following, sync and copy groups, settings and new topics this often [default: 10s; 5m for a bucket]' -r
@@ -894,7 +922,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and not __fish_seen
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and not __fish_seen_subcommand_from list get register check delete" -f -a "check" -d 'Check a schema\'s compatibility with a subject, without registering it; exit 4 if the check fails'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and not __fish_seen_subcommand_from list get register check delete" -f -a "delete" -d 'Soft-delete a subject or one of its versions. Records remain readable until it is deleted again with --permanent'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -903,7 +931,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from list" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l id -d 'Look up the schema by the id that records carry' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from get" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -912,7 +940,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l type -d 'AVRO, JSON or PROTOBUF, if the type cannot be inferred from the file extension' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l reference -d 'A reference to another schema; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from register" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -922,7 +950,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l type -d 'AVRO, JSON or PROTOBUF, if the type cannot be inferred from the file extension' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l reference -d 'A reference to another schema; may be repeated' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
@@ -930,7 +958,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -l json -d 'Print the registry\'s response as one JSON object'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from check" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s b -l bootstrap -d 'Use the registry that these bootstrap servers advertise, or that of the cluster @NAME' -r
-complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]' -r
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l schemas -d 'Schema registry URL; \'auto\' uses the one that the brokers advertise, or for decoding, a log directory\'s own schemas [env: KLAMM_SCHEMAS]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l schemas-user -d 'Authenticate to the schema registry; SOURCE supplies the password: file:PATH or env:VARIABLE' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r

@@ -106,7 +106,7 @@ fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> 
         key,
         value,
         is_decoded: (false, false),
-        schema_ids: [None; 2],
+        schemas: [None; 2],
         headers: Vec::new(),
         batch: BatchInfo { leader_epoch: 3, producer_id: -1, producer_epoch: -1, attributes: 0 },
         log: LogOffsets { log_start: 0, last_stable: 3, high_watermark: 3 },

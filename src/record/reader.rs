@@ -251,6 +251,21 @@ impl<'s> RecordReader<'s> {
         self.next_index += step_over(rest, count.min(self.count - self.next_index), 0);
     }
 
+    /// Whether `test` holds for one of the records that [`Self::skip_to`] can step over. A malformed one ends the search.
+    #[inline]
+    pub fn has_skippable(&self, test: impl Fn(&RecordRef<'_>) -> bool) -> bool {
+        let Source::Plain(mut rest) = self.source else { return false };
+        for _ in 0..self.remaining() {
+            let body = take_length(&mut rest).and_then(|length| take_bytes(&mut rest, length));
+            match body.and_then(|body| parse_body(body, &self.base)) {
+                Ok(record) if test(&record) => return true,
+                Ok(_) => {}
+                Err(_) => break,
+            }
+        }
+        false
+    }
+
     /// The number of unread records, according to the header.
     pub fn remaining(&self) -> i32 {
         self.count - self.next_index

@@ -15,8 +15,9 @@ use std::borrow::Cow;
 
 use klamm_query::Input;
 use klamm_record::{BatchHeader, HeaderRef, RecordRef, TimestampType};
-use klamm_schemas::prefix::SchemaId;
 pub use record::RecordFormat;
+
+use crate::schemas::DecodedBy;
 
 /// The only named format; all others are strings of verbs.
 pub const JSON: &str = "json";
@@ -40,8 +41,8 @@ pub struct RecordView<'a> {
     pub value: Option<&'a [u8]>,
     /// Whether the key and the value were decoded to JSON with a schema.
     pub is_decoded: (bool, bool),
-    /// The registered schemas that the key and the value were decoded with.
-    pub schema_ids: [Option<SchemaId>; 2],
+    /// The schemas that the key and the value were decoded with.
+    pub schemas: [Option<&'a DecodedBy>; 2],
     /// In order, including duplicate keys.
     pub headers: Vec<HeaderRef<'a>>,
     pub batch: BatchInfo,
@@ -67,7 +68,7 @@ impl<'a> RecordView<'a> {
             key: record.key,
             value: record.value,
             is_decoded: (false, false),
-            schema_ids: [None; 2],
+            schemas: [None; 2],
             headers: record.headers.iter().collect(),
             batch: BatchInfo {
                 leader_epoch: batch.leader_epoch.0,

@@ -528,7 +528,7 @@ mod tests {
     fn record() -> RecordView<'static> {
         RecordView {
             is_decoded: (false, false),
-            schema_ids: [None; 2],
+            schemas: [None; 2],
             topic: "orders",
             partition: 3,
             offset: 42,

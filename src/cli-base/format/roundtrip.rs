@@ -15,7 +15,7 @@ fn view(record: &Owned) -> RecordView<'_> {
     let (key, value, headers, timestamp_ms) = record;
     RecordView {
         is_decoded: (false, false),
-        schema_ids: [None; 2],
+        schemas: [None; 2],
         topic: "t",
         partition: 0,
         offset: 0,

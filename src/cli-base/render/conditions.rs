@@ -12,7 +12,7 @@ use crate::output::{Output, message_time, warn_directly};
 use crate::schemas::Decoded;
 
 pub const NOT_JSON_REMEDY: &str = "'--parse json' expects such lines in a JSON log, '-R' and '--parse' read lines of text, \
-    and '--schemas' decodes Avro and Protobuf";
+    and '--schema FILE' and '--schemas' decode Avro and Protobuf";
 
 /// Conditions that must all match.
 #[derive(Default, Clone)]

@@ -2,6 +2,7 @@
 //!
 //! Every command that prints records, or gives them to another program, does it with a [`Renderer`].
 
+mod binary_advice;
 mod conditions;
 mod counts;
 mod groups;
@@ -13,6 +14,7 @@ mod statistics;
 mod table;
 mod view;
 
+pub use binary_advice::BinaryAdvice;
 pub use conditions::{Conditions, NOT_JSON_REMEDY, Skipped};
 pub use counts::{Counter, Counts, Group, Measure, Periods};
 pub use groups::{CONTEXT_MARGIN, Role};
@@ -115,6 +117,7 @@ impl Renderer {
     /// Warns, at a limited rate, of what is left out. For commands that may never end.
     pub fn report_early(&mut self, output: &mut Output) {
         self.selection.conditions.report_early(output);
+        self.advise(output);
         if let Layout::Csv { table, .. } = &mut self.layout {
             table.report_left_out(output);
         }
@@ -124,9 +127,16 @@ impl Renderer {
     pub fn report(&mut self, output: &mut Output) {
         self.selection.conditions.report(output);
         self.selection.conditions.report_mistakes(output);
+        self.advise(output);
         if let Layout::Csv { table, .. } = &mut self.layout {
             table.report_left_out(output);
             table.report_unused_columns(output);
+        }
+    }
+
+    fn advise(&mut self, output: &mut Output) {
+        if let Layout::View(view) = &mut self.layout {
+            view.binary_advice.give_if_due(output);
         }
     }
 

@@ -39,7 +39,7 @@ impl<'a> LogRecord<'a> {
     pub fn view(self, decoded: &'a Decoded) -> RecordView<'a> {
         RecordView {
             is_decoded: (decoded.key.is_some(), decoded.value.is_some()),
-            schema_ids: decoded.schema_ids,
+            schemas: decoded.schemas.each_ref().map(Option::as_ref),
             log: self.log,
             ..RecordView::new(self.topic, self.partition, self.batch, &decoded.over(self.record))
         }

@@ -16,6 +16,7 @@ use klamm_types::{Clock, SystemClock, TopicPartition};
 use serde::de::IgnoredAny;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
+use super::binary_advice::BinaryAdvice;
 use crate::format::RecordView;
 use crate::format::highlight::{Highlighter, Matches};
 use crate::format::terminal::{escape_json, escape_text, is_binary};
@@ -57,6 +58,7 @@ pub struct View {
     pub long_values: LongValues,
     /// Scripts rely on getting each value whole, and nothing after it.
     pub is_piped: bool,
+    pub binary_advice: BinaryAdvice,
     clock: Arc<dyn Clock>,
     zone: TimeZone,
     has_colors: bool,
@@ -85,6 +87,7 @@ impl View {
         let mut view = Self {
             long_values: LongValues::Whole,
             is_piped: false,
+            binary_advice: BinaryAdvice::Off,
             clock: SystemClock::new(),
             zone: crate::zones::local().clone(),
             has_colors: has_colors(color),
@@ -100,6 +103,7 @@ impl View {
     }
 
     pub(super) fn write(&mut self, record: &RecordView<'_>, highlighter: &Highlighter, out: &mut Vec<u8>) {
+        self.binary_advice.observe(record);
         self.write_at(self.clock.now_ms(), record, highlighter, out);
     }
 

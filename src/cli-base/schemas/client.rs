@@ -1,5 +1,6 @@
-//! An HTTP client for a Confluent-compatible schema registry.
+//! Chooses a schema registry, and sends it requests: over HTTP to one that is compatible with Confluent's, or to a directory's topic.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -8,14 +9,17 @@ use base64::engine::general_purpose::STANDARD;
 use klamm_client::admin::ConfigResource;
 use klamm_client::{ClientConfig, Cluster, HttpRequest, HttpResponse, TlsClient, Url};
 use klamm_config::REGISTRY_URL;
-use klamm_types::{Boxed, Clock};
+use klamm_types::{Boxed, Clock, shell_word};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
+use super::directory::{SchemasTopic, log_directory_of};
+use super::files::has_source_extension;
 use crate::args::{Connection, Target};
 use crate::client_settings::RegistryProperties;
 use crate::exit::usage;
 use crate::output::Output;
+use crate::runtime::Runtime;
 
 /// Used if no registry is specified.
 pub(crate) const DEFAULT_REGISTRY: &str = "http://localhost:8081";
@@ -24,7 +28,7 @@ const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// The schema registry's URL and credentials.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct RegistryArgs {
-    /// Schema registry URL; 'auto' uses the one that the brokers advertise [env: KLAMM_SCHEMAS]
+    /// Schema registry URL; 'auto' uses the one that the brokers advertise, or for decoding, a log directory's own schemas [env: KLAMM_SCHEMAS]
     #[arg(long = "schemas", value_name = "URL", hide_short_help = true, help_heading = crate::args::CONNECTION_HEADING)]
     url: Option<String>,
 
@@ -46,8 +50,23 @@ pub struct RegistryError {
     message: String,
 }
 
+impl RegistryError {
+    /// A code is an HTTP status, or that followed by two digits.
+    pub fn is_not_found(&self) -> bool {
+        self.code == 404 || self.code / 100 == 404
+    }
+}
+
 /// Does not connect until the first request.
-pub struct Registry {
+pub struct Registry(Source);
+
+enum Source {
+    Server(Server),
+    /// It only answers GET requests.
+    Directory(Box<SchemasTopic>),
+}
+
+struct Server {
     url: Url,
     tls: Option<Arc<TlsClient>>,
     authorization: Option<String>,
@@ -103,9 +122,40 @@ impl RegistryArgs {
         Ok(Self { url, ..self.clone() })
     }
 
+    /// The registry that decodes the records of `connection`: the specified one, or else that of its brokers or its directory.
+    pub fn for_decoding(
+        &self,
+        connection: &Connection,
+        config: &ClientConfig,
+        runtime: &Runtime,
+        output: &mut Output,
+    ) -> anyhow::Result<Option<Registry>> {
+        if let Target::Dir(dir) = connection.target()? {
+            return self.with_properties(connection)?.for_directory(&dir, config).map(Some);
+        }
+        let found = runtime.block_on(self.resolved_or_advertised(connection, output))?;
+        found.named().map(|_| found.registry(config)).transpose()
+    }
+
+    /// The specified registry, or else the schemas topic of a log directory. `dir` may also be one of its partitions or segments.
+    pub fn for_directory(&self, dir: &Path, config: &ClientConfig) -> anyhow::Result<Registry> {
+        let is_requested = match self.named().as_deref() {
+            None => false,
+            Some("auto") => true,
+            Some(_) => return self.registry(config),
+        };
+        Ok(Registry(Source::Directory(Box::new(SchemasTopic::new(&log_directory_of(dir), is_requested)?))))
+    }
+
     /// A client for the specified registry, or for [`DEFAULT_REGISTRY`].
     pub fn registry(&self, config: &ClientConfig) -> anyhow::Result<Registry> {
         let text = self.named().unwrap_or_else(|| DEFAULT_REGISTRY.to_owned());
+        if !text.contains("://") && (Path::new(&text).exists() || has_source_extension(Path::new(&text))) {
+            return Err(usage(format!(
+                "'--schemas {text}': this is the URL of a registry; for a file, write '--schema {}'",
+                shell_word(&text)
+            )));
+        }
         let url: Url = text.parse().map_err(|why| usage(format!("'--schemas {text}': {why}")))?;
         let url = config.client.connect_to.apply(url);
         let tls = if url.has_tls {
@@ -116,7 +166,12 @@ impl RegistryArgs {
         let authorization = self.user.as_deref().map(basic_authorization).transpose()?;
         let of_cluster = self.login.as_ref().map(|login| format!("Basic {}", STANDARD.encode(login)));
         let authorization = authorization.or(of_cluster);
-        Ok(Registry { url, tls, authorization, clock: Arc::clone(&config.client.clock) })
+        Ok(Registry(Source::Server(Server {
+            url,
+            tls,
+            authorization,
+            clock: Arc::clone(&config.client.clock),
+        })))
     }
 }
 
@@ -161,7 +216,30 @@ pub fn percent_encode(name: &str) -> String {
 impl Registry {
     /// Whether the URL selects the default context.
     pub(super) fn is_default_context(&self) -> bool {
-        self.url.to_string().trim_end_matches('/').ends_with("/contexts/.")
+        let Source::Server(server) = &self.0 else { return false };
+        server.url.to_string().trim_end_matches('/').ends_with("/contexts/.")
+    }
+
+    fn directory(&self) -> Option<&SchemasTopic> {
+        match &self.0 {
+            Source::Server(_) => None,
+            Source::Directory(topic) => Some(topic),
+        }
+    }
+
+    /// See [`SchemasTopic::may_exist`].
+    pub(super) fn may_have_schemas(&self) -> bool {
+        self.directory().is_none_or(SchemasTopic::may_exist)
+    }
+
+    /// See [`SchemasTopic::is_unrequested`].
+    pub(super) fn is_unrequested(&self) -> bool {
+        self.directory().is_some_and(SchemasTopic::is_unrequested)
+    }
+
+    /// Must precede the requests for a new ID, outside any runtime. Returns false for a directory without schemas.
+    pub(super) fn catch_up(&self) -> anyhow::Result<bool> {
+        self.directory().map_or(Ok(true), SchemasTopic::catch_up)
     }
 
     /// Returns the response body. An error response becomes a [`RegistryError`].
@@ -172,34 +250,50 @@ impl Registry {
         body: Option<&'a Value>,
     ) -> Boxed<'a, anyhow::Result<Value>> {
         Box::pin(async move {
-            let mut fields = vec![("Accept", "application/vnd.schemaregistry.v1+json, application/json")];
-            if let Some(authorization) = &self.authorization {
-                fields.push(("Authorization", authorization));
-            }
-            let body = body.map(ToString::to_string).unwrap_or_default();
-            if !body.is_empty() {
-                fields.push(("Content-Type", "application/vnd.schemaregistry.v1+json"));
-            }
-            let question = HttpRequest { method, path, fields: &fields, body: body.as_bytes() };
-            let outcome = self.url.send(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
-            let HttpResponse { status, body, .. } = outcome.with_context(|| {
-            format!("request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
-                 one", self.url.describe())
-        })?;
-            let response: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
-            if (200..300).contains(&status) {
-                return Ok(response);
-            }
-            let code = response.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
-            let remedy = if status == 401 {
-                "; log in to the registry with '--schemas-user NAME=env:VARIABLE'"
-            } else {
-                ""
-            };
-            match response.get("message").and_then(Value::as_str) {
-                Some(message) => Err(RegistryError { code, message: format!("{message}{remedy}") }.into()),
-                None => anyhow::bail!("schema registry {} responded with error {code}{remedy}", self.url),
+            match &self.0 {
+                Source::Server(server) => server.request(method, path, body).await,
+                Source::Directory(topic) => topic.get(path).map_err(|error| {
+                    RegistryError { code: error.code.into(), message: error.message }.into()
+                }),
             }
         })
+    }
+}
+
+impl Server {
+    async fn request(&self, method: &str, path: &str, body: Option<&Value>) -> anyhow::Result<Value> {
+        let mut fields = vec![("Accept", "application/vnd.schemaregistry.v1+json, application/json")];
+        if let Some(authorization) = &self.authorization {
+            fields.push(("Authorization", authorization));
+        }
+        let body = body.map(ToString::to_string).unwrap_or_default();
+        if !body.is_empty() {
+            fields.push(("Content-Type", "application/vnd.schemaregistry.v1+json"));
+        }
+        let question = HttpRequest { method, path, fields: &fields, body: body.as_bytes() };
+        let outcome = self.url.send(&question, self.tls.as_ref(), RESPONSE_BYTES_MAX, &*self.clock).await;
+        let HttpResponse { status, body, .. } = outcome.with_context(|| {
+            format!(
+                "request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
+                 one",
+                self.url.describe()
+            )
+        })?;
+        let response: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
+        if (200..300).contains(&status) {
+            return Ok(response);
+        }
+        let code = response.get("error_code").and_then(Value::as_u64).unwrap_or(u64::from(status));
+        let remedy = if status == 401 {
+            "; log in to the registry with '--schemas-user NAME=env:VARIABLE'"
+        } else {
+            ""
+        };
+        match response.get("message").and_then(Value::as_str) {
+            Some(message) => Err(RegistryError { code, message: format!("{message}{remedy}") }.into()),
+            None => {
+                anyhow::bail!("schema registry {} responded with error {code}{remedy}", self.url.describe())
+            }
+        }
     }
 }

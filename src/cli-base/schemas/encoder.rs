@@ -1,4 +1,4 @@
-//! Encodes JSON with a registered schema.
+//! Encodes JSON with a registered schema, or with one from the user's files.
 
 use anyhow::Context as _;
 use klamm_schemas::exact::Json;
@@ -7,8 +7,9 @@ use klamm_schemas::registry::Subject;
 use klamm_schemas::{FieldTypes, Parsed, VALUE_DEPTH_MAX, avro, json, protobuf};
 use serde_json::Value;
 
-use super::client::{Registry, percent_encode};
+use super::client::{Registry, RegistryError, percent_encode};
 use super::fetch::on_deep_stack;
+use super::files::SchemaFile;
 use crate::output::warn_directly;
 
 /// What an [`Encoder`] needs to know besides its subject.
@@ -25,7 +26,7 @@ pub struct EncodingOptions<'a> {
 /// Encodes values with one schema.
 pub struct Encoder {
     schema: Parsed,
-    /// The wire format prefix: the schema id and, for Protobuf, the message indexes.
+    /// The wire format prefix: the schema id and, for Protobuf, the message indexes. Empty for a file.
     prefix: Vec<u8>,
     message: Vec<usize>,
     union_branches: bool,
@@ -39,12 +40,7 @@ impl Encoder {
         subject: &str,
         options: EncodingOptions<'_>,
     ) -> anyhow::Result<Self> {
-        let is_version = |text: &str| text == "latest" || text.parse::<i32>().is_ok();
-        let (subject, version) = match subject.rsplit_once(':') {
-            Some((subject, version)) if is_version(version) => (subject, version),
-            _ => (subject, "latest"),
-        };
-        let path = format!("/subjects/{}/versions/{version}", percent_encode(subject));
+        let (subject, path) = version_path(subject);
         let response = registry.request("GET", &path, None).await?;
         let schema = registry.parsed(&response).await?;
         let id = response.get("id").and_then(Value::as_i64).and_then(|id| i32::try_from(id).ok());
@@ -68,6 +64,17 @@ impl Encoder {
         Ok(Self { schema, prefix, message: indexes, union_branches: options.union_branches, validator })
     }
 
+    /// It writes the plain encoding, without a schema ID.
+    pub fn of_file(file: SchemaFile, union_branches: bool) -> Self {
+        Self {
+            schema: file.parsed,
+            prefix: Vec::new(),
+            message: file.message,
+            union_branches,
+            validator: None,
+        }
+    }
+
     /// Encodes the JSON value `text`.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         // The name of a branch adds a level.
@@ -86,7 +93,13 @@ impl Encoder {
                 protobuf::record::encode(message, &parse()?).map_err(|error| error.to_string())?
             }
         };
-        Ok([self.prefix.as_slice(), &data].concat())
+        let is_plain_bytes = self.prefix.is_empty()
+            && matches!(&self.schema, Parsed::Avro(it) if it.root.shape == avro::Shape::Bytes);
+        Ok(if is_plain_bytes {
+            avro::encode::with_length(&data)
+        } else {
+            [self.prefix.as_slice(), &data].concat()
+        })
     }
 
     /// The types of a field of the outermost record, if the schema has it.
@@ -105,6 +118,35 @@ impl Encoder {
             }
             Some(validator) => Ok(validator.check(value)?),
             None => Ok(()),
+        }
+    }
+}
+
+/// The subject in `SUBJECT` or `SUBJECT:VERSION`, and the path of that version in the registry's API.
+fn version_path(subject: &str) -> (&str, String) {
+    let is_version = |text: &str| text == "latest" || text.parse::<i32>().is_ok();
+    let (subject, version) = match subject.rsplit_once(':') {
+        Some((subject, version)) if is_version(version) => (subject, version),
+        _ => (subject, "latest"),
+    };
+    (subject, format!("/subjects/{}/versions/{version}", percent_encode(subject)))
+}
+
+impl Registry {
+    /// Whether it answers, and has `SUBJECT` or `SUBJECT:VERSION`. One that refuses to tell may have it.
+    pub async fn may_have_version(&self, subject: &str) -> bool {
+        match self.request("GET", &version_path(subject).1, None).await {
+            Ok(response) => response.get("schema").is_some(),
+            Err(error) => error.downcast_ref::<RegistryError>().is_some_and(|it| !it.is_not_found()),
+        }
+    }
+}
+
+impl SchemaFile {
+    /// Warns if JSON does not determine a record's encoding.
+    pub fn warn_of_doubts(&self, union_branches: bool) {
+        if matches!(self.parsed, Parsed::Avro(_)) {
+            warn_of_doubts(&self.parsed, &self.name, union_branches);
         }
     }
 }

@@ -17,6 +17,7 @@ use crate::dump_segment::coverage::{Coverage, LogSummary};
 use crate::dump_segment::files::{Dump, DumpError, LIMITS};
 use crate::dump_segment::lines::{BatchLine, Target};
 use crate::dump_segment::restore::SkipReason;
+use crate::dump_segment::schemas::Schemas;
 
 /// Dumps `target`. The `following` files may contain the markers of its transactions.
 pub(super) fn log(
@@ -303,19 +304,21 @@ impl Log<'_, '_> {
         let Self { dump, target, .. } = self;
         let offset = record.offset;
         let (topic, partition) = target.topic_and_partition();
-        let decoded = match dump.decoder.as_mut().map(|decoder| decoder.decode(topic, record)).transpose() {
-            Ok(decoded) => decoded.unwrap_or_default(),
-            // Show the record undecoded.
-            Err(why) => {
-                dump.failed(format_args!("{target}: offset {offset}: {why}"));
-                Decoded::default()
-            }
-        };
-        let shown = decoded.over(record);
         let batch = &line.batch.header;
+        let decoded =
+            match dump.schemas.as_mut().map(|schemas| schemas.decode(topic, batch, record)).transpose() {
+                Ok(decoded) => decoded.unwrap_or_default(),
+                // Show the record undecoded.
+                Err(why) => {
+                    dump.failed(format_args!("{target}: offset {offset}: {why}"));
+                    Decoded::default()
+                }
+            };
         let in_log = LogRecord { topic, partition, log: LogOffsets::default(), batch, record };
         match dump.selection.has_content(in_log, &decoded) {
-            Ok(true) => dump.lines.record(dump.output, target, line, &shown).map_err(DumpError::Output)?,
+            Ok(true) => {
+                dump.lines.record(dump.output, target, line, record, &decoded).map_err(DumpError::Output)?
+            }
             Ok(false) => {}
             Err(error) if error.is_of_record() => {
                 dump.failed(format_args!("{target}: offset {offset}: {error}"));
@@ -333,6 +336,12 @@ impl Log<'_, '_> {
         message: &LegacyMessage<'_>,
         scratch: &mut Scratch,
     ) -> Result<Result<(), BatchError>, DumpError> {
+        if self.dump.schemas.as_ref().is_some_and(Schemas::has_files) {
+            return Err(DumpError::Condition(anyhow::anyhow!(
+                "{}: '--schema' cannot decode messages from before Kafka 0.11 here; use 'klamm consume FILE --schema FILE'",
+                self.target
+            )));
+        }
         if !self.dump.selection.conditions.is_empty() {
             return Err(DumpError::Condition(anyhow::anyhow!(
                 "{}: '--where' cannot select messages from before Kafka 0.11; use 'klamm consume FILE --where CONDITION'",

@@ -10,7 +10,6 @@ use indicatif::ProgressBar;
 use klamm_cli_base::exit::{Exit, StdoutClosed};
 use klamm_cli_base::output::{Output, WhenClosed, hint, takes_hints};
 use klamm_cli_base::render::Selection;
-use klamm_cli_base::schemas::Decoder;
 use klamm_log_reader::inspect::{Content, TransactionIndexFile};
 use klamm_log_reader::verify::RegularFiles;
 use klamm_record::{DecompressionLimits, Scratch, advance_sequence};
@@ -25,6 +24,7 @@ use crate::dump_segment::lines::{Field, Lines, Target, WAS_DELETED};
 use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::Range;
 use crate::dump_segment::restore::Restore;
+use crate::dump_segment::schemas::Schemas;
 use crate::dump_segment::targets::Discovered;
 use crate::dump_segment::text::KafkaLines;
 use crate::dump_segment::{batches, indexes};
@@ -59,8 +59,7 @@ pub(super) struct Dump<'o> {
     /// The range in the file that is being dumped.
     pub(super) range: Range,
     pub(super) offset_flag: Option<OffsetFlag>,
-    /// Decodes records with their schemas.
-    pub(super) decoder: Option<Decoder>,
+    pub(super) schemas: Option<Schemas>,
     /// `--where`.
     pub(super) selection: Selection,
     /// Set in restore mode, where the output does not mark invalid or uncommitted records.
@@ -107,7 +106,7 @@ impl<'o> Dump<'o> {
             position: None,
             range,
             offset_flag: None,
-            decoder: None,
+            schemas: None,
             selection: Selection::default(),
             restore: (json && deep && records.skip_metadata).then(Restore::default),
             scratch: Scratch::new(),
@@ -165,6 +164,9 @@ impl<'o> Dump<'o> {
         for (index, target) in found.targets.iter().enumerate() {
             self.range = range_of(target.log());
             self.has_heading = false;
+            if let Some(schemas) = &mut self.schemas {
+                schemas.begin(target)?;
+            }
             if !self.is_narrowed || !target.content.holds_batches() {
                 self.heading(target)?;
             }

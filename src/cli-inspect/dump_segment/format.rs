@@ -6,6 +6,7 @@ use std::io::{self, Write as _};
 use klamm_cli_base::format::{RecordFormat, RecordView};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::{Renderer, Selection};
+use klamm_cli_base::schemas::Decoded;
 use klamm_record::{LegacyMessage, RecordRef};
 use klamm_types::Offset;
 
@@ -71,13 +72,16 @@ impl Lines for FormatLines {
         target: &Target,
         line: &BatchLine<'_>,
         record: &RecordRef<'_>,
+        decoded: &Decoded,
     ) -> io::Result<()> {
         let header = &line.batch.header;
         if header.is_control() {
             return Ok(());
         }
         let (topic, partition) = target.topic_and_partition();
-        self.print(out, target, RecordView::new(topic, partition, header, record))
+        let schemas = decoded.schemas.each_ref().map(Option::as_ref);
+        let view = RecordView::new(topic, partition, header, &decoded.over(record));
+        self.print(out, target, RecordView { schemas, ..view })
     }
 
     fn legacy_record(

@@ -7,10 +7,11 @@ use std::io::{self, Write};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_cli_base::format::json::write_string;
+use klamm_cli_base::format::json::{write_schema, write_string};
 use klamm_cli_base::format::terminal::escape_json;
 use klamm_cli_base::internal_topics::control_json;
 use klamm_cli_base::output::Output;
+use klamm_cli_base::schemas::{Decoded, Side};
 use klamm_log_reader::inspect::Content;
 use klamm_record::{Codec, Headers, LegacyMessage, RecordRef, TimestampType};
 use klamm_types::Offset;
@@ -108,6 +109,7 @@ impl Lines for JsonLines {
         target: &Target,
         line: &BatchLine<'_>,
         record: &RecordRef<'_>,
+        decoded: &Decoded,
     ) -> io::Result<()> {
         let header = &line.batch.header;
         if header.is_control() && self.options.skip_metadata {
@@ -121,7 +123,9 @@ impl Lines for JsonLines {
         if header.is_control() {
             object.value("control", &control_json(record));
         } else if options.contents {
-            contents(&mut object, options.decoder, record.offset, record.key, record.value);
+            let shown = decoded.over(record);
+            contents(&mut object, options.decoder, record.offset, shown.key, shown.value);
+            object.schemas(decoded);
         }
         object.headers(record.headers);
         if !options.skip_metadata {
@@ -298,6 +302,15 @@ impl<'a> Object<'a> {
             Some((bytes, Err(_))) => {
                 self.name(name, "_base64");
                 write_string(&STANDARD.encode(bytes), self.out);
+            }
+        }
+    }
+
+    /// A decoded key or value is printed as a string, which 'klamm produce --json' must not take for its bytes.
+    fn schemas(&mut self, decoded: &Decoded) {
+        for (side, schema) in Side::BOTH.into_iter().zip(&decoded.schemas) {
+            if let Some(schema) = schema {
+                write_schema(side, schema, true, self.out);
             }
         }
     }

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
+use klamm_cli_base::schemas::Decoded;
 use klamm_log_reader::inspect::{Content, Unreadable};
 use klamm_log_reader::is_preallocated;
 use klamm_record::{BatchRef, LegacyMessage, RecordRef};
@@ -159,13 +160,14 @@ pub(super) trait Lines {
     fn batch(&mut self, _out: &mut Output, _target: &Target, _line: &BatchLine<'_>) -> io::Result<()> {
         Ok(())
     }
-    /// A record of that batch.
+    /// A record of that batch, with the parts that a schema has decoded.
     fn record(
         &mut self,
         _out: &mut Output,
         _target: &Target,
         _line: &BatchLine<'_>,
         _record: &RecordRef<'_>,
+        _decoded: &Decoded,
     ) -> io::Result<()> {
         Ok(())
     }

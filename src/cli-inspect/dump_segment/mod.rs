@@ -19,6 +19,7 @@ mod next_intact;
 mod offsets;
 mod range;
 mod restore;
+mod schemas;
 mod summary;
 mod table;
 mod targets;
@@ -33,11 +34,9 @@ use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSA
 use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Conditions;
-use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{Decoder, DecodingArgs, RegistryArgs};
+use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::times::parse_window;
 use klamm_cli_base::zones::ZoneFlag;
-use klamm_client::ClientConfig;
 use klamm_storage::Disk;
 use klamm_types::{
     Clock, METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, SystemClock, TRANSACTION_STATE_TOPIC,
@@ -50,12 +49,21 @@ use crate::dump_segment::lines::RecordOptions;
 use crate::dump_segment::next_intact::NextIntact;
 use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::{Bound, Range};
+use crate::dump_segment::schemas::Schemas;
 use crate::dump_segment::table::BatchTable;
 use crate::verify::paths;
 
 /// The flags that concern records, which the views of whole batches do not show.
-const RECORD_FLAGS: [&str; 6] =
-    ["deep_iteration", "print_data_log", "conditions", "decoder", "key_decoder_class", "value_decoder_class"];
+const RECORD_FLAGS: [&str; 8] = [
+    "deep_iteration",
+    "print_data_log",
+    "conditions",
+    "decoder",
+    "key_decoder_class",
+    "value_decoder_class",
+    "schema",
+    "key_schema",
+];
 
 /// Print the contents of segments and other files of a log directory.
 ///
@@ -79,6 +87,10 @@ const RECORD_FLAGS: [&str; 6] =
 /// to see the exit code.
 #[derive(Debug, clap::Args)]
 #[command(group = clap::ArgGroup::new("view").conflicts_with_all(["summary", "verify_index_only", "index_sanity_check"]))]
+#[command(mut_args(|arg| match arg.get_id().as_str() {
+    "schema" | "key_schema" => arg.conflicts_with_all(["summary", "verify_index_only", "index_sanity_check", "decoder"]),
+    _ => arg,
+}))]
 #[command(after_help = "\
 Examples:
   klamm dump-segment orders --summary -d data
@@ -93,6 +105,7 @@ Examples:
   klamm dump-segment /var/lib/klamm/orders-0 --deep-iteration -o 1000:1010
   klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --json --since 15m | jq .value
   klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --schemas http://localhost:8081 --where '.id == 7'
+  klamm dump-segment /var/lib/klamm/orders-0 --print-data-log --schema order.proto
   klamm dump-segment /backup/orders-0/*.log --print-data-log --skip-record-metadata --no-schemas --json |
     klamm produce --json orders
   klamm dump-segment --cluster-metadata-decoder --files /var/lib/klamm/__cluster_metadata-0/00000000000000000000.log")]
@@ -305,8 +318,10 @@ impl KafkaOptions {
 
 /// Dumps every file that the arguments name. A problem with a file is reported and affects the exit code, but is not
 /// returned as an error.
-pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
+pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
+    // Like Kafka's decoders, a schema file implies that keys and values are shown.
+    args.kafka.print_data_log |= args.decoding.has_files();
     let now_ms = SystemClock::new().now_ms();
     let range = args.range(now_ms, output)?;
     let offset_flag = args.offset_flag(now_ms)?;
@@ -331,9 +346,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let records = args.kafka.records(output.is_terminal() && !args.raw);
     let conditions = Conditions::compile(&args.conditions, args.lines.format()?.as_ref())?;
-    let runtime = Runtime::new(1)?;
-    let url = args.registry.named().filter(|_| !args.decoding.no_schemas);
-    let registry = url.map(|_| args.registry.registry(&ClientConfig::default())).transpose()?;
+    let schemas = Schemas::new(args.registry, &args.decoding, !conditions.is_empty(), args.dir.as_deref())?;
     let mut dump =
         Dump::new(disk, &args.kafka, OutputOptions { json: args.json, raw: args.raw }, range, output);
     dump.position = args.position;
@@ -346,9 +359,7 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         None => {}
     }
     dump.selection.conditions = conditions;
-    dump.decoder = registry.map(|registry| {
-        Decoder::new(registry, runtime.handle().clone(), args.decoding, !args.conditions.is_empty())
-    });
+    dump.schemas = schemas;
     dump.run(&paths)
 }
 

@@ -5,6 +5,7 @@ use std::io::{self, Write};
 use klamm_cli_base::format::terminal::{escape_json, escape_text};
 use klamm_cli_base::internal_topics::{Control, control};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::schemas::Decoded;
 use klamm_log_reader::inspect::Content;
 use klamm_record::{Codec, ControlKey, ControlType, LegacyMessage, RecordRef, TimestampType};
 use klamm_types::Offset;
@@ -119,6 +120,7 @@ impl Lines for KafkaLines {
         _target: &Target,
         line: &BatchLine<'_>,
         record: &RecordRef<'_>,
+        decoded: &Decoded,
     ) -> io::Result<()> {
         let header = &line.batch.header;
         if !self.options.skip_metadata {
@@ -142,7 +144,8 @@ impl Lines for KafkaLines {
             }
         }
         if self.options.contents && !header.is_control() {
-            self.contents(out, record.offset, record.key, record.value)?;
+            let shown = decoded.over(record);
+            self.contents(out, record.offset, shown.key, shown.value)?;
         }
         out.write_all(b"\n")
     }

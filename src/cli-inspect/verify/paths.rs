@@ -13,7 +13,7 @@ use klamm_log_reader::verify::is_log_directory;
 use klamm_storage::{DirKind, PartitionDir};
 use klamm_types::Order as _;
 
-fn directory_of_environment() -> Option<PathBuf> {
+pub(crate) fn directory_of_environment() -> Option<PathBuf> {
     std::env::var_os("KLAMM_DIR").filter(|dir| !dir.is_empty()).map(PathBuf::from)
 }
 

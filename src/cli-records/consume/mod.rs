@@ -84,6 +84,7 @@ Examples:
   klamm consume orders -e --cursor orders.cursor -d /mnt/backup
   klamm consume orders -e --json-values | jq .value.amount
   klamm consume orders -e --schemas http://localhost:8081 --where '.amount > 100' -f '%k %s{.amount}\\n'
+  klamm consume orders -e --schema protos/ --message shop.Order
   klamm consume orders -g billing --json | ./bill
   klamm consume '^orders-' -g audit -e -X group.protocol=consumer
   klamm consume orders -g billing --audit audit | ./bill

@@ -14,7 +14,7 @@ use klamm_cli_base::exit::{Exit, StdoutClosed, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::process::explain_lack_of_memory;
 use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Periods, Statistic};
-use klamm_cli_base::schemas::RegistryArgs;
+use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_query::{LineFormat, Printed};
 use klamm_types::{Order as _, plural, suggest};
@@ -124,6 +124,9 @@ pub struct Args {
     registry: RegistryArgs,
 
     #[command(flatten)]
+    decoding: DecodingArgs,
+
+    #[command(flatten)]
     zone: ZoneFlag,
 
     #[command(flatten)]
@@ -199,7 +202,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (measures, columns) = measures(args, lines.as_ref())?;
     let has_fields = !(by.is_empty() && measures.is_empty());
     let setup = Setup {
-        format: &FormatFlags::default(),
+        format: &FormatFlags::of_decoding(&args.decoding),
         filters: &args.filters,
         patterns: args.patterns,
         registry: &args.registry,

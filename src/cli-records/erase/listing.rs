@@ -235,7 +235,7 @@ impl Listing {
         if self.unreadable > 0 {
             output.error(format_args!(
                 "the selection cannot read {}, which may be among those meant; '--values' shows them and why, '-R', \
-                 '--parse' and '--schemas' read other formats than JSON, and '--record' selects by offset",
+                 '--parse', '--schema' and '--schemas' read other formats than JSON, '--no-schemas' compares bytes, and '--record' selects by offset",
                 plural(self.unreadable, "record")
             ));
         }

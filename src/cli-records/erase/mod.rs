@@ -4,7 +4,7 @@ mod listing;
 mod selection;
 mod selector;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -157,8 +157,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     let selection = Selection::of(args, output)?;
     let (connection, dirs) = directories(args)?;
+    // The schemas may be in any directory of the node.
+    let connection = Connection { dir: Some(joined(&dirs)), ..connection };
     let setup = Setup {
-        format: &FormatFlags::of_decoding(args.decoding),
+        format: &FormatFlags::of_decoding(&args.decoding),
         filters: &args.filters,
         patterns: args.patterns(),
         registry: &args.registry,
@@ -166,14 +168,20 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         count: None,
         is_uncommitted: true,
         is_for_people: false,
-        reads_json: false,
+        // A key or a text may be visible only in the decoded record.
+        reads_json: compares_text(args) && args.filters.lines.format()?.is_none(),
     };
     let mut sink = setup.sink(false)?;
     if sink.renderer.selection.conditions.has_assignment() {
         return Err(usage("this '--where' would select every record; write '==' to compare"));
     }
-    sink.renderer.selection.key.clone_from(&selection.key);
-    let outcome = setup.run(sink, output, |_, sink, output| erase(args, &selection, &dirs, sink, output));
+    if let Some(key) = &selection.key {
+        setup.select_key(&mut sink, key.clone(), matches!(args.key_encoding, KeyEncoding::Text))?;
+    }
+    let looks_for_schemas =
+        compares_text(args) && !args.decoding.no_schemas && !args.registry.is_specified(&connection);
+    let outcome = setup
+        .run(sink, output, |_, sink, output| erase(args, &selection, &dirs, looks_for_schemas, sink, output));
     match outcome.as_ref().err().and_then(|error| error.downcast_ref()) {
         Some(StorageError::Damaged(damage)) => {
             output.error(format_args!(
@@ -185,6 +193,15 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         _ => outcome,
     }
+}
+
+/// As the commands that read take them.
+fn joined(dirs: &[PathBuf]) -> PathBuf {
+    Vec::from_iter(dirs.iter().map(|dir| dir.as_os_str())).join(OsStr::new(",")).into()
+}
+
+fn compares_text(args: &Args) -> bool {
+    args.key.is_some() || !args.filters.grep.is_empty()
 }
 
 fn directories(args: &Args) -> anyhow::Result<(Connection, Vec<PathBuf>)> {
@@ -208,6 +225,7 @@ fn erase(
     args: &Args,
     selection: &Selection,
     dirs: &[PathBuf],
+    looks_for_schemas: bool,
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
@@ -217,8 +235,6 @@ fn erase(
 
     let bytes = logs.iter().map(|(_, log)| log.bytes_to_plan()).sum::<Result<u64, _>>()?;
     let bar = output.progress_bytes(bytes, "reading");
-    let compares_bytes = sink.decoder.is_none() && (args.key.is_some() || !args.filters.grep.is_empty());
-    let looks_for_schemas = compares_bytes && !args.decoding.no_schemas;
     let listing = &mut Listing::new(args, &selection.topic, dirs);
     let mut run = Run { selection, sink, listing, output, bar, partition: 0, limit: None, looks_for_schemas };
     run.limit = apply_limits(args, &logs, &mut run)?;

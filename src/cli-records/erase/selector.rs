@@ -67,17 +67,21 @@ impl Selector for Run<'_> {
         if !self.selection.includes(self.partition, record.offset.0, record.timestamp_ms) {
             return Ok(Some(false));
         }
-        if self.looks_for_schemas && may_have_schema(record) {
+        let in_log = self.in_log(batch, record);
+        if self.looks_for_schemas
+            && may_have_schema(record)
+            && self.sink.decoded(in_log).leaves_schema_in(record)
+        {
             self.looks_for_schemas = false;
             self.bar.suspend(|| {
                 self.output.warn(
                     "records seem to have a schema, but are compared as bytes, so the selection may miss them; '--schemas \
-                     URL' decodes them, and '--no-schemas' turns this warning off",
+                     URL' or '--schema FILE' decodes them, and '--no-schemas' turns this warning off",
                 );
             });
         }
         let is_within = self.limit.as_ref().is_none_or(|it| it.contains(self.partition, record.offset.0));
-        Ok(self.sink.test(self.in_log(batch, record))?.map(|is_selected| is_selected && is_within))
+        Ok(self.sink.test(in_log)?.map(|is_selected| is_selected && is_within))
     }
 
     fn list(&mut self, reason: Reason, batch: &BatchHeader, record: &RecordRef<'_>) -> anyhow::Result<()> {

@@ -46,7 +46,8 @@ const FIRST_OFFSETS: i64 = 64;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Formats are those of 'klamm consume'. With --schemas, a key that has a schema also matches the JSON that it decodes to;
-its partition cannot be computed from that, so add --all-partitions.
+its partition cannot be computed from that, so add --all-partitions. With --key-schema, KEY is JSON, and all partitions
+are searched.
 
 Exit codes: 0 success, 1 failure, 3 damage was found, 4 the key has no value (with --all, no record), 130 interrupted.
 
@@ -55,6 +56,7 @@ Examples:
   klamm get users alice --all -f '%T{rfc3339} %s\\n'
   klamm get users --table -K '\\t'
   klamm get users alice --all-partitions --json
+  klamm get orders '{\"id\":7}' --schema order.proto --key-schema order_key.proto
   klamm get counters 000000000000002a --key-encoding hex -d /var/lib/kafka")]
 pub struct Args {
     /// The topic, or the partitions to search: users:0,2-4. With a ^pattern, each topic is searched by itself
@@ -143,7 +145,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         reads_json: false,
     };
     let mut sink = setup.sink(output.is_terminal())?;
-    sink.renderer.selection.key = (!args.table).then(|| search.key.clone());
+    if !args.table {
+        setup.select_key(&mut sink, search.key, matches!(args.key_encoding, KeyEncoding::Text))?;
+    }
+    let search = Search { key: sink.renderer.selection.key.clone().unwrap_or_default(), ..search };
     let mut absences = Vec::new();
     let exit = setup.run(sink, output, |mut config, sink, output| {
         args.connection.timeout.limit_reading(&mut config.client);
@@ -211,6 +216,8 @@ fn search(args: &Args) -> anyhow::Result<Search> {
     let partitioner = match &args.partitioner {
         _ if ranges.is_some() || args.all_partitions || args.table => None,
         Some(name) => Some(name.parse().map_err(usage)?),
+        // The stored key may have a schema ID before it, or its fields in another order.
+        None if args.format.decoding.has_key_file() => None,
         None => Some(args.connection.client_config(&mut Output::discard())?.producer.partitioner),
     };
     let key = key_of(args.key.as_deref().unwrap_or_default(), args.key_encoding)?;
@@ -250,7 +257,7 @@ fn partitions(
         format!("{}topic {topic}", if ranges.is_empty() { "" } else { "these partitions of " });
     if let Some(index) = partitioner.and_then(|partitioner| partitioner.partition_of(key, found.len())) {
         found = vec![found.swap_remove(index)];
-        let schema = if reader.sink.decoder.is_some() { ", the key has a schema," } else { "" };
+        let schema = if reader.sink.expects_ids() { ", the key has a schema," } else { "" };
         described = format!(
             "its partition, {}; if the producer used another partitioner{schema} or the topic has gained partitions, \
              search with '--all-partitions'",

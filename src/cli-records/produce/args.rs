@@ -232,17 +232,24 @@ pub struct Args {
           hide_short_help = true, help_heading = RECORDS)]
     pub(super) partitioner: Option<String>,
 
-    /// Serialize JSON values with this subject's schema. That is its latest version; SUBJECT:N selects version N
-    #[arg(long, value_name = "SUBJECT", help_heading = RECORDS)]
+    /// Encode JSON values by a schema file or a registry's subject. A file is a .proto or .avsc file, a folder of them or a
+    /// descriptor set, and its records get no schema ID. Beside a registry, its path must begin with ./, ../ or /. A subject means
+    /// its latest version; SUBJECT:N selects version N
+    #[arg(long, value_name = "FILE|SUBJECT", help_heading = RECORDS)]
     pub(super) schema: Option<String>,
 
-    /// Serialize JSON keys with the schema of this subject
-    #[arg(long, value_name = "SUBJECT", hide_short_help = true, help_heading = RECORDS)]
+    /// Like --schema, for keys
+    #[arg(long, value_name = "FILE|SUBJECT", hide_short_help = true, help_heading = RECORDS)]
     pub(super) key_schema: Option<String>,
 
-    /// With --schema, the Protobuf message type to use [default: the first in the file]
+    /// With --schema, the name of the values' message or Avro type, if a file has several [default for a subject: its first
+    /// message]
     #[arg(long, value_name = "NAME", requires = "schema", hide_short_help = true, help_heading = RECORDS)]
     pub(super) message: Option<String>,
+
+    /// Like --message, for keys
+    #[arg(long, value_name = "NAME", requires = "key_schema", hide_short_help = true, help_heading = RECORDS)]
+    pub(super) key_message: Option<String>,
 
     /// With a schema, every Avro union names its branch, as 'klamm consume --union-branches' prints it
     #[arg(long, hide_short_help = true, help_heading = RECORDS)]

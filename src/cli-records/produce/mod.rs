@@ -15,6 +15,7 @@ mod inputs;
 mod interrupt;
 mod line_time;
 mod parser;
+mod schemas;
 mod sender;
 mod session;
 mod ship;
@@ -36,14 +37,13 @@ use interrupt::{CommittingSignals, Interrupt};
 use klamm_cli_base::args::Target;
 use klamm_cli_base::csv;
 use klamm_cli_base::embedded::Embedded;
-use klamm_cli_base::exit::{Exit, has_failed, in_one_line, usage};
+use klamm_cli_base::exit::{BadFile, Exit, Usage, has_failed, in_one_line, usage};
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::input::{Delimited, InputFormat, Joined, Splitter};
 use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::Partitions;
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{Encoder, EncodingOptions};
 use klamm_cli_base::times::parse_utc;
 use klamm_client::{Acks, ClientConfig, Cluster, InvalidRecords, InvalidTimestamp, ProducerOptions};
 use klamm_record::Codec;
@@ -51,6 +51,7 @@ use klamm_storage::disk::RunningWriter;
 use klamm_types::{Clock, SystemClock};
 use parser::{CsvOptions, Structure, Syntax, Types};
 use regex::bytes::Regex;
+use schemas::Schemas;
 use sender::{
     CommitInterval, Due, Encoders, Fields, Fixed, Linger, SendOptions, Sender, SizeLimit, TransactionOptions,
 };
@@ -75,12 +76,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let mut options = send_options(args, &syntax)?;
     let shipping = shipping(args, &syntax)?;
     let config = config(args, shipping.as_ref(), output)?;
+    let schemas = Schemas::load(args)?;
     options.linger = Linger::new(args, &config.producer);
     options.transaction = transaction(args, &config.producer, shipping.is_some());
-    let limit = SizeLimit::new(&syntax, args.has_schema(), &config.producer);
     if let Some(shipping) = shipping.as_ref().filter(|_| args.dry_run) {
-        match encoders(args, &config, &Runtime::new(0)?, output) {
+        let limit = SizeLimit::new(&syntax, args.has_schema(), &config.producer);
+        match schemas.encoders(topic(args), &config, &Runtime::new(0)?, output) {
             Ok(encoders) => options.encoders = encoders,
+            Err(error) if error.is::<BadFile>() || error.is::<Usage>() => return Err(error),
             Err(error) => output
                 .warn(format_args!("{}; the lines are not checked against the schema", in_one_line(&error))),
         }
@@ -94,7 +97,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     {
         return Ok(Exit::Done);
     }
-    send(args, &syntax, options, shipping.as_ref(), config, limit, output)
+    send(args, &syntax, options, shipping.as_ref(), config, schemas, output)
 }
 
 fn send(
@@ -103,17 +106,20 @@ fn send(
     mut options: SendOptions,
     shipping: Option<&Shipping>,
     config: ClientConfig,
-    limit: SizeLimit,
+    schemas: Schemas<'_>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
+    let limit = SizeLimit::new(syntax, args.has_schema(), &config.producer);
     let inputs =
         if args.ships() { Vec::new() } else { inputs::check_all(topic(args), args, syntax, output)? };
     let runtime = Runtime::new(2)?;
     // A usage error must come before a directory is opened.
     args.audit.check()?;
-    if args.has_schema() && matches!(args.connection.target()?, Target::Dir(_)) {
-        runtime.block_on(args.registry.resolved(&args.connection, output))?.registry(&config)?;
-    }
+    // A directory advertises no registry, so its schemas need no broker.
+    let schemas = match args.connection.target()? {
+        Target::Dir(_) => schemas.resolved(&config, &runtime, output)?,
+        Target::Cluster(_) => schemas,
+    };
     let signals =
         options.transaction.as_ref().map_or(CommittingSignals::None, TransactionOptions::committing_signals);
     let listen = || Interrupt::listen(&runtime, signals, options.drain);
@@ -130,7 +136,7 @@ fn send(
     let started = args.wait.then(start).transpose()?;
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);
-    options.encoders = encoders(args, &config, &runtime, output)?;
+    options.encoders = schemas.encoders(topic(args), &config, &runtime, output)?;
     let ((cluster, embedded), interrupt) = started.map_or_else(start, Ok)?;
     let _announced = match (args.connection.target()?, &config.producer.transactional_id) {
         (Target::Dir(dir), Some(id)) if shipping.is_some() => RunningWriter::announce(&dir, id),
@@ -186,31 +192,6 @@ async fn connect(
 fn always_needs_broker(args: &Args) -> bool {
     let named = [&args.audit.audit, &args.schema, &args.key_schema, &args.at];
     named.iter().any(|it| it.is_some()) || matches!(partition(args), Ok(Some(_))) || args.delay.is_some()
-}
-
-fn encoders(
-    args: &Args,
-    config: &ClientConfig,
-    runtime: &Runtime,
-    output: &mut Output,
-) -> anyhow::Result<Encoders> {
-    if !args.has_schema() {
-        return Ok(Encoders::default());
-    }
-    let named = runtime.block_on(args.registry.resolved_or_advertised(&args.connection, output))?;
-    let registry = named.registry(config)?;
-    let encoder = |subject: &Option<String>, message, side| {
-        let topic_subject = topic(args).map(|it| format!("{it}-{side}"));
-        let options = EncodingOptions { message, union_branches: args.union_branches, topic_subject };
-        subject
-            .as_ref()
-            .map(|subject| runtime.block_on(Encoder::new(&registry, subject, options)))
-            .transpose()
-    };
-    Ok(Encoders {
-        key: encoder(&args.key_schema, None, "key")?,
-        value: encoder(&args.schema, args.message.as_deref(), "value")?,
-    })
 }
 
 fn transaction(args: &Args, producer: &ProducerOptions, ships: bool) -> Option<TransactionOptions> {

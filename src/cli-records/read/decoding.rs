@@ -1,8 +1,8 @@
-//! Decodes keys and values to JSON: by their registered schemas, or as the records of an internal topic.
+//! Decodes keys and values to JSON: by their schemas, or as the records of an internal topic.
 
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::internal_topics::InternalTopic;
-use klamm_cli_base::schemas::{self, Decoded, Undecodable};
+use klamm_cli_base::schemas::{self, Decoded, Side, Undecodable};
 use klamm_record::RecordRef;
 
 pub(crate) struct Decoder {
@@ -31,6 +31,32 @@ impl Decoder {
             )));
         }
         Ok(Self { schemas: decoder.and_then(|decoder| decoder.schemas), decodes_internal: true })
+    }
+
+    /// Whether a file decodes all keys.
+    pub(super) fn has_key_file(&self) -> bool {
+        self.schemas.as_ref().is_some_and(|schemas| schemas.files().of(Side::Key).is_some())
+    }
+
+    /// Whether records with a schema ID would be decoded.
+    pub(crate) fn expects_ids(&self) -> bool {
+        self.schemas.as_ref().is_some_and(schemas::Decoder::expects_ids)
+    }
+
+    /// Whether it changes only records that have a schema ID.
+    pub(super) fn needs_ids(&self) -> bool {
+        !self.decodes_internal && self.schemas.as_ref().is_none_or(|schemas| schemas.files().is_empty())
+    }
+
+    /// Whether it has changed no record yet, and will only change one that has a schema ID.
+    pub(super) fn is_idle(&self) -> bool {
+        !self.decodes_internal && self.schemas.as_ref().is_none_or(schemas::Decoder::is_idle)
+    }
+
+    /// Whether [`Self::decode`] can change this record.
+    #[inline]
+    pub(super) fn applies_to(&self, record: &RecordRef<'_>) -> bool {
+        self.decodes_internal || self.schemas.as_ref().is_some_and(|schemas| schemas.applies_to(record))
     }
 
     pub(super) fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {

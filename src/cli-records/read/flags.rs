@@ -13,7 +13,7 @@ use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::{Output, WhenClosed, warn_directly};
 use klamm_cli_base::render::{Conditions, CsvTable, Filter, PatternFlags, Renderer, Selection, TableStyle};
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs};
+use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs, SchemaFiles};
 use klamm_client::{ClientConfig, IsolationLevel};
 use klamm_query::{LineFormat, Query, is_empty_pattern};
 
@@ -94,7 +94,7 @@ pub(crate) struct FormatFlags {
     raw: bool,
 
     #[command(flatten)]
-    decoding: DecodingArgs,
+    pub(crate) decoding: DecodingArgs,
 }
 
 #[derive(Debug, Default, clap::Args)]
@@ -105,7 +105,7 @@ pub(crate) struct FilterFlags {
     pub(crate) grep: Vec<String>,
 
     /// Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the
-    /// value, which must be JSON, be decoded by --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are
+    /// value, which must be JSON, be decoded by --schema or --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are
     /// also available. If repeated, all conditions must be true
     #[arg(long = "where", value_name = "CONDITION", help_heading = SELECTION_HEADING)]
     conditions: Vec<String>,
@@ -137,8 +137,8 @@ pub(crate) fn compile_query(flag: &str, text: &str, lines: Option<&LineFormat>) 
 
 impl FormatFlags {
     /// For a command that prints no records.
-    pub(crate) fn of_decoding(decoding: DecodingArgs) -> Self {
-        Self { decoding, ..Self::default() }
+    pub(crate) fn of_decoding(decoding: &DecodingArgs) -> Self {
+        Self { decoding: decoding.clone(), ..Self::default() }
     }
 
     /// Whether the user has left the format to the command.
@@ -256,7 +256,7 @@ pub(crate) struct Setup<'a> {
 }
 
 impl Setup<'_> {
-    /// Compiles the format and the filters, which needs no cluster.
+    /// Compiles the format and the filters and loads the schema files, which needs no cluster.
     pub(crate) fn sink(&self, is_terminal: bool) -> anyhow::Result<Sink> {
         let lines = self.filters.lines.format()?;
         if let Some(lines) = lines.as_ref().filter(|_| !self.runs_query()) {
@@ -271,7 +271,17 @@ impl Setup<'_> {
         )?;
         let mut sink = Sink::new(renderer, self.count.unwrap_or(u64::MAX));
         sink.is_lenient = self.is_for_people;
+        sink.files = self.format.decoding.load_files()?;
         Ok(sink)
+    }
+
+    /// Lets `sink` select only `key`. With `--key-schema`, a key that `is_text` is JSON.
+    pub(crate) fn select_key(&self, sink: &mut Sink, key: Vec<u8>, is_text: bool) -> anyhow::Result<()> {
+        let sought = if is_text { self.format.decoding.sought_key(&sink.files, &key)? } else { None };
+        let (stored, json) = sought.map_or_else(|| (key.clone(), key), |it| (it.encoded, it.json));
+        sink.renderer.selection.key = Some(stored);
+        sink.key_json = json;
+        Ok(())
     }
 
     fn runs_query(&self) -> bool {
@@ -291,7 +301,7 @@ impl Setup<'_> {
         }
         // The printing thread fetches schemas between records, on this runtime.
         let registry_runtime = Runtime::new(1)?;
-        sink.decoder = self.decoder(&config, &registry_runtime, output)?;
+        sink.decoder = self.decoder(std::mem::take(&mut sink.files), &config, &registry_runtime, output)?;
         let outcome = work(config, &mut sink, output);
         output.when_closed(WhenClosed::Continue);
         let released = output.write_all(&sink.renderer.held_output());
@@ -302,26 +312,28 @@ impl Setup<'_> {
         Ok(if exit == Exit::Done { Exit::failed_if(sink.skipped > 0) } else { exit })
     }
 
-    /// A decoder for the registry that the user names or the brokers advertise, if the output has a use for one.
+    /// A decoder for the `files`, and for the registry of the user, the brokers or the directory if the output has a use for one.
     fn decoder(
         &self,
+        files: SchemaFiles,
         config: &ClientConfig,
         runtime: &Runtime,
         output: &mut Output,
     ) -> anyhow::Result<Option<Decoder>> {
-        let has_conditions = !self.filters.conditions.is_empty();
+        let decoding = &self.format.decoding;
         let is_useful =
             self.is_for_people || self.runs_query() || self.registry.is_specified(self.connection);
-        if !is_useful || self.format.decoding.no_schemas {
+        let registry = if is_useful && !decoding.no_schemas && !files.has_both() {
+            self.registry.for_decoding(self.connection, config, runtime, output)?
+        } else {
+            None
+        };
+        if registry.is_none() && files.is_empty() {
             return Ok(None);
         }
-        let found = runtime.block_on(self.registry.resolved_or_advertised(self.connection, output))?;
-        if found.named().is_none() {
-            return Ok(None);
-        }
-        let registry = found.registry(config)?;
-        let schemas =
-            schemas::Decoder::new(registry, runtime.handle().clone(), self.format.decoding, has_conditions);
+        let has_conditions = !self.filters.conditions.is_empty();
+        let mut schemas = schemas::Decoder::new(files, runtime.handle().clone(), decoding, has_conditions);
+        schemas.set_registry(registry);
         Ok(Some(Decoder::of_schemas(schemas)))
     }
 }

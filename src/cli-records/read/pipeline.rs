@@ -14,8 +14,8 @@ use std::thread;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::{LogRecord, Renderer, Totals};
-use klamm_cli_base::schemas::Decoded;
-use klamm_client::{Fetched, Prefilter, ReadState};
+use klamm_cli_base::schemas::{Decoded, may_have_schema};
+use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
 use parking_lot::Mutex;
 
@@ -160,6 +160,8 @@ impl Threads {
 struct Worker {
     renderer: Renderer,
     reading: ReadState,
+    /// Whether the sink decodes records with a schema ID.
+    expects_ids: bool,
     spare: SpareBuffers,
 }
 
@@ -178,19 +180,19 @@ impl Worker {
         renderer.take_totals();
         let mut reading = ReadState::default();
         reading.shows_control = sink.reading.shows_control;
-        reading.prefilter = renderer.selection.required().map(|required| Prefilter { required, margin: 0 });
-        Self { renderer, reading, spare: Arc::clone(spare) }
+        reading.prefilter = sink.prefilter(0);
+        Self { renderer, reading, expects_ids: sink.expects_ids(), spare: Arc::clone(spare) }
     }
 
     fn run(&mut self, job: &Fetched, chunks: &SyncSender<Chunk>) {
-        let Self { renderer, reading, spare } = self;
+        let Self { renderer, reading, expects_ids, spare } = self;
         let empty = |next_offset| {
             let text = spare.lock().pop().unwrap_or_default();
             Chunk { text, printed: 0, totals: Totals::default(), next_offset }
         };
         let mut chunk = empty(Some(job.from));
         let read = job.read(reading, |batch, record| {
-            if record.body_size > RECORD_BYTES_MAX {
+            if record.body_size > RECORD_BYTES_MAX || (*expects_ids && may_have_schema(record)) {
                 return Err(Stopped);
             }
             let fetched = LogRecord::of(job, batch, record);
@@ -302,10 +304,9 @@ mod tests {
             selection.filters.push(Filter::parse("!3,").unwrap());
             selection.conditions = Conditions::compile(&[".ms > 2".to_owned()], None).unwrap();
         }
-        let required = selection.required().map(|required| Prefilter { required, margin: 0 });
         let mut sink = Sink::new(Renderer::new(format, selection), count_max);
         // Only then, so that other cases compare the search of a batch with that of each record.
-        sink.reading.prefilter = required.filter(|_| has_corrupt);
+        sink.reading.prefilter = if has_corrupt { sink.prefilter(0) } else { None };
         sink
     }
 

@@ -10,7 +10,7 @@ use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::output::message_time;
 use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Skipped};
-use klamm_cli_base::schemas::Decoded;
+use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Undecodable, may_have_schema};
 use klamm_client::{Fetched, Prefilter, ReadState};
 use klamm_query::QueryError;
 use klamm_record::{BatchError, RecordRef};
@@ -26,7 +26,7 @@ use super::held::{Added, Held};
 use super::writer::{ChunkedWriter, Pause};
 use crate::audit_tally::Tally;
 
-/// Further records that cannot be formatted within the period are only counted.
+/// Further records that cannot be decoded or formatted within the period are only counted.
 const NAMED_RECORDS_MAX: u64 = 10;
 const NAMING_PERIOD: Duration = Duration::from_secs(60);
 
@@ -34,7 +34,11 @@ const NAMING_PERIOD: Duration = Duration::from_secs(60);
 pub(crate) struct Sink {
     pub(crate) renderer: Renderer,
     pub(crate) decoder: Option<Decoder>,
-    /// Whether a record that cannot be decoded is taken as it is, with a warning.
+    /// Until the decoder takes them.
+    pub(super) files: SchemaFiles,
+    /// What the selected key is compared with if a record's key has a schema.
+    pub(super) key_json: Vec<u8>,
+    /// Whether a record that cannot be decoded by its ID is taken as it is, with a warning.
     pub(super) is_lenient: bool,
     decoding_warnings: MessageLimit,
     pub(crate) reading: ReadState,
@@ -50,8 +54,8 @@ pub(crate) struct Sink {
     printed_context: u64,
     /// The number of records that were skipped because they cannot be decoded or formatted.
     pub(crate) skipped: u64,
-    /// For the errors of those that could not be formatted.
-    unformatted: MessageLimit,
+    /// For their errors.
+    named_records: MessageLimit,
     /// `--cursor`.
     pub(crate) cursor: Option<CursorFile>,
     /// Empty between calls.
@@ -116,6 +120,8 @@ impl Sink {
         Self {
             renderer,
             decoder: None,
+            files: SchemaFiles::default(),
+            key_json: Vec::new(),
             is_lenient: false,
             decoding_warnings: MessageLimit::default(),
             reading: ReadState::default(),
@@ -126,7 +132,7 @@ impl Sink {
             context: None,
             printed_context: 0,
             skipped: 0,
-            unformatted: MessageLimit::new(NAMED_RECORDS_MAX, NAMING_PERIOD),
+            named_records: MessageLimit::new(NAMED_RECORDS_MAX, NAMING_PERIOD),
             cursor: None,
             buffer: Vec::new(),
         }
@@ -148,25 +154,36 @@ impl Sink {
 
     /// Lets reads skip most records that can neither match nor be context.
     pub(super) fn start_prefilter(&mut self) {
-        let selection = &self.renderer.selection;
         // Records of other times are not context, so no number of neighbors would be enough.
-        if self.decoder.is_some() || (self.context.is_some() && selection.times_ms().is_some()) {
+        if self.context.is_some() && self.renderer.selection.times_ms().is_some() {
             return;
         }
         // One more record shows that two groups are apart, and tells a merge how far a partition has come.
         let margin = self.context.as_ref().map_or(0, |context| context.leading.max(context.trailing)) + 1;
-        self.reading.prefilter = selection
-            .required()
-            .zip(margin.try_into().ok())
-            .map(|(required, margin)| Prefilter { required, margin });
+        self.reading.prefilter = margin.try_into().ok().and_then(|margin| self.prefilter(margin));
     }
 
-    /// Whether the renderer alone produces the output, so that other threads can prepare it.
+    /// `None` if the bytes of no record show whether it can match.
+    pub(super) fn prefilter(&self, margin: i32) -> Option<Prefilter> {
+        if self.decoder.as_ref().is_some_and(|decoder| !decoder.needs_ids()) {
+            return None;
+        }
+        let required = self.renderer.selection.required()?;
+        Some(Prefilter { required, margin, is_opaque: self.expects_ids().then_some(may_have_schema) })
+    }
+
+    /// Whether records with a schema ID would be decoded.
+    pub(crate) fn expects_ids(&self) -> bool {
+        self.decoder.as_ref().is_some_and(Decoder::expects_ids)
+    }
+
+    /// Whether the renderer alone produces the output, so that other threads can prepare it. They must leave records
+    /// with a schema ID to the sink.
     pub(super) fn is_stateless(&self) -> bool {
         self.renderer.is_stateless()
             && self.renderer.selection.key.is_none()
             && self.renderer.selection.offsets.is_none()
-            && self.decoder.is_none()
+            && self.decoder.as_ref().is_none_or(Decoder::is_idle)
             && self.context.is_none()
             && self.tally.is_none()
             && !self.is_unbuffered
@@ -174,7 +191,7 @@ impl Sink {
 
     /// Counts the records of `fetched` by its batches' headers. Returns false if they have to be printed.
     pub(super) fn count_batches(&mut self, fetched: &Fetched) -> bool {
-        let is_enough = self.renderer.only_counts() && self.is_stateless();
+        let is_enough = self.renderer.only_counts() && self.decoder.is_none() && self.is_stateless();
         let count = is_enough.then(|| fetched.count(&self.reading)).flatten();
         self.printed += count.unwrap_or(0);
         count.is_some()
@@ -193,7 +210,7 @@ impl Sink {
     }
 
     fn report_unnamed(&mut self, now: Duration, output: &mut Output) {
-        if let Some(count) = self.unformatted.take_suppressed(now) {
+        if let Some(count) = self.named_records.take_suppressed(now) {
             output.error(format_args!("skipped {}", plural(count, "more record")));
         }
     }
@@ -356,7 +373,7 @@ impl Sink {
     /// Adds the record to the output if it is selected.
     #[inline(always)]
     fn append(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<(), PrintError> {
-        if !self.has_key(record) || !self.has_offset(record) {
+        if !self.has_key(record, writer)? || !self.has_offset(record) {
             return Ok(());
         }
         if self.context.is_some() {
@@ -415,7 +432,7 @@ impl Sink {
     }
 
     fn selects(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<bool, PrintError> {
-        if !self.has_key(record) {
+        if !self.has_key(record, writer)? {
             return Ok(false);
         }
         if !self.renderer.selection.tests_content() {
@@ -427,18 +444,19 @@ impl Sink {
         is_selected.or_else(|error| self.skip(record, error.into(), writer).map(|()| false))
     }
 
-    /// Whether the record is selected; `None` if it cannot be decoded, or a condition cannot read it. The cause is not
-    /// reported, since it may quote the record.
+    /// Whether the record is selected. `None` if it cannot be decoded, if a condition cannot read it, or if it is not selected but
+    /// was decoded only in part. The cause is not reported, since it may quote the record.
     pub(crate) fn test(&mut self, record: LogRecord<'_>) -> anyhow::Result<Option<bool>> {
         let mut decode = |record: LogRecord<'_>| {
             decode(&mut self.decoder, record)
                 .map_err(|error| error.in_partition(record.topic, record.partition))
         };
         let selection = &mut self.renderer.selection;
-        if let Some(key) = selection.key.as_deref().filter(|key| record.record.key != Some(key)) {
+        if selection.key.as_deref().is_some_and(|key| record.record.key != Some(key)) {
             match decode(LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record })? {
-                Ok(decoded) if decoded.has_key(key) => {}
-                other => return Ok(other.ok().map(|_| false)),
+                Ok(decoded) if decoded.has_key(&self.key_json) => {}
+                Ok(decoded) if !decoded.is_incomplete => return Ok(Some(false)),
+                _ => return Ok(None),
             }
         }
         if !selection.tests_content() {
@@ -449,6 +467,7 @@ impl Sink {
         let is_read = std::mem::take(&mut selection.conditions.skipped) == Skipped::default();
         match outcome {
             Err(error) if !error.is_of_record() => Err(error.into()),
+            Ok(false) if decoded.is_incomplete => Ok(None),
             outcome => Ok(outcome.ok().filter(|_| is_read)),
         }
     }
@@ -466,16 +485,25 @@ impl Sink {
 
     /// A key that has a schema also matches the JSON that it decodes to, and a string matches without its quotes.
     #[inline]
-    fn has_key(&mut self, LogRecord { topic, record, .. }: LogRecord<'_>) -> bool {
-        let Some(key) = self.renderer.selection.key.as_deref() else { return true };
-        let decodes_to_key = |decoder: &mut Decoder| {
-            let decoded = decoder.decode(topic, &RecordRef { value: None, ..*record });
-            decoded.is_ok_and(|decoded| decoded.has_key(key))
+    fn has_key(&mut self, record: LogRecord<'_>, writer: &mut ChunkedWriter<'_>) -> Result<bool, PrintError> {
+        let Some(key) = self.renderer.selection.key.as_deref() else { return Ok(true) };
+        if record.record.key == Some(key) {
+            return Ok(true);
+        }
+        let only_key = RecordRef { value: None, ..*record.record };
+        let Some(decoder) = self.decoder.as_mut().filter(|it| it.applies_to(&only_key)) else {
+            return Ok(false);
         };
-        record.key == Some(key) || self.decoder.as_mut().is_some_and(decodes_to_key)
+        // A key that does not fit the user's file is reported. Any other may just be plain.
+        let decoded = if decoder.has_key_file() {
+            self.decode(LogRecord { record: &only_key, ..record }, writer)?
+        } else {
+            decoder.decode(record.topic, &only_key).ok()
+        };
+        Ok(decoded.is_some_and(|decoded| decoded.has_key(&self.key_json)))
     }
 
-    /// Like [`Self::decode`]. Without a decoder, nothing is built or dropped for each record.
+    /// Like [`Self::decode`]. For a record without a schema, nothing is built or dropped.
     #[inline(always)]
     fn decode_into<'d>(
         &mut self,
@@ -483,7 +511,7 @@ impl Sink {
         record: LogRecord<'_>,
         writer: &mut ChunkedWriter<'_>,
     ) -> Result<Option<&'d Decoded>, PrintError> {
-        if self.decoder.is_none() {
+        if !self.decoder.as_ref().is_some_and(|decoder| decoder.applies_to(record.record)) {
             return Ok(Some(Decoded::NONE));
         }
         *own = self.decode(record, writer)?;
@@ -498,20 +526,14 @@ impl Sink {
     ) -> Result<Option<Decoded>, PrintError> {
         let why = match decode(&mut self.decoder, record) {
             Ok(Ok(decoded)) => return Ok(Some(decoded)),
-            Ok(Err(why)) => why,
+            Ok(Err(error)) if self.is_lenient && error.cause != Cause::File => error.to_string(),
+            Ok(Err(error)) => return self.report_skipped(record, &error.to_string(), writer).map(|()| None),
             Err(PrintError::Format { why, .. }) if self.is_lenient => why,
             Err(error) => return Err(error),
         };
         writer.write(&mut self.buffer)?;
         let LogRecord { topic, partition, .. } = record;
         let offset = record.record.offset;
-        if !self.is_lenient {
-            self.skipped += 1;
-            writer
-                .output
-                .error(format_args!("{topic}-{partition}: skipped the record at offset {offset}: {why}"));
-            return Ok(None);
-        }
         if self.decoding_warnings.admit(message_time()) {
             writer.output.warn(format_args!(
                 "{topic}-{partition}: the record at offset {offset} cannot be decoded: {why}; such records are shown as \
@@ -541,13 +563,23 @@ impl Sink {
             }
             FormatError::Query(error) => return Err(PrintError::Query { offset, error }),
         };
+        self.report_skipped(record, &why, writer)
+    }
+
+    fn report_skipped(
+        &mut self,
+        record: LogRecord<'_>,
+        why: &str,
+        writer: &mut ChunkedWriter<'_>,
+    ) -> Result<(), PrintError> {
         self.skipped += 1;
         let now = message_time();
         self.report_unnamed(now, writer.output);
-        if self.unformatted.admit(now) {
+        if self.named_records.admit(now) {
             // Write the preceding records first, so that the error appears after them.
             writer.write(&mut self.buffer)?;
             let LogRecord { topic, partition, .. } = record;
+            let offset = record.record.offset;
             writer
                 .output
                 .error(format_args!("{topic}-{partition}: skipped the record at offset {offset}: {why}"));
@@ -560,13 +592,15 @@ impl Sink {
 fn decode(
     decoder: &mut Option<Decoder>,
     record: LogRecord<'_>,
-) -> Result<Result<Decoded, String>, PrintError> {
-    let Some(decoder) = decoder else { return Ok(Ok(Decoded::default())) };
+) -> Result<Result<Decoded, Undecodable>, PrintError> {
+    let (Some(decoder), false) = (decoder, record.batch.is_control()) else {
+        return Ok(Ok(Decoded::default()));
+    };
     match decoder.decode(record.topic, record.record) {
-        Err(error) if !error.is_of_record => {
+        Err(error) if error.cause == Cause::Registry => {
             Err(PrintError::Format { offset: record.record.offset.0, why: error.to_string() })
         }
-        decoded => Ok(decoded.map_err(|error| error.to_string())),
+        decoded => Ok(decoded),
     }
 }
 

@@ -11,6 +11,7 @@ use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::render::BinaryAdvice;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
 
@@ -34,9 +35,13 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// topic is recreated or a broker restarts. It exits when its standard output is closed.
 ///
 /// On a terminal, each record is shown with its local time, PARTITION@OFFSET, key and headers, and is decoded if there
-/// is a schema registry. Long binary values are shortened. Pipes and files receive the values, as from 'klamm consume'.
+/// is a schema registry or a --schema file. Long binary values are shortened. Pipes and files receive the values, as from 'klamm consume'.
 #[derive(Debug, clap::Args)]
-#[command(mut_args(|arg| if arg.get_id() == "context" { arg.short('C') } else { arg }), after_help = "\
+#[command(mut_args(|arg| match arg.get_id().as_str() {
+    "context" => arg.short('C'),
+    "schema" => arg.hide_short_help(false),
+    _ => arg,
+}), after_help = "\
 TIME is a duration before now (15m, 1h30m, 2d), a time today (09:30), today or yesterday with an optional time, a date
 (2026-01-01) with an optional time, or seconds or milliseconds since 1970. It is local time (TZ) unless an offset follows
 (09:30Z, 2026-01-01T09:30+01:00).
@@ -53,6 +58,7 @@ Examples:
   klamm tail '^orders-' --since 15m
   klamm tail logs --since 'yesterday 18:00' --until today --where '.level == \"error\"'
   klamm tail logs --cut
+  klamm tail orders --schema order.proto
   klamm tail logs --grep timeout -n 3      # the last three records that match
   klamm tail orders -n 0 -f '%k %s{.amount}\\n' -d /var/lib/klamm")]
 pub struct Args {
@@ -212,11 +218,11 @@ fn tail(
         spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
     }
     if is_for_people {
-        reader.sink.renderer.set_view(args.search.view(
-            requested.may_have_several_topics(),
-            &spans,
-            reader.output,
-        ));
+        let mut view = args.search.view(requested.may_have_several_topics(), &spans, reader.output);
+        if reader.output.is_terminal() && !args.format.decoding.no_schemas {
+            view.binary_advice = BinaryAdvice::Waiting;
+        }
+        reader.sink.renderer.set_view(view);
     }
     match history.last {
         last if args.search.reverse => reverse::print(reader, &spans, last)?,

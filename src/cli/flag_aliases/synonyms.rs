@@ -11,6 +11,12 @@ pub(super) const FLAGS: &[(&str, &str)] = &[
     ("--user --username --password --pass", "--password-file --user --command-config"),
     ("--tls --ssl --sasl --sasl-mechanism --cacert --insecure", "--tls --mechanism --command-config"),
     ("--set --option --property --client-id --env", "--set --config -X"),
+    (
+        "--schema-file --proto --proto-file --proto-dir --proto-include --protoset --avsc --avro --protobuf",
+        "--schema",
+    ),
+    ("--proto-type --type --message-type --value-proto-type", "--message"),
+    ("--key-proto-type --key-type", "--key-message"),
     ("--registry --schema-registry --schema-registry-url --url --avro --protobuf --schema", "--schemas"),
     ("--source --src --primary", "--from"),
     ("--target --destination --dest", "--bootstrap"),

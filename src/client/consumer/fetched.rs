@@ -76,8 +76,9 @@ impl Fetched {
             let at = batch.header.base_offset.0;
             let mut records = batch.records(&limits, &mut reading.scratch).map_err(|error| (at, error))?;
             let mut steps = Steps::FIRST;
+            let prefilter = reading.prefilter.as_ref().filter(|it| it.applies_to(&records));
             loop {
-                if let Some(prefilter) = &reading.prefilter {
+                if let Some(prefilter) = prefilter {
                     prefilter.skip(&mut records, &mut steps);
                 }
                 let Some(record) = records.next() else { break };

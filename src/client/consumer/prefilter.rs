@@ -1,6 +1,6 @@
 //! Skips the records of a batch that cannot match. One search of a batch is faster than one of each record.
 
-use klamm_record::RecordReader;
+use klamm_record::{RecordReader, RecordRef};
 use memchr::memmem::Finder;
 use regex::bytes::Regex;
 
@@ -15,6 +15,8 @@ pub struct Prefilter {
     pub required: Required,
     /// So many records are kept on each side of a possible match, and at both ends of a batch.
     pub margin: i32,
+    /// Tells the records whose bytes do not show whether they match. Nothing is skipped in their batches.
+    pub is_opaque: Option<fn(&RecordRef<'_>) -> bool>,
 }
 
 /// The next steps in a batch, each by the number of records that are unread when it is due.
@@ -39,6 +41,10 @@ impl Required {
 }
 
 impl Prefilter {
+    pub(super) fn applies_to(&self, records: &RecordReader<'_>) -> bool {
+        self.is_opaque.is_none_or(|is_opaque| !records.has_skippable(is_opaque))
+    }
+
     /// Call it before each record is read.
     #[inline]
     pub(super) fn skip(&self, records: &mut RecordReader<'_>, steps: &mut Steps) {

@@ -71,6 +71,15 @@ pub fn encode(document: &Document, value: &Json, has_branches: bool) -> Result<V
     }
 }
 
+/// Turns the result of [`encode`] for the schema `bytes` into Avro's own encoding.
+pub fn with_length(bytes: &[u8]) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    // Doubling gives the zigzag form of a positive number.
+    prost::encoding::encode_varint(2 * bytes.len() as u64, &mut encoded);
+    encoded.extend_from_slice(bytes);
+    encoded
+}
+
 /// The path to the value being written.
 enum ValuePath<'a> {
     Root,

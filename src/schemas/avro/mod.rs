@@ -6,6 +6,7 @@ pub mod compatibility;
 pub mod decode;
 mod defaults;
 pub mod encode;
+pub mod files;
 mod logical;
 pub mod parse;
 pub mod print;

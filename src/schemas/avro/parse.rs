@@ -1,7 +1,7 @@
 //! Parses an Avro schema by the rules of Avro's own parser: names inherit the enclosing namespace, a name has one
 //! meaning wherever it is defined, and a union contains no union and no type twice.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::mem::{Discriminant, discriminant};
 
 use super::print::double;
@@ -20,26 +20,14 @@ const NAME_BYTES_MAX: usize = 64 << 20;
 /// `references` are the schemas whose types `text` may name, in dependency order. Defaults and namespaces are validated
 /// only if `is_new`, because older Avro releases accepted invalid ones.
 pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, Invalid> {
-    let mut reader = Reader {
-        types: Vec::new(),
-        by_name: HashMap::new(),
-        undefined: HashMap::new(),
-        is_reordered: false,
-        name_bytes: Budget::new(NAME_BYTES_MAX),
-        is_new: false,
-    };
+    let mut reader = Reader::new();
     for reference in references {
         reader.whole(reference)?;
     }
     let own_from = reader.types.len();
     reader.is_new = is_new;
     let root = reader.whole(text)?;
-    let types =
-        reader.types.into_iter().map(|named| named.ok_or_else(|| Invalid::new("", "a type is not complete")));
-    let document = Document { types: types.collect::<Result<_, _>>()?, own_from, root };
-    if reader.is_reordered {
-        document.check_depth()?;
-    }
+    let document = reader.into_document(own_from, root)?;
     if is_new {
         super::defaults::check(&document)?;
     }
@@ -47,7 +35,7 @@ pub fn parse(text: &str, references: &[&str], is_new: bool) -> Result<Document, 
 }
 
 /// The JSON of a schema. Avro's parser allows comments, and keeps a number with a fraction or exponent as a double.
-fn json(text: &str) -> Result<Json, Invalid> {
+pub(super) fn json(text: &str) -> Result<Json, Invalid> {
     let text = text.trim_start_matches('\u{feff}');
     // Clients send `string` as often as `"string"`.
     if Schema::of_word(text.trim()).is_some() {
@@ -64,7 +52,7 @@ fn json(text: &str) -> Result<Json, Invalid> {
     Ok(json)
 }
 
-struct Reader {
+pub(super) struct Reader {
     /// `None` until a type has been parsed; it may be used earlier.
     types: Vec<Option<Named>>,
     by_name: HashMap<String, usize>,
@@ -74,6 +62,10 @@ struct Reader {
     is_reordered: bool,
     name_bytes: Budget,
     is_new: bool,
+    /// If set, gets the full name and the JSON pointer of each definition that is read.
+    pub(super) definitions: Option<Vec<(String, String)>>,
+    /// The names that other files define. Like the types that are known, they are also found without a namespace.
+    pub(super) elsewhere: HashSet<String>,
 }
 
 impl Schema {
@@ -94,6 +86,40 @@ impl Schema {
 }
 
 impl Reader {
+    pub(super) fn new() -> Self {
+        Self {
+            types: Vec::new(),
+            by_name: HashMap::new(),
+            undefined: HashMap::new(),
+            is_reordered: false,
+            name_bytes: Budget::new(NAME_BYTES_MAX),
+            is_new: false,
+            definitions: None,
+            elsewhere: HashSet::new(),
+        }
+    }
+
+    pub(super) fn into_document(self, own_from: usize, root: Schema) -> Result<Document, Invalid> {
+        let types = self
+            .types
+            .into_iter()
+            .map(|named| named.ok_or_else(|| Invalid::new("", "a type is not complete")));
+        let document = Document { types: types.collect::<Result<_, _>>()?, own_from, root };
+        if self.is_reordered {
+            document.check_depth()?;
+        }
+        Ok(document)
+    }
+
+    /// The types that have been used but not defined, each with the JSON pointer of its first use, in the order of use.
+    pub(super) fn undefined_types(&self) -> Vec<(&str, &str)> {
+        let undefined = self
+            .by_name
+            .iter()
+            .filter_map(|(name, at)| Some((*at, (name.as_str(), self.undefined.get(at)?.path.as_str()))));
+        BTreeMap::from_iter(undefined).into_values().collect()
+    }
+
     fn whole(&mut self, text: &str) -> Result<Schema, Invalid> {
         let schema = self.read(&json(text)?, "", "")?;
         self.undefined.drain().min_by_key(|(at, _)| *at).map_or(Ok(schema), |(_, error)| Err(error))
@@ -105,7 +131,7 @@ impl Reader {
         self.types.len() - 1
     }
 
-    fn read(&mut self, value: &Json, space: &str, path: &str) -> Result<Schema, Invalid> {
+    pub(super) fn read(&mut self, value: &Json, space: &str, path: &str) -> Result<Schema, Invalid> {
         match value {
             Json::String(word) => self.named(word, space, path),
             Json::Array(branches) => self.union(branches, space, path),
@@ -134,7 +160,13 @@ impl Reader {
         if let Some(schema) = Schema::of_word(word) {
             return Ok(schema);
         }
-        let name = self.full_name(word, space)?;
+        let mut name = self.full_name(word, space)?;
+        if self.elsewhere.contains(word)
+            && !self.elsewhere.contains(&name)
+            && !self.by_name.contains_key(&name)
+        {
+            word.clone_into(&mut name);
+        }
         let defined = |name: &str| self.by_name.get(name).filter(|at| !self.undefined.contains_key(at));
         let known = defined(&name).or_else(|| defined(word)).or_else(|| self.by_name.get(&name)).copied();
         let at = known.unwrap_or_else(|| {
@@ -211,6 +243,9 @@ impl Reader {
         }
         if Schema::of_word(&name).is_some() {
             return Err(Invalid::new(path, format!("{name:?} is a word of Avro's own")));
+        }
+        if let Some(definitions) = &mut self.definitions {
+            definitions.push((name.clone(), path.to_owned()));
         }
         let twice = || Invalid::new(path, format!("{name:?} is defined twice, in different ways"));
         let at = match self.by_name.get(&name).copied() {

@@ -19,6 +19,21 @@ impl Json {
     pub(crate) fn parse_with_comments(text: &str, depth_max: usize) -> Result<Self, String> {
         Parser { has_comments: true, ..Parser::new(text, depth_max) }.whole()
     }
+
+    /// The line of `text` on which the value at a JSON `pointer` begins, or else the nearest one around it.
+    pub(crate) fn line_of(text: &str, pointer: &str, depth_max: usize) -> usize {
+        let mut parser = Parser { has_comments: true, ..Parser::new(text, depth_max) };
+        parser.next();
+        let mut found = parser.at;
+        for step in pointer.split('/').skip(1) {
+            if parser.enter(step) != Ok(true) {
+                break;
+            }
+            parser.next();
+            found = parser.at;
+        }
+        text[..found].matches('\n').count() + 1
+    }
 }
 
 fn utf8(text: &[u8]) -> Result<&str, String> {
@@ -124,6 +139,31 @@ impl<'a> Parser<'a> {
         } else {
             Err(self.expected(&format!("',' or '{end}'")))
         }
+    }
+
+    /// Moves to the member or element `step` of the next value, and returns whether it has one.
+    fn enter(&mut self, step: &str) -> Result<bool, String> {
+        let is_object = match self.next() {
+            Some(b'{') => true,
+            Some(b'[') => false,
+            _ => return Ok(false),
+        };
+        let mut index = 0_usize;
+        while self.has_more(index == 0, if is_object { "}" } else { "]" })? {
+            let mut name = index.to_string();
+            if is_object {
+                self.next();
+                name = self.string()?;
+                self.next();
+                self.take(":");
+            }
+            if name == step {
+                return Ok(true);
+            }
+            self.value(0)?;
+            index += 1;
+        }
+        Ok(false)
     }
 
     fn array(&mut self, depth: usize) -> Result<Json, String> {

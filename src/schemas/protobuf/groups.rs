@@ -18,6 +18,11 @@ pub(super) struct Groups {
 }
 
 impl Symbols {
+    pub(super) fn declare_groups(&self, by_file: HashMap<String, Vec<String>>) {
+        let (files, fields): (HashSet<_>, Vec<_>) = by_file.into_iter().unzip();
+        let _ = self.groups.set(Groups { fields: fields.into_iter().flatten().collect(), files });
+    }
+
     pub(super) fn is_group(&self, scope: Id, field: &Field) -> bool {
         let fields = self.groups.get().map(|groups| &groups.fields).filter(|fields| !fields.is_empty());
         fields.is_some_and(|fields| fields.contains(&self.field_name(scope, field)))
@@ -65,8 +70,7 @@ impl Document {
     /// Takes the stored groups by the name of their file, which is empty for this one. Must precede the first record.
     pub fn declare_groups(&self, mut by_file: HashMap<String, Vec<String>>) {
         by_file.extend(self.descriptor_groups.clone().map(|own| (String::new(), own)));
-        let (files, fields): (HashSet<_>, Vec<_>) = by_file.into_iter().unzip();
-        let _ = self.symbols.groups.set(Groups { fields: fields.into_iter().flatten().collect(), files });
+        self.symbols.declare_groups(by_file);
     }
 
     /// The fields that may have been groups in a descriptor, and are encoded as messages.

@@ -101,7 +101,7 @@ fn begins_with(all: &[Arc<tree::Message>], first: &[Arc<tree::Message>]) -> bool
 }
 
 /// The indexes of the dotted `name` among `messages`.
-fn path(mut messages: &[Arc<tree::Message>], name: &str) -> Option<Vec<usize>> {
+pub(super) fn path(mut messages: &[Arc<tree::Message>], name: &str) -> Option<Vec<usize>> {
     let index = |part| {
         let at = messages.iter().position(|message| message.name == part)?;
         messages = &messages[at].declared.messages;

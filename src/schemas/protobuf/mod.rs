@@ -7,6 +7,7 @@ mod check;
 pub mod compatibility;
 mod descriptor;
 mod earlier;
+pub mod files;
 mod groups;
 mod indexes;
 mod layout;
@@ -32,7 +33,7 @@ use crate::Invalid;
 #[derive(Debug, Clone)]
 pub struct Document {
     file: Arc<File>,
-    /// The file is the last of its files. Changed tags are not in it.
+    /// A registry's schema is the last of its files. Changed tags are not in it.
     symbols: Arc<Symbols>,
     package: Id,
     /// The full names of the fields that are groups, if the file was a descriptor.
@@ -61,15 +62,31 @@ fn read(name: &str, text: &str) -> Result<(Arc<File>, Option<Vec<String>>), Inva
     let Some(bytes) = descriptor_bytes(text) else {
         return Err(invalid(format!("{name}:{error}")));
     };
-    // What is stored must be a source, within the same limits.
-    match descriptor::read(&bytes).map(|(file, groups)| (source::print(&file), groups)) {
-        Ok((text, groups)) if !text.is_empty() => {
-            source::parse(&text).map(|file| (Arc::new(file), Some(groups)))
-        }
-        Ok(_) => Err("it is empty".to_owned()),
+    match read_descriptor(&bytes) {
+        Ok(Some((file, groups))) => Ok((file, Some(groups))),
+        Ok(None) => Err("it is empty".to_owned()),
         Err(why) => Err(why),
     }
     .map_err(|why| invalid(format!("{name}:{error}; as a descriptor in base64: {why}")))
+}
+
+/// A file, and the full names of its fields that are groups.
+type Described = (Arc<File>, Vec<String>);
+
+/// `None` if the descriptor declares nothing.
+fn read_descriptor(bytes: &[u8]) -> Result<Option<Described>, String> {
+    let (file, groups) = descriptor::read(bytes)?;
+    // What is stored must be a source, within the same limits.
+    let text = source::print(&file);
+    if text.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some((Arc::new(source::parse(&text)?), groups)))
+}
+
+/// The built-in files, except those for whose names `is_replaced` holds.
+fn built_in_files(is_replaced: impl Fn(&str) -> bool) -> Result<Vec<(String, Arc<File>)>, String> {
+    Ok(built_in::files()?.iter().filter(|(name, _)| !is_replaced(name)).cloned().collect())
 }
 
 impl Document {
@@ -77,9 +94,7 @@ impl Document {
     /// import name.
     pub fn parse(text: &str, references: &[(&str, &str)]) -> Result<Self, Invalid> {
         let replaced: HashSet<_> = references.iter().map(|(name, _)| *name).collect();
-        let built_in = built_in::files().map_err(invalid)?.iter();
-        let mut files: Vec<_> =
-            built_in.filter(|(name, _)| !replaced.contains(name.as_str())).cloned().collect();
+        let mut files = built_in_files(|name| replaced.contains(name)).map_err(invalid)?;
         for (name, text) in references {
             files.push(((*name).to_owned(), read(name, text)?.0));
         }

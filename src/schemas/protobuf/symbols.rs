@@ -35,6 +35,8 @@ pub(super) struct Symbol {
     pub(super) file: usize,
     /// Whether that file declares it more than once.
     pub(super) is_ambiguous: bool,
+    /// The definitions of earlier files, each with the index of its file.
+    pub(super) replaced: Vec<(usize, Declarations)>,
     pub(super) message: Option<Arc<Message>>,
     /// [`Message::map_entry`], which any number of fields may ask for.
     pub(super) map_entry: Option<(Type, String)>,
@@ -59,6 +61,15 @@ impl std::ops::Index<Id> for Symbols {
 
     fn index(&self, id: Id) -> &Symbol {
         &self.all[id.0]
+    }
+}
+
+impl Symbol {
+    /// Its message or enum, if it is a type.
+    pub(super) fn definition(&self) -> Option<Declarations> {
+        let (messages, enums) =
+            (Vec::from_iter(self.message.clone()), Vec::from_iter(self.enumeration.clone()));
+        (messages.len() + enums.len() > 0).then_some(Declarations { messages, enums, extends: Vec::new() })
     }
 }
 
@@ -108,8 +119,10 @@ impl Symbols {
         let id = self.declare(scope, name)?;
         let file = self.files.len();
         let symbol = &mut self.all[id.0];
-        let was_type = symbol.message.take().is_some() | symbol.enumeration.take().is_some();
-        symbol.is_ambiguous = was_type && symbol.file == file;
+        let earlier = symbol.definition();
+        (symbol.message, symbol.enumeration) = (None, None);
+        symbol.is_ambiguous = earlier.is_some() && symbol.file == file;
+        symbol.replaced.extend(earlier.map(|earlier| (symbol.file, earlier)));
         symbol.file = file;
         symbol.map_entry = None;
         Ok(id)
@@ -164,6 +177,11 @@ impl Symbols {
 
     pub(super) fn messages(&self) -> impl Iterator<Item = (Id, &Message)> {
         self.all.iter().enumerate().filter_map(|(at, symbol)| Some((Id(at), symbol.message.as_deref()?)))
+    }
+
+    /// Makes records of this message undecodable.
+    pub(super) fn mark_ambiguous(&mut self, id: Id) {
+        self.all[id.0].is_ambiguous = true;
     }
 
     /// What `scope` itself declares as `name`, which may be qualified.

@@ -83,6 +83,8 @@ pub(super) struct Declarations {
 #[derive(Debug, Clone, Default)]
 pub(super) struct Message {
     pub(super) name: String,
+    /// The byte of the source at which its body begins.
+    pub(super) position: usize,
     /// The index that protoc gives it among its siblings, which counts groups and the entries of maps too.
     pub(super) compiled_index: usize,
     pub(super) reserved: Vec<Ranges>,
@@ -121,6 +123,8 @@ impl Message {
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Field {
+    /// The byte of the source at which its type begins.
+    pub(super) position: usize,
     pub(super) label: Option<Label>,
     /// The type of the keys, if this is a map.
     pub(super) key: Option<Type>,

@@ -1,5 +1,7 @@
 //! Schemas, the values that have one, and the registry.
 
+mod directories;
+mod files;
 mod limits;
 mod protobuf;
 pub mod supervised_registry;

@@ -3,6 +3,7 @@
 //! Output: `{"topic","partition","offset","timestamp","timestamp_type","key","value","headers":[{"key","value"}]}`.
 //! Bytes that are not UTF-8 are written under the same name with the suffix `_base64`. A key or value that is neither
 //! a string nor null stands for its own text, unless `key_schema_id` or `value_schema_id` says that it was decoded.
+//! `key_schema` and `value_schema` say that of any key or value, also of a string or null.
 //!
 //! Input: the same, or the output of `kcat -J` (`payload`, `ts`, `tstype`, headers as a flat array). Unknown fields are
 //! errors, so that a mistyped `"vlaue"` does not become a tombstone.
@@ -21,6 +22,7 @@ use serde_json::{Map, Value};
 
 use super::output::{timestamp_type_name, write_decimal};
 use super::{InputHeader, InputRecord, RecordView};
+use crate::schemas::{DecodedBy, Side};
 
 /// Fields that klamm or other tools print, and that are ignored on input.
 const IGNORED: &[&str] = &[
@@ -33,6 +35,8 @@ const IGNORED: &[&str] = &[
     "payload_error",
     "key_schema_id",
     "value_schema_id",
+    "key_schema",
+    "value_schema",
     "key_size",
     "value_size",
     "control",
@@ -96,15 +100,35 @@ fn write_with(record: &RecordView<'_>, out: &mut Vec<u8>, write_value: impl FnOn
         out.push(b'}');
     }
     out.push(b']');
-    for (name, id) in ["key", "value"].into_iter().zip(record.schema_ids) {
-        let field = match id {
-            None => continue,
-            Some(SchemaId::Id(id)) => format!(",\"{name}_schema_id\":{id}"),
-            Some(guid) => format!(",\"{name}_schema_id\":\"{guid}\""),
-        };
-        out.extend_from_slice(field.as_bytes());
+    if record.schemas != [None, None] {
+        write_schemas(record, out);
     }
     out.extend_from_slice(b"}\n");
+}
+
+fn write_schemas(record: &RecordView<'_>, out: &mut Vec<u8>) {
+    let parts = [(record.key, record.is_decoded.0), (record.value, record.is_decoded.1)];
+    for ((side, schema), (json, is_embedded)) in Side::BOTH.into_iter().zip(record.schemas).zip(parts) {
+        let Some(schema) = schema else { continue };
+        let looks_stored =
+            !is_embedded || json.is_some_and(|json| json.starts_with(b"\"") || json == b"null");
+        write_schema(side, schema, looks_stored, out);
+    }
+}
+
+/// Appends the members that name the schema of a decoded key or value, each after a comma. It `looks_stored` if it is printed as a
+/// string or as null, which the ID alone does not tell from text or a tombstone that a script has put in its place.
+pub fn write_schema(side: Side, schema: &DecodedBy, looks_stored: bool, out: &mut Vec<u8>) {
+    let name = side.name();
+    match schema {
+        DecodedBy::Id(SchemaId::Id(id)) => out.extend(format!(",\"{name}_schema_id\":{id}").bytes()),
+        DecodedBy::Id(guid) => out.extend(format!(",\"{name}_schema_id\":\"{guid}\"").bytes()),
+        DecodedBy::File(_) => {}
+    }
+    if looks_stored || matches!(schema, DecodedBy::File(_)) {
+        out.extend(format!(",\"{name}_schema\":").bytes());
+        write_string(&schema.to_string(), out);
+    }
 }
 
 /// A part that was decoded with a schema is embedded as JSON instead of as a string.
@@ -187,49 +211,62 @@ fn read_parsed(line: &[u8], has_schemas: (bool, bool)) -> Result<InputRecord<'st
 
 /// Parses `line`, with a key or value that is embedded JSON as a string of its exact text.
 fn parse_with_parts_as_text(line: &[u8], has_schemas: (bool, bool)) -> Result<Value, String> {
-    let mut embedded = Vec::new();
+    // For each side, its text, and whether a member names its schema.
+    let mut parts = [(None, false); 2];
     let scanned = scan::members(line, DEPTH_MAX - 1, |key, text| {
         let name = if key.has_escapes {
             Cow::Owned(unescaped(key.text).into_bytes())
         } else {
             Cow::Borrowed(key.text)
         };
-        let (name, has_schema) = match &*name {
-            b"key" => ("key", has_schemas.0),
-            b"value" => ("value", has_schemas.1),
-            _ => return,
-        };
-        embedded.retain(|(earlier, _)| *earlier != name);
-        if text != b"null" && (has_schema || !text.starts_with(b"\"")) {
-            embedded.push((name, text));
+        match &*name {
+            b"key" => parts[Side::Key as usize].0 = Some(text),
+            b"value" => parts[Side::Value as usize].0 = Some(text),
+            b"key_schema" => parts[Side::Key as usize].1 = text != b"null",
+            b"value_schema" => parts[Side::Value as usize].1 = text != b"null",
+            _ => {}
         }
     });
+    let mut embedded = Vec::new();
+    for ((side, has_schema), part) in Side::BOTH.into_iter().zip([has_schemas.0, has_schemas.1]).zip(parts) {
+        let (Some(text), is_decoded) = part else { continue };
+        if is_decoded || (text != b"null" && (has_schema || !text.starts_with(b"\""))) {
+            embedded.push((side, has_schema, text));
+        }
+    }
     let parse = |json| serde_json::from_slice::<Value>(json).map_err(|error| not_json(line, &error));
     if scanned.is_none() || embedded.is_empty() || str::from_utf8(line).is_err() {
         return parse(line);
     }
     // The parts are blanked out, since serde_json refuses numbers beyond the range of a double.
     let mut rest = line.to_vec();
-    for (_, text) in &embedded {
+    for (.., text) in &embedded {
         let start = text.as_ptr().addr() - line.as_ptr().addr();
         rest[start..start + text.len()].fill(b' ');
         rest[start] = b'0';
     }
     let mut value = parse(&rest)?;
-    for (name, text) in embedded {
-        let (has_schema, id, flag) = match name {
-            "key" => (has_schemas.0, "key_schema_id", "--key-schema"),
-            _ => (has_schemas.1, "value_schema_id", "--schema"),
-        };
-        if !has_schema && !value[id].is_null() {
-            return Err(format!(
-                "the {name} was decoded with a schema ({id:?}) and would be written as JSON text: copy its bytes with \
-                 'klamm consume --no-schemas', or encode it again with '{flag} SUBJECT'"
-            ));
+    for (side, has_schema, text) in embedded {
+        if !has_schema {
+            refuse_decoded(&value, side)?;
         }
-        value[name] = String::from_utf8_lossy(text).into();
+        value[side.name()] = String::from_utf8_lossy(text).into();
     }
     Ok(value)
+}
+
+/// Fails if a member of `record` says that this side was decoded.
+fn refuse_decoded(record: &Value, side: Side) -> Result<(), String> {
+    let (name, flag) = (side.name(), side.schema_flag());
+    let (member, copying, schema) = match [format!("{name}_schema_id"), format!("{name}_schema")] {
+        [id, _] if !record[&id].is_null() => (id, "with 'klamm consume --no-schemas'".to_owned(), "SUBJECT"),
+        [_, file] if !record[&file].is_null() => (file, format!("by reading them without '{flag}'"), "FILE"),
+        _ => return Ok(()),
+    };
+    Err(format!(
+        "the {name} was decoded with a schema ({member:?}) and would be written as JSON text: copy its bytes {copying}, or \
+         encode it again with '{flag} {schema}'"
+    ))
 }
 
 fn unescaped(text: &[u8]) -> String {
@@ -380,7 +417,7 @@ mod tests {
     fn view<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> {
         RecordView {
             is_decoded: (false, false),
-            schema_ids: [None; 2],
+            schemas: [None; 2],
             topic: "t",
             partition: 2,
             offset: 7,
@@ -476,19 +513,34 @@ mod tests {
     }
 
     #[test]
-    fn decoded_parts_are_read_only_with_a_schema_or_as_strings() {
-        let decoded = |key: &'static [u8]| RecordView {
-            is_decoded: (true, true),
-            schema_ids: [Some(SchemaId::Id(1)), Some(SchemaId::Id(2))],
-            ..view(Some(key), Some(b"{}"))
+    fn decoded_parts_are_read_only_with_a_schema() {
+        let ids = [DecodedBy::Id(SchemaId::Id(1)), DecodedBy::Id(SchemaId::Id(2))];
+        let files = [DecodedBy::File("K".into()), DecodedBy::File("shop.V".into())];
+        let decoded = |key: &'static [u8], schemas: &[DecodedBy; 2]| {
+            let schemas = schemas.each_ref().map(Some);
+            print(&RecordView { is_decoded: (true, true), schemas, ..view(Some(key), Some(b"{}")) })
         };
-        let line = print(&decoded(b"7"));
-        assert!(line.ends_with("\"headers\":[],\"key_schema_id\":1,\"value_schema_id\":2}\n"), "{line}");
-        assert!(read_with(line.as_bytes(), (false, true)).unwrap_err().contains("'--key-schema SUBJECT'"));
-        assert!(read_with(line.as_bytes(), (true, false)).unwrap_err().contains("'--schema SUBJECT'"));
-        assert!(read_with(line.as_bytes(), (true, true)).is_ok());
-        let record = read_with(print(&decoded(b"\"a\"")).as_bytes(), (false, true)).unwrap();
-        assert_eq!(record.key.as_deref(), Some(&b"a"[..]));
+        assert!(decoded(b"7", &ids).ends_with("\"headers\":[],\"key_schema_id\":1,\"value_schema_id\":2}\n"));
+        assert!(decoded(b"7", &files).ends_with("[],\"key_schema\":\"K\",\"value_schema\":\"shop.V\"}\n"));
+        for (schemas, name) in [(&ids, "SUBJECT"), (&files, "FILE")] {
+            for key in [&b"7"[..], b"\"a\"", b"null"] {
+                let line = decoded(key, schemas);
+                let read = |has_schemas| read_with(line.as_bytes(), has_schemas);
+                assert!(
+                    read((false, true)).unwrap_err().contains(&format!("'--key-schema {name}'")),
+                    "{line}"
+                );
+                assert!(read((true, false)).unwrap_err().contains(&format!("'--schema {name}'")), "{line}");
+                assert_eq!(read((true, true)).unwrap().key.as_deref(), Some(key));
+            }
+        }
+    }
+
+    #[test]
+    fn a_script_can_replace_a_registered_object_by_text_or_a_tombstone() {
+        let value = |line: &str| read(line.as_bytes()).unwrap().value.map(Cow::into_owned);
+        assert_eq!(value(r#"{"value":"text","value_schema_id":2}"#), Some(b"text".to_vec()));
+        assert_eq!(value(r#"{"value":null,"value_schema_id":2}"#), None);
     }
 
     proptest::proptest! {

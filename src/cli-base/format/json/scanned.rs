@@ -38,6 +38,7 @@ impl<'a> Fields<'a> {
             b"key" | b"key_base64" => &mut self.key,
             b"value" | b"value_base64" | b"payload" => &mut self.value,
             b"headers" => &mut self.headers,
+            b"key_schema" | b"value_schema" => return false,
             _ => {
                 self.has_key_schema_id |= name == b"key_schema_id";
                 self.has_value_schema_id |= name == b"value_schema_id";
@@ -164,6 +165,7 @@ mod tests {
         "offset",
         "key_schema_id",
         "value_schema_id",
+        "value_schema",
         "value_text",
         "vlaue",
         r"k\u0065y",

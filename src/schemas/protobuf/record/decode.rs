@@ -28,6 +28,8 @@ pub struct Decoded {
     pub value: Json,
     /// Whether [`Form::Numbers`] gives the same value.
     pub is_comparable: bool,
+    /// Whether a message has fields that its type does not declare, or declares otherwise.
+    pub has_unknown_fields: bool,
 }
 
 /// Fails for a field that does not fit its declaration, which suggests that the bytes have another type.
@@ -47,13 +49,23 @@ fn decode_with(
     is_lenient: bool,
 ) -> Result<Decoded, Unreadable> {
     let Message { symbols, id } = message;
-    let mut decoder =
-        Decoder { symbols, form, is_lenient, budget: Budget::of_record(bytes.len()), is_comparable: true };
+    let mut decoder = Decoder {
+        symbols,
+        form,
+        is_lenient,
+        budget: Budget::of_record(bytes.len()),
+        is_comparable: true,
+        has_unknown_fields: false,
+    };
     let value = decoder.message(id, &[bytes], 0).map_err(|error| {
         let location = if error.steps.is_empty() { String::new() } else { error.location() + ": " };
         Unreadable(format!("the data is not a valid {}: {location}{}", symbols.full_name(id), error.why))
     })?;
-    Ok(Decoded { value, is_comparable: decoder.is_comparable })
+    Ok(Decoded {
+        value,
+        is_comparable: decoder.is_comparable,
+        has_unknown_fields: decoder.has_unknown_fields,
+    })
 }
 
 struct Decoder<'a> {
@@ -62,6 +74,7 @@ struct Decoder<'a> {
     is_lenient: bool,
     budget: Budget,
     is_comparable: bool,
+    has_unknown_fields: bool,
 }
 
 impl Decoder<'_> {
@@ -120,6 +133,7 @@ impl Decoder<'_> {
             members.insert(member.json_name.clone(), value.map_err(|error| error.in_key(&member.json_name))?);
         }
         if !unknown.is_empty() {
+            self.has_unknown_fields = true;
             members.insert(UNKNOWN.to_owned(), Json::String(STANDARD.encode(unknown)));
         }
         Ok(members)

@@ -81,6 +81,18 @@ pub(super) fn read_field<'a>(rest: &mut &'a [u8]) -> Result<(i32, Raw<'a>), Valu
     Ok((number.cast_signed(), Raw { wire_type, bits: 0, bytes: &body[..length] }))
 }
 
+/// The contents of a message's length-delimited fields with this number. `None` if `rest` is no message.
+pub(in crate::protobuf) fn delimited_fields(mut rest: &[u8], number: i32) -> Option<Vec<&[u8]>> {
+    let mut contents = Vec::new();
+    while !rest.is_empty() {
+        let (found, raw) = read_field(&mut rest).ok()?;
+        if found == number && raw.wire_type == WireType::LengthDelimited {
+            contents.push(raw.bytes);
+        }
+    }
+    Some(contents)
+}
+
 /// The fields of a message that is being encoded.
 #[derive(Default)]
 pub(in crate::protobuf) struct Writer(pub(in crate::protobuf) Vec<u8>);

@@ -52,7 +52,7 @@ impl Parser<'_> {
             } else if keyword == "edition" {
                 return Err(self
                     .scanner
-                    .error("editions are accepted only as descriptors; use proto2 or proto3"));
+                    .error("editions are accepted only as descriptors, as 'protoc --include_imports -o FILE' writes them; or use proto2 or proto3"));
             } else if !self.scanner.take(b';') && !self.declaration(&mut file.declared)? {
                 return Err(self
                     .scanner
@@ -142,7 +142,8 @@ impl Parser<'_> {
             return Err(self.scanner.error(what));
         }
         let compiled_index = std::mem::take(&mut self.siblings);
-        let mut message = Message { name: name.to_owned(), compiled_index, ..Message::default() };
+        let position = self.scanner.position();
+        let mut message = Message { name: name.to_owned(), position, compiled_index, ..Message::default() };
         self.depth += 1;
         self.block(|parser| {
             if parser.scanner.take_word("option") {
@@ -196,7 +197,9 @@ impl Parser<'_> {
     }
 
     fn field(&mut self, label: Option<Label>) -> Scanned<Field> {
-        let mut field = Field { label, type_name: self.scanner.name("a type")?, ..Field::default() };
+        let position = self.scanner.position();
+        let mut field =
+            Field { position, label, type_name: self.scanner.name("a type")?, ..Field::default() };
         if field.type_name == "map" && self.scanner.take(b'<') {
             let key = key_scalar(self.scanner.peek_word());
             field.key = Some(key.ok_or_else(|| self.scanner.expected("an integer type, bool or string"))?);

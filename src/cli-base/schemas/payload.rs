@@ -1,0 +1,212 @@
+//! Decodes one key or value whose schema is known.
+
+use std::cell::Cell;
+
+use anyhow::{Context as _, anyhow};
+use klamm_schemas::avro::decode::{Form, Options};
+use klamm_schemas::exact::Json;
+use klamm_schemas::{Parsed, Unreadable, VALUE_DEPTH_MAX, avro, prefix, protobuf};
+
+use super::files::SchemaFile;
+use super::side::Side;
+use crate::output::warn_directly;
+
+/// Avro's single-object encoding has these bytes, and then a fingerprint of the schema.
+const SINGLE_OBJECT_MARKER: [u8; 2] = [0xc3, 0x01];
+const FINGERPRINT_BYTES: usize = 8;
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct PayloadDecoder {
+    pub(super) union_branches: bool,
+    pub(super) legacy_encoding: bool,
+    /// Whether records will be tested with `--where`.
+    pub(super) has_conditions: bool,
+}
+
+/// A registered schema, as one topic's keys or values use it.
+pub(super) struct Known {
+    pub(super) parsed: Parsed,
+    /// The id and the subject, for messages.
+    pub(super) name: String,
+    /// Whether the registry says that an earlier version of klamm may have stored it.
+    pub(super) is_legacy: bool,
+    pub(super) has_warned: Cell<bool>,
+}
+
+/// A key or value after its schema id.
+#[derive(Clone, Copy)]
+pub(super) struct Payload<'a> {
+    /// The Protobuf message indexes of a header.
+    indexes: Option<&'a [u8]>,
+    data: &'a [u8],
+    side: Side,
+    /// Whether a Protobuf field that does not fit its declaration counts as unknown.
+    is_lenient: bool,
+}
+
+/// A decoded key or value.
+pub(super) struct Part {
+    pub(super) json: Vec<u8>,
+    /// The text for `--where`, if that differs.
+    pub(super) compared: Option<Vec<u8>>,
+    pub(super) has_unknown_fields: bool,
+}
+
+impl<'a> Payload<'a> {
+    pub(super) fn new(side: Side, indexes: Option<&'a [u8]>, data: &'a [u8]) -> Self {
+        Self { indexes, data, side, is_lenient: false }
+    }
+
+    pub(super) fn leniently(self) -> Self {
+        Self { is_lenient: true, ..self }
+    }
+}
+
+impl PayloadDecoder {
+    /// Decodes a whole key or value. If it begins with a schema ID, that is skipped and not looked up.
+    pub(super) fn by_file(&self, file: &SchemaFile, side: Side, bytes: &[u8]) -> anyhow::Result<Part> {
+        let after_id = prefix::split(bytes).map(|(_, rest)| rest);
+        let document = match &file.parsed {
+            Parsed::Protobuf(document) => document,
+            Parsed::Avro(document) => return self.plain_avro(file, document, side, bytes),
+            Parsed::Json(_) => anyhow::bail!("a JSON Schema cannot be read from a file"),
+        };
+        // No message begins like a prefix, because no field has the number 0.
+        let after_indexes = after_id.and_then(|rest| document.split_message(rest));
+        let payload = Payload::new(side, None, after_indexes.map_or(bytes, |(_, data)| data));
+        let message = document.message(&file.message).context("the Protobuf schema has no message")?;
+        self.message(message, payload)
+            .or_else(|error| self.message(message, payload.leniently()).map_err(|_| error))
+    }
+
+    /// Plain data often begins like a prefix, and may even fit without it, so the whole is tried first.
+    fn plain_avro(
+        &self,
+        file: &SchemaFile,
+        document: &avro::Document,
+        side: Side,
+        bytes: &[u8],
+    ) -> anyhow::Result<Part> {
+        let error = match self.avro(document, bytes, side, true) {
+            Ok(part) => return Ok(part),
+            Err(error) => error,
+        };
+        let without_prefix = match (prefix::split(bytes), bytes.strip_prefix(&SINGLE_OBJECT_MARKER)) {
+            (Some((_, data)), _) => self.avro(document, data, side, false).ok(),
+            (_, Some(rest)) => {
+                rest.get(FINGERPRINT_BYTES..).and_then(|data| self.avro(document, data, side, true).ok())
+            }
+            _ => None,
+        };
+        without_prefix.ok_or_else(|| anyhow!("the data is not a valid {}: {error}", file.name))
+    }
+
+    pub(super) fn registered(&self, schema: &Known, payload: Payload<'_>) -> anyhow::Result<Part> {
+        let Payload { data, side, .. } = payload;
+        let json = match &schema.parsed {
+            Parsed::Avro(document) => {
+                let read =
+                    |is_legacy| self.avro(document, data, side, is_legacy).map_err(anyhow::Error::from);
+                let has_two_readings = document.root.shape == avro::Shape::Bytes;
+                return if has_two_readings { self.either(schema, read) } else { read(false) };
+            }
+            Parsed::Json(_) => Json::parse(data, VALUE_DEPTH_MAX)
+                .map_err(|why| anyhow!("the data is not JSON: {why}"))?
+                .to_string(),
+            Parsed::Protobuf(document) => return self.protobuf(schema, document, payload),
+        };
+        Ok(Part { json: json.into_bytes(), compared: None, has_unknown_fields: false })
+    }
+
+    /// Reads a record that older releases would have written differently. `read` takes whether to read it as theirs.
+    fn either(&self, schema: &Known, read: impl Fn(bool) -> anyhow::Result<Part>) -> anyhow::Result<Part> {
+        let is_requested = self.legacy_encoding;
+        let part = match read(is_requested) {
+            Ok(part) => part,
+            // A topic may have records of both kinds.
+            Err(error) if is_requested || schema.is_legacy => return read(!is_requested).map_err(|_| error),
+            Err(error) => return Err(error),
+        };
+        if schema.is_legacy
+            && !schema.has_warned.get()
+            && read(!is_requested).is_ok_and(|it| it.json != part.json)
+        {
+            schema.has_warned.set(true);
+            let remedy = if is_requested {
+                "omit --legacy-encoding for the offsets that were written in the current encoding"
+            } else {
+                "add --legacy-encoding for the offsets that were written in the older encoding"
+            };
+            warn_directly(format_args!(
+                "records may be misread: {} may be from an older klamm release, and some of its records have another \
+                 value in that release's encoding; {remedy}",
+                schema.name
+            ));
+        }
+        Ok(part)
+    }
+
+    fn avro(
+        &self,
+        document: &avro::Document,
+        data: &[u8],
+        side: Side,
+        has_bytes_length: bool,
+    ) -> Result<Part, Unreadable> {
+        let decode = |form| avro::decode::decode(document, data, &Options { form, has_bytes_length });
+        let shown = decode(if self.union_branches { Form::Branches } else { Form::Plain })?;
+        let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
+        let compared = differs.then(|| decode(Form::Numbers)).transpose()?;
+        Ok(Part {
+            json: shown.json,
+            compared: compared.map(|decoded| decoded.json),
+            has_unknown_fields: false,
+        })
+    }
+
+    fn protobuf(
+        &self,
+        schema: &Known,
+        document: &protobuf::Document,
+        payload: Payload<'_>,
+    ) -> anyhow::Result<Part> {
+        let Payload { indexes, data, .. } = payload;
+        let (indexes, data) = match indexes {
+            Some(indexes) => (prefix::split_indexes(indexes).map_or(vec![0], |(indexes, _)| indexes), data),
+            None => document.split_message(data).context("the data has no valid Protobuf message indexes")?,
+        };
+        let current = document.message(&indexes);
+        let legacy = document.message_counting_map_entries(&indexes);
+        // If the indexes have two meanings, a field that does not fit suggests the wrong one.
+        let is_lenient = payload.is_lenient && (current == legacy || legacy.is_none());
+        let read = |is_legacy: bool| {
+            let message = if is_legacy { legacy } else { current };
+            let message = message.with_context(|| {
+                let is_other = legacy.is_some() && !schema.is_legacy;
+                let remedy =
+                    if is_other { "; if an earlier klamm wrote it, add --legacy-encoding" } else { "" };
+                format!("the Protobuf schema has no message {indexes:?}{remedy}")
+            });
+            message.and_then(|message| self.message(message, Payload { data, is_lenient, ..payload }))
+        };
+        if current == legacy { read(false) } else { self.either(schema, read) }
+    }
+
+    fn message(
+        &self,
+        message: protobuf::record::Message<'_>,
+        Payload { data, side, is_lenient, .. }: Payload<'_>,
+    ) -> anyhow::Result<Part> {
+        let decode = if is_lenient { protobuf::record::decode_leniently } else { protobuf::record::decode };
+        let decode = |form| decode(message, data, form);
+        let shown = decode(protobuf::record::Form::Plain)?;
+        let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
+        let compared = differs.then(|| decode(protobuf::record::Form::Numbers)).transpose()?;
+        let text = |decoded: protobuf::record::Decoded| decoded.value.to_string().into_bytes();
+        Ok(Part {
+            has_unknown_fields: shown.has_unknown_fields,
+            json: text(shown),
+            compared: compared.map(text),
+        })
+    }
+}
