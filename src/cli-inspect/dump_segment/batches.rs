@@ -317,7 +317,7 @@ impl Log<'_, '_> {
         let in_log = LogRecord { topic, partition, log: LogOffsets::default(), batch, record };
         match dump.selection.has_content(in_log, &decoded) {
             Ok(true) => {
-                dump.lines.record(dump.output, target, line, record, &decoded).map_err(DumpError::Output)?
+                dump.lines.record(dump.output, target, line, record, &decoded).map_err(DumpError::Output)?;
             }
             Ok(false) => {}
             Err(error) if error.is_of_record() => {

@@ -33,7 +33,7 @@ def cases(world: World, book: Book) -> None:
         raise Mismatch(f"peers/clients schemas: {installed.stderr}")
     bootstrap = world.shared().bootstrap
     registry = start(world, "protobuf", "-b", bootstrap)
-    command = [Path(installed.stdout.strip()) / "python/bin/python", HERE / "drivers/schemas/protobuf_values.py", registry.url]
+    command = [Path(installed.stdout.strip()) / "python/bin/python", "-B", HERE / "drivers/schemas/protobuf_values.py", registry.url]
     driver = world.once("Protobuf values", lambda: Driver(command))
     for seed in world.some(range(60), 10):
         book.case(f"the values of file {seed}", agree, world, bootstrap, registry, driver, seed)

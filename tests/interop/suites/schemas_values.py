@@ -114,7 +114,7 @@ def cases(world: World, book: Book) -> None:
     output_of("cargo", "build", "--locked", "--examples", "--manifest-path", drivers / "apache-avro/Cargo.toml", "--target-dir", target)
     bootstrap = world.shared().bootstrap
     registry = start(world, "values", "-b", bootstrap)
-    python = world.once("values by confluent-kafka", lambda: Driver([f"{installed}/python/bin/python", drivers / "values.py", registry.url]))
+    python = world.once("values by confluent-kafka", lambda: Driver([f"{installed}/python/bin/python", "-B", drivers / "values.py", registry.url]))
     rust = world.once("values by apache-avro", lambda: Driver([target / "debug/examples/apache-avro-driver"]))
     peers = Peers(bootstrap, registry, python, rust)
     first = int(os.environ.get("KLAMM_SEED") or (world.sample or Random(os.environ.get("SEED"))).randrange(1 << 32))
