@@ -1,9 +1,11 @@
 //! A user's own files as one schema: sources, or the files of a descriptor set.
 //!
-//! Every file sees the types of all others, so imports matter only for finding files. Only the types that the chosen message uses
-//! must be defined, and must have one definition.
+//! A name means what it means to protoc, among the types of its own file and of that file's imports. If those lack it, all other
+//! files are searched. Only the types that the chosen message uses must be defined, and must have one definition.
 
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
+use std::ffi::OsStr;
+use std::path::Path;
 use std::sync::Arc;
 
 use super::record::delimited_fields;
@@ -135,6 +137,33 @@ pub fn select(files: &[ProtoFile], name: &str) -> Result<(Document, Vec<usize>),
     Ok((Document { file, symbols: Arc::new(linked.symbols), package, descriptor_groups: None }, indexes))
 }
 
+/// For each file, the indexes of itself, of its imports, and of what those import publicly.
+fn imported_files(files: &[(String, Arc<File>)]) -> Vec<HashSet<usize>> {
+    let mut by_file_name = HashMap::<Option<&OsStr>, Vec<usize>>::new();
+    for (index, (name, _)) in files.iter().enumerate() {
+        by_file_name.entry(Path::new(name).file_name()).or_default().push(index);
+    }
+    // A file's name begins at the working directory, and an import at a root above or below that.
+    let is_meant = |index: usize, import: &Path| {
+        let name = Path::new(&files[index].0);
+        name.ends_with(import) || import.ends_with(name.strip_prefix(".").unwrap_or(name))
+    };
+    let imported_by = |(own, (_, file)): (usize, &(String, Arc<File>))| {
+        let mut imported = HashSet::from([own]);
+        let mut open =
+            Vec::from_iter(file.imports.iter().chain(&file.public_imports).chain(&file.weak_imports));
+        while let Some(import) = open.pop().map(Path::new) {
+            for &index in by_file_name.get(&import.file_name()).into_iter().flatten() {
+                if is_meant(index, import) && imported.insert(index) {
+                    open.extend(&files[index].1.public_imports);
+                }
+            }
+        }
+        imported
+    };
+    files.iter().enumerate().map(imported_by).collect()
+}
+
 struct Linked<'a> {
     files: &'a [ProtoFile],
     symbols: Symbols,
@@ -148,7 +177,10 @@ impl<'a> Linked<'a> {
         let mut all = built_in_files(|name| names.contains(name))?;
         let first_own = all.len();
         all.extend(files.iter().map(|file| (file.name.clone(), Arc::clone(&file.file))));
-        Ok(Self { files, symbols: Symbols::new(all)?, first_own })
+        let imported = imported_files(&all);
+        let mut symbols = Symbols::new(all)?;
+        symbols.imported = imported;
+        Ok(Self { files, symbols, first_own })
     }
 
     /// The name of an earlier file that defines the type differently. A built-in definition just gives way.

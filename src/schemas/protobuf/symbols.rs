@@ -3,7 +3,7 @@
 //! As in Confluent's registry, a file sees the types of all its references and of all built-in files, whether or not
 //! it imports them, and a name is tried whole in each enclosing scope.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
 
 use super::groups::Groups;
@@ -54,6 +54,8 @@ pub(super) struct Symbols {
     /// Each with the name by which it is imported, and the scope of its package.
     pub(super) files: Vec<(String, Arc<File>, Id)>,
     pub(super) groups: OnceLock<Groups>,
+    /// For each file, those whose types it prefers to all others. Empty for a registry's schema.
+    pub(super) imported: Vec<HashSet<usize>>,
 }
 
 impl std::ops::Index<Id> for Symbols {
@@ -65,6 +67,11 @@ impl std::ops::Index<Id> for Symbols {
 }
 
 impl Symbol {
+    /// The indexes of all files that declare it.
+    fn files(&self) -> impl Iterator<Item = usize> {
+        self.replaced.iter().map(|(file, _)| *file).chain([self.file])
+    }
+
     /// Its message or enum, if it is a type.
     pub(super) fn definition(&self) -> Option<Declarations> {
         let (messages, enums) =
@@ -76,7 +83,12 @@ impl Symbol {
 impl Symbols {
     /// Of two types with the same name, that of the later file is used.
     pub(super) fn new(files: impl IntoIterator<Item = (String, Arc<File>)>) -> Result<Self, String> {
-        let mut symbols = Self { all: vec![Symbol::default()], files: Vec::new(), groups: OnceLock::new() };
+        let mut symbols = Self {
+            all: vec![Symbol::default()],
+            files: Vec::new(),
+            groups: OnceLock::new(),
+            imported: Vec::new(),
+        };
         let mut extensions = Vec::new();
         for (name, file) in files {
             let package = symbols.declare(ROOT, &file.package)?;
@@ -206,7 +218,14 @@ impl Symbols {
 
     /// The message or enum that `name` means in `scope`.
     pub(super) fn find_type(&self, scope: Id, name: &str) -> Option<Id> {
-        self.find(scope, name, |symbol| symbol.message.is_some() || symbol.enumeration.is_some())
+        let is_type = |symbol: &Symbol| symbol.message.is_some() || symbol.enumeration.is_some();
+        let imported = self.imported.get(self[scope].file).filter(|_| self[scope].message.is_some());
+        let find_imported = |files: &HashSet<usize>| {
+            self.find(scope, name, |symbol| {
+                is_type(symbol) && symbol.files().any(|file| files.contains(&file))
+            })
+        };
+        imported.and_then(find_imported).or_else(|| self.find(scope, name, is_type))
     }
 
     /// Makes the name of a message or enum fully qualified, with a leading dot.

@@ -16,6 +16,7 @@ use self::sources::{AVRO, Depth, PROTOBUF, has_extension};
 use super::fetch::on_deep_stack;
 use super::side::Side;
 use crate::exit::{bad_file, usage};
+use crate::output::warn_directly;
 
 /// One type from the user's files.
 #[derive(Clone)]
@@ -54,11 +55,20 @@ pub fn has_source_extension(path: &Path) -> bool {
 fn of_folder(request: Request<'_>) -> anyhow::Result<SchemaFile> {
     let found = sources::find(request.path, Depth::Any)?;
     let with = |extension| Vec::from_iter(found.iter().filter(|it| has_extension(it, extension)).cloned());
-    match (with(PROTOBUF), with(AVRO)) {
-        (protos, _) if !protos.is_empty() => protobuf::of_folder(request, &protos),
-        (_, avscs) if !avscs.is_empty() => avro::of_folder(request, &avscs),
-        _ => Err(bad_file(format!("{request}: the folder has no .proto or .avsc file"))),
+    let (protos, avscs) = (with(PROTOBUF), with(AVRO));
+    if protos.is_empty() && avscs.is_empty() {
+        return Err(bad_file(format!("{request}: the folder has no .proto or .avsc file")));
     }
+    if protos.is_empty() {
+        return avro::of_folder(request, &avscs);
+    }
+    let loaded = protobuf::of_folder(request, &protos);
+    if loaded.is_err() && !avscs.is_empty() {
+        warn_directly(format_args!(
+            "{request}: .avsc files are ignored beside .proto files; for Avro, name the file itself"
+        ));
+    }
+    loaded
 }
 
 fn absence(request: Request<'_>, error: &std::io::Error) -> anyhow::Error {

@@ -34,22 +34,24 @@ pub(super) fn of_source(request: Request<'_>) -> anyhow::Result<SchemaFile> {
     let mut next = 0;
     while next < files.len() {
         for import in Vec::from_iter(files[next].imports().map(str::to_owned)) {
-            let Some(path) = find_import(&import, &paths[0], &paths[next]) else {
-                missing.insert(import);
-                continue;
-            };
-            if !seen.insert(path.canonicalize()?) {
-                continue;
+            let found = find_import(&import, &paths[0], &paths[next]);
+            if found.is_empty() {
+                missing.insert(import.clone());
             }
-            // An import often declares only options, so a broken one need not matter.
-            match sources::read(&shortened(&path), ProtoFile::parse) {
-                Ok(file) => {
-                    files.push(file);
-                    paths.push(path);
+            for path in found {
+                if !seen.insert(path.canonicalize()?) {
+                    continue;
                 }
-                Err(why) => {
-                    sources::warn_of_skipped(&why);
-                    missing.insert(import);
+                // An import often declares only options, so a broken one need not matter.
+                match sources::read(&shortened(&path), ProtoFile::parse) {
+                    Ok(file) => {
+                        files.push(file);
+                        paths.push(path);
+                    }
+                    Err(why) => {
+                        sources::warn_of_skipped(&why);
+                        missing.insert(import.clone());
+                    }
                 }
             }
         }
@@ -65,11 +67,13 @@ fn real_path(file: &Path) -> PathBuf {
     folder.canonicalize().unwrap_or_else(|_| folder.to_owned()).join(file.file_name().unwrap_or_default())
 }
 
-/// Seeks an import in the folder of the `main` file and in those above it, and then likewise from the `importing` file.
-fn find_import(import: &str, main: &Path, importing: &Path) -> Option<PathBuf> {
-    let folders = main.ancestors().skip(1).chain(importing.ancestors().skip(1));
+/// Seeks an import in the folder of the `main` file and in those above it, and then likewise from the `importing` file. A file of
+/// that name beside the importing one may be meant as well, so it is added.
+fn find_import(import: &str, main: &Path, importing: &Path) -> Vec<PathBuf> {
     // `a/types.proto` can import the `types.proto` above it.
-    folders.map(|folder| folder.join(import)).find(|path| path != importing && path.is_file())
+    let within = |folder: &Path| Some(folder.join(import)).filter(|path| path != importing && path.is_file());
+    let first = main.ancestors().skip(1).chain(importing.ancestors().skip(1)).find_map(within);
+    first.into_iter().chain(within(folder_of(importing))).collect()
 }
 
 /// Relative to the working directory, if it is below that.
@@ -118,22 +122,23 @@ fn missing_imports(files: &[ProtoFile], is_present: impl Fn(&str) -> bool) -> BT
 }
 
 impl Gathered {
-    fn select(&self, request: Request<'_>) -> anyhow::Result<SchemaFile> {
-        // A copy of a built-in file is no candidate, or `Timestamp` and `Option` would often be ambiguous.
-        let own = |name: &String| !is_built_in_message(name);
-        let choices = Choices {
+    fn choices(&self, is_candidate: impl Fn(&String) -> bool) -> Choices {
+        let top_level = self.files[..self.named].iter().flat_map(ProtoFile::top_level_messages);
+        Choices {
             noun: "message",
-            top_level: self.files[..self.named]
-                .iter()
-                .flat_map(ProtoFile::top_level_messages)
-                .filter(own)
-                .collect(),
-            all: self.files.iter().flat_map(ProtoFile::messages).filter(own).collect(),
+            top_level: top_level.filter(&is_candidate).collect(),
+            all: self.files.iter().flat_map(ProtoFile::messages).filter(&is_candidate).collect(),
             is_incomplete: !self.is_complete,
-        };
+        }
+    }
+
+    fn select(&self, request: Request<'_>) -> anyhow::Result<SchemaFile> {
+        // A copy of a built-in file comes second, or `Timestamp` and `Option` would often be ambiguous.
+        let (own, all) = (self.choices(|name| !is_built_in_message(name)), self.choices(|_| true));
         let name = match request.message {
             Some(name) if is_built_in_message(name) => name.trim_start_matches('.'),
-            _ => choices.choose(request)?,
+            _ if own.top_level.is_empty() => all.choose(request)?,
+            _ => own.choose(request).or_else(|error| all.choose(request).map_err(|_| error))?,
         };
         let (document, message) = select(&self.files, name).map_err(|error| bad_file(self.explain(error)))?;
         Ok(SchemaFile { parsed: Parsed::Protobuf(Box::new(document)), message, name: name.into() })
