@@ -37,7 +37,7 @@ def jobs(url: str) -> Iterator[Job]:
     yield Job(f"One record by a folder of {FILES:,} files", f"{one} protos --message p{FILES - 1}.M0", "By one file", f"{one} line.proto")
     for flag, search in (("--where", f"--where '{CONDITION}'"), ("--grep", "--grep u4711")):
         yield Job(f"`count {flag}` of JSON lines beside `_schemas`", f"klamm count plain {search} -d typed",
-                  "Without that topic", f"klamm count plain {search} -d data")
+                  "With `--no-schemas`", f"klamm count plain {search} -d typed --no-schemas")
 
 
 def rows(world: World, runs: int) -> Iterator[str]:

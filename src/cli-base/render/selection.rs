@@ -12,7 +12,7 @@ use regex::bytes::Regex;
 use super::{Conditions, LogRecord, required};
 use crate::format::highlight::Highlighter;
 use crate::output::warn_directly;
-use crate::schemas::Decoded;
+use crate::schemas::{Decoded, Side};
 
 #[derive(Default, Clone)]
 pub struct Selection {
@@ -29,6 +29,15 @@ impl Selection {
     #[inline]
     pub fn tests_content(&self) -> bool {
         !(self.filters.is_empty() && self.conditions.is_empty())
+    }
+
+    /// Whether a pattern is sought in this side of a record.
+    pub fn searches(&self, side: Side) -> bool {
+        self.filters.iter().any(|filter| match filter {
+            Filter::Matches { what: Field::Key, .. } => side == Side::Key,
+            Filter::Matches { what: Field::Value, .. } => side == Side::Value,
+            _ => false,
+        })
     }
 
     /// The timestamps that can be selected, unless those are all.

@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use klamm_client::admin::ConfigResource;
-use klamm_client::{ClientConfig, Cluster, HttpRequest, HttpResponse, TlsClient, Url};
+use klamm_client::{ClientConfig, Cluster, ConnectTo, HttpRequest, HttpResponse, TlsClient, Url};
 use klamm_config::REGISTRY_URL;
 use klamm_types::{Boxed, Clock, shell_word};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -48,6 +48,15 @@ pub struct RegistryArgs {
 pub struct RegistryError {
     pub code: u64,
     message: String,
+}
+
+/// An error response without a registry's message, as from a proxy.
+#[derive(Debug, thiserror::Error)]
+#[error("schema registry {registry} responded with error {code}{remedy}")]
+pub(super) struct OtherResponse {
+    registry: String,
+    pub(super) code: u64,
+    remedy: &'static str,
 }
 
 impl RegistryError {
@@ -232,8 +241,8 @@ impl Registry {
         self.directory().is_none_or(SchemasTopic::may_exist)
     }
 
-    /// See [`SchemasTopic::is_unrequested`].
-    pub(super) fn is_unrequested(&self) -> bool {
+    /// Whether it is a directory's topic that the user has not asked for, and that has no damage.
+    pub fn is_unrequested(&self) -> bool {
         self.directory().is_some_and(SchemasTopic::is_unrequested)
     }
 
@@ -275,8 +284,9 @@ impl Server {
         let HttpResponse { status, body, .. } = outcome.with_context(|| {
             format!(
                 "request to schema registry {} failed; '--schemas URL' selects another registry, 'klamm registry' starts \
-                 one",
-                self.url.describe()
+                 one, and {} maps its address to a tunnel's",
+                self.url.describe(),
+                ConnectTo::PROPERTY
             )
         })?;
         let response: Value = serde_json::from_slice(&body).unwrap_or(Value::Null);
@@ -291,9 +301,7 @@ impl Server {
         };
         match response.get("message").and_then(Value::as_str) {
             Some(message) => Err(RegistryError { code, message: format!("{message}{remedy}") }.into()),
-            None => {
-                anyhow::bail!("schema registry {} responded with error {code}{remedy}", self.url.describe())
-            }
+            None => Err(OtherResponse { registry: self.url.describe(), code, remedy }.into()),
         }
     }
 }

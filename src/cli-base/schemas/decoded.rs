@@ -19,7 +19,7 @@ pub struct Decoded {
     pub value: Option<Vec<u8>>,
     /// The schemas of the key and the value.
     pub schemas: [Option<DecodedBy>; 2],
-    /// Whether it has fields that a schema file does not declare, or a value whose ID its directory does not know.
+    /// Whether it has fields or an `Any` that its schema does not define.
     pub is_incomplete: bool,
     pub(super) compared: Option<Vec<u8>>,
 }
@@ -64,6 +64,10 @@ impl Decoded {
             .into_iter()
             .zip(&self.schemas)
             .any(|(side, by)| by.is_none() && side.may_have_id_in(record))
+    }
+
+    pub fn has(&self, side: Side) -> bool {
+        self.schemas[side as usize].is_some()
     }
 
     /// Whether the decoded key equals the JSON `text`, or is a string of that text.

@@ -23,7 +23,7 @@ use crate::output::warn_directly;
 /// Decodes records to JSON. A key or value without a file and without a schema id is left unchanged.
 pub struct Decoder {
     files: SchemaFiles,
-    /// For each side, whether the warning about undeclared fields has been given.
+    /// For each side, whether the warning about what a file lacks has been given.
     has_warned: [bool; 2],
     registry: Option<Registry>,
     runtime: Handle,
@@ -33,6 +33,8 @@ pub struct Decoder {
     /// By topic, because an id is unique only within a context, and the topic's subject selects the context.
     known: HashMap<String, TopicSchemas>,
     has_found_schema: bool,
+    /// Whether a record of the topic has been decoded by an ID, or else whether it has a subject, once that has been asked.
+    uses_ids: HashMap<String, bool>,
 }
 
 /// `None` for an id that the registry does not have, and that is taken for plain bytes.
@@ -60,6 +62,19 @@ pub enum Cause {
 #[error("schema {0}")]
 struct Unavailable(SchemaId);
 
+/// What a record has and the file of `type_name` lacks, with the remedy. Most bytes are a valid message of some other type.
+fn lack_of(part: &Part, type_name: &str, side: Side) -> Option<String> {
+    if part.has_unknown_fields {
+        let flag = side.message_flag();
+        return Some(format!("fields that {type_name} does not declare; check '{flag}', or update the file"));
+    }
+    let url = part.unknown_type.as_ref()?;
+    Some(format!(
+        "an Any of the undefined type {url:?}; give '{}' a folder that has its file too",
+        side.schema_flag()
+    ))
+}
+
 impl Decoder {
     /// Registry requests run on `runtime`. `has_conditions` says whether records will be tested with `--where`.
     pub fn new(files: SchemaFiles, runtime: Handle, options: &DecodingArgs, has_conditions: bool) -> Self {
@@ -72,6 +87,7 @@ impl Decoder {
             stores_positions: false,
             known: HashMap::new(),
             has_found_schema: false,
+            uses_ids: HashMap::new(),
         }
     }
 
@@ -79,6 +95,7 @@ impl Decoder {
     pub fn set_registry(&mut self, registry: Option<Registry>) {
         self.registry = registry;
         self.known.clear();
+        self.uses_ids.clear();
     }
 
     pub fn files(&self) -> &SchemaFiles {
@@ -107,10 +124,7 @@ impl Decoder {
         for side in Side::BOTH {
             let Some(bytes) = side.of(record) else { continue };
             let found = match self.by_file(topic, record, side, bytes)? {
-                Some((by, part)) => {
-                    decoded.is_incomplete |= part.has_unknown_fields;
-                    Some((by, part))
-                }
+                Some(found) => Some(found),
                 None => self.by_id(topic, record, side, bytes).map_err(|error| Undecodable {
                     why: format!(
                         "the {}: {} ('--no-schemas' turns decoding off)",
@@ -120,11 +134,8 @@ impl Decoder {
                     cause: if error.is::<Unavailable>() { Cause::Registry } else { Cause::Record },
                 })?,
             };
-            let Some((by, part)) = found else {
-                decoded.is_incomplete |=
-                    side == Side::Value && self.registry.is_some() && side.may_have_id_in(record);
-                continue;
-            };
+            let Some((by, part)) = found else { continue };
+            decoded.is_incomplete |= part.has_unknown_fields || part.unknown_type.is_some();
             decoded.schemas[side as usize] = Some(by);
             match side {
                 Side::Key => decoded.key = Some(part.json),
@@ -147,15 +158,12 @@ impl Decoder {
             why: format!("the {}: {}; check '{}'", side.name(), in_one_line(&error), side.schema_flag()),
             cause: Cause::File,
         })?;
-        // Most bytes are a valid message of some other type.
-        if part.has_unknown_fields && !std::mem::replace(&mut self.has_warned[side as usize], true) {
+        if !self.has_warned[side as usize]
+            && let Some(lack) = lack_of(&part, &file.name, side)
+        {
+            self.has_warned[side as usize] = true;
             let of_topic = if topic.is_empty() { String::new() } else { format!("{topic}: ") };
-            warn_directly(format_args!(
-                "{of_topic}offset {} has fields that {} does not declare; check '{}', or update the file",
-                record.offset,
-                file.name,
-                side.message_flag()
-            ));
+            warn_directly(format_args!("{of_topic}offset {} has {lack}", record.offset));
         }
         Ok(Some((DecodedBy::File(Arc::clone(&file.name)), part)))
     }
@@ -190,12 +198,27 @@ impl Decoder {
         };
         let payload = Payload::new(side, indexes, data);
         let part = match self.payloads.registered(&schema, payload) {
-            Ok(part) => part,
             Err(_) if may_be_plain && bytes.len() == size_of::<i64>() => return Ok(None),
-            Err(error) if !matches!(schema.parsed, Parsed::Protobuf(_)) => return Err(error),
-            Err(error) => self.payloads.registered(&schema, payload.leniently()).map_err(|_| error)?,
+            Err(_) if self.may_be_other_data(topic, side) => return Ok(None),
+            Err(error) if matches!(schema.parsed, Parsed::Protobuf(_)) => {
+                self.payloads.registered(&schema, payload.leniently()).map_err(|_| error)?
+            }
+            outcome => outcome?,
         };
+        if side == Side::Value && self.uses_ids.get(topic) != Some(&true) {
+            self.uses_ids.insert(topic.to_owned(), true);
+        }
         Ok(Some((DecodedBy::Id(id), part)))
+    }
+
+    /// Whether nobody has asked for a directory's schemas, and nothing suggests that the topic has one. Any data can begin like an ID.
+    fn may_be_other_data(&mut self, topic: &str, side: Side) -> bool {
+        let Some(registry) = self.registry.as_ref().filter(|it| it.is_unrequested()) else { return false };
+        let has_subject = |side: Side| self.runtime.block_on(registry.has_subject(&side.subject(topic)));
+        match side {
+            Side::Key => !has_subject(side),
+            Side::Value => !*self.uses_ids.entry(topic.to_owned()).or_insert_with(|| has_subject(side)),
+        }
     }
 
     /// With a wrong registry, a group would skip all records and commit that.
@@ -206,8 +229,8 @@ impl Decoder {
             || self.registry.as_ref().is_some_and(has_subject)
     }
 
-    /// `None` if the id is not registered, and the bytes are taken as they are. That is so if they `may_be_plain`. It is also so if
-    /// nobody has asked for a directory's schemas and nothing suggests that the topic has one, since any data can begin with a zero.
+    /// `None` if the id is not registered, and the bytes are taken as they are. That is so if they `may_be_plain`, or
+    /// [may be other data](Self::may_be_other_data).
     fn schema(
         &mut self,
         topic: &str,
@@ -227,7 +250,6 @@ impl Decoder {
             return Ok(None);
         }
         let subject = side.subject(topic);
-        let is_plain = || may_be_plain || (registry.is_unrequested() && !self.is_right_registry(topic, side));
         let schema = match self.runtime.block_on(registry.of_record(id, &subject)) {
             Ok(response) => Some(Rc::new(Known {
                 parsed: self.runtime.block_on(registry.parsed(&response))?,
@@ -235,7 +257,9 @@ impl Decoder {
                 is_legacy: response["legacy"] == true,
                 has_warned: Cell::new(false),
             })),
-            Err(error) if is_unknown_id(&error) && is_plain() => None,
+            Err(error) if is_unknown_id(&error) && (may_be_plain || self.may_be_other_data(topic, side)) => {
+                None
+            }
             Err(error) => return Err(error),
         };
         self.has_found_schema |= schema.is_some();

@@ -1,13 +1,14 @@
 //! Encodes JSON with a registered schema, or with one from the user's files.
 
 use anyhow::Context as _;
+use klamm_client::HttpError;
 use klamm_schemas::exact::Json;
 use klamm_schemas::prefix::{self, SchemaId};
 use klamm_schemas::registry::Subject;
 use klamm_schemas::{FieldTypes, Parsed, VALUE_DEPTH_MAX, avro, json, protobuf};
 use serde_json::Value;
 
-use super::client::{Registry, RegistryError, percent_encode};
+use super::client::{OtherResponse, Registry, RegistryError, percent_encode};
 use super::fetch::on_deep_stack;
 use super::files::SchemaFile;
 use crate::output::warn_directly;
@@ -137,9 +138,18 @@ impl Registry {
     pub async fn may_have_version(&self, subject: &str) -> bool {
         match self.request("GET", &version_path(subject).1, None).await {
             Ok(response) => response.get("schema").is_some(),
-            Err(error) => error.downcast_ref::<RegistryError>().is_some_and(|it| !it.is_not_found()),
+            Err(error) => may_hide_subject(&error),
         }
     }
+}
+
+/// Whether a registry may be there and have the subject, although the request has failed.
+fn may_hide_subject(error: &anyhow::Error) -> bool {
+    if let Some(error) = error.downcast_ref::<RegistryError>() {
+        return !error.is_not_found();
+    }
+    let is_withheld = matches!(error.downcast_ref(), Some(OtherResponse { code: 401 | 403 | 500.., .. }));
+    is_withheld || matches!(error.downcast_ref(), Some(HttpError::TimedOut(_)))
 }
 
 impl SchemaFile {

@@ -45,11 +45,14 @@ pub(super) struct Payload<'a> {
 }
 
 /// A decoded key or value.
+#[derive(Default)]
 pub(super) struct Part {
     pub(super) json: Vec<u8>,
     /// The text for `--where`, if that differs.
     pub(super) compared: Option<Vec<u8>>,
     pub(super) has_unknown_fields: bool,
+    /// The type URL of an `Any` that stays encoded.
+    pub(super) unknown_type: Option<String>,
 }
 
 impl<'a> Payload<'a> {
@@ -115,7 +118,7 @@ impl PayloadDecoder {
                 .to_string(),
             Parsed::Protobuf(document) => return self.protobuf(schema, document, payload),
         };
-        Ok(Part { json: json.into_bytes(), compared: None, has_unknown_fields: false })
+        Ok(Part { json: json.into_bytes(), ..Part::default() })
     }
 
     /// Reads a record that older releases would have written differently. `read` takes whether to read it as theirs.
@@ -157,11 +160,7 @@ impl PayloadDecoder {
         let shown = decode(if self.union_branches { Form::Branches } else { Form::Plain })?;
         let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
         let compared = differs.then(|| decode(Form::Numbers)).transpose()?;
-        Ok(Part {
-            json: shown.json,
-            compared: compared.map(|decoded| decoded.json),
-            has_unknown_fields: false,
-        })
+        Ok(Part { json: shown.json, compared: compared.map(|decoded| decoded.json), ..Part::default() })
     }
 
     fn protobuf(
@@ -205,6 +204,7 @@ impl PayloadDecoder {
         let text = |decoded: protobuf::record::Decoded| decoded.value.to_string().into_bytes();
         Ok(Part {
             has_unknown_fields: shown.has_unknown_fields,
+            unknown_type: shown.unknown_type.clone(),
             json: text(shown),
             compared: compared.map(text),
         })

@@ -1,7 +1,10 @@
 //! The key and the value of a record, each of which can have a schema.
 
 use klamm_record::RecordRef;
-use klamm_schemas::prefix::{self, KEY_HEADER, VALUE_HEADER};
+use klamm_schemas::prefix::{self, KEY_HEADER, SchemaId, VALUE_HEADER};
+
+/// Registries count their IDs from 1, or from 100,000.
+const USUAL_ID_END: i32 = 1 << 24;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Side {
@@ -51,6 +54,14 @@ impl Side {
     #[inline]
     pub(super) fn may_have_id_in(self, record: &RecordRef<'_>) -> bool {
         self.may_have_id(self.of(record), record.headers.iter().map(|header| header.key))
+    }
+
+    /// A stricter test, which the binary numbers and UUIDs that begin with a zero do not pass.
+    pub fn probably_has_id_in(self, record: &RecordRef<'_>) -> bool {
+        let Some(bytes) = self.of(record) else { return false };
+        let has_usual_id = matches!(prefix::split(bytes), Some((SchemaId::Id(1..USUAL_ID_END), _)));
+        (has_usual_id && !matches!(bytes.len(), 8 | 16))
+            || record.headers.iter().any(|it| it.key == self.header())
     }
 }
 

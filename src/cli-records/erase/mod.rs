@@ -14,7 +14,7 @@ use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, Dry
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::PatternFlags;
-use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
+use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs, Side};
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::erase::{LogErasure, Node, for_a_cluster};
 use klamm_storage::StorageError;
@@ -22,7 +22,7 @@ use klamm_types::{TargetFlags, TopicPartition, plural, suggest};
 
 use self::listing::Listing;
 use self::selection::{Records, Selection};
-use self::selector::{Run, apply_limits};
+use self::selector::{Run, SchemaDoubts, apply_limits};
 use crate::get::KeyEncoding;
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup};
 use crate::read::sink::Sink;
@@ -178,10 +178,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Some(key) = &selection.key {
         setup.select_key(&mut sink, key.clone(), matches!(args.key_encoding, KeyEncoding::Text))?;
     }
-    let looks_for_schemas =
-        compares_text(args) && !args.decoding.no_schemas && !args.registry.is_specified(&connection);
-    let outcome = setup
-        .run(sink, output, |_, sink, output| erase(args, &selection, &dirs, looks_for_schemas, sink, output));
+    let doubts = schema_doubts(args, &connection, &sink);
+    let outcome =
+        setup.run(sink, output, |_, sink, output| erase(args, &selection, &dirs, doubts, sink, output));
     match outcome.as_ref().err().and_then(|error| error.downcast_ref()) {
         Some(StorageError::Damaged(damage)) => {
             output.error(format_args!(
@@ -202,6 +201,20 @@ fn joined(dirs: &[PathBuf]) -> PathBuf {
 
 fn compares_text(args: &Args) -> bool {
     args.key.is_some() || !args.filters.grep.is_empty()
+}
+
+fn schema_doubts(args: &Args, connection: &Connection, sink: &Sink) -> SchemaDoubts {
+    if args.decoding.no_schemas || args.registry.is_specified(connection) {
+        return SchemaDoubts::default();
+    }
+    let conditions = &args.filters.conditions;
+    let has_text_key = args.key.is_some() && matches!(args.key_encoding, KeyEncoding::Text);
+    let is_compared = |side: &Side| match side {
+        _ if sink.renderer.selection.searches(*side) => true,
+        Side::Key => has_text_key || conditions.iter().any(|condition| condition.contains("$key")),
+        Side::Value => !conditions.is_empty(),
+    };
+    SchemaDoubts { warns: true, sides: Side::BOTH.into_iter().filter(is_compared).collect() }
 }
 
 fn directories(args: &Args) -> anyhow::Result<(Connection, Vec<PathBuf>)> {
@@ -225,7 +238,7 @@ fn erase(
     args: &Args,
     selection: &Selection,
     dirs: &[PathBuf],
-    looks_for_schemas: bool,
+    schema_doubts: SchemaDoubts,
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
@@ -236,7 +249,7 @@ fn erase(
     let bytes = logs.iter().map(|(_, log)| log.bytes_to_plan()).sum::<Result<u64, _>>()?;
     let bar = output.progress_bytes(bytes, "reading");
     let listing = &mut Listing::new(args, &selection.topic, dirs);
-    let mut run = Run { selection, sink, listing, output, bar, partition: 0, limit: None, looks_for_schemas };
+    let mut run = Run { selection, sink, listing, output, bar, partition: 0, limit: None, schema_doubts };
     run.limit = apply_limits(args, &logs, &mut run)?;
     run.bar.reset();
     run.for_each(&mut logs, |log, run| log.plan(run))?;

@@ -6,7 +6,7 @@ use indicatif::ProgressBar;
 use klamm_cli_base::format::LogOffsets;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::{LogRecord, Skipped};
-use klamm_cli_base::schemas::{Decoded, may_have_schema};
+use klamm_cli_base::schemas::{Decoded, Side, may_have_schema};
 use klamm_directory::erase::{LogErasure, Reason, Selector};
 use klamm_record::{BatchHeader, RecordRef};
 
@@ -25,8 +25,16 @@ pub(super) struct Run<'a> {
     pub(super) partition: i32,
     /// See [`apply_limits`].
     pub(super) limit: Option<RecordSet>,
-    /// Whether to warn of the next record that the selection compares as bytes although it may have a schema.
-    pub(super) looks_for_schemas: bool,
+    pub(super) schema_doubts: SchemaDoubts,
+}
+
+/// Records that the selection compares as bytes, although they may have a schema.
+#[derive(Default)]
+pub(super) struct SchemaDoubts {
+    /// Whether to warn of the next one.
+    pub(super) warns: bool,
+    /// The sides that the selection reads. A record is unreadable if one of them probably has a schema, and is not selected.
+    pub(super) sides: Vec<Side>,
 }
 
 impl<'a> Run<'a> {
@@ -53,6 +61,22 @@ impl<'a> Run<'a> {
         selection.conditions.skipped = Skipped::default();
     }
 
+    /// Whether the selection has read bytes that probably need a schema. Warns once, also of those that only may need one.
+    fn may_have_missed(&mut self, in_log: LogRecord<'_>) -> bool {
+        let SchemaDoubts { warns, sides } = &mut self.schema_doubts;
+        let decoded = self.sink.decoded(in_log);
+        if *warns && decoded.leaves_schema_in(in_log.record) {
+            *warns = false;
+            self.bar.suspend(|| {
+                self.output.warn(
+                    "records seem to have a schema, but are compared as bytes, so the selection may miss them; '--schemas \
+                     URL', '--schema FILE' or '--key-schema FILE' decodes them, and '--no-schemas' accepts the bytes",
+                );
+            });
+        }
+        sides.iter().any(|side| !decoded.has(*side) && side.probably_has_id_in(in_log.record))
+    }
+
     fn in_log<'r>(&self, batch: &'r BatchHeader, record: &'r RecordRef<'r>) -> LogRecord<'r>
     where
         'a: 'r,
@@ -68,20 +92,14 @@ impl Selector for Run<'_> {
             return Ok(Some(false));
         }
         let in_log = self.in_log(batch, record);
-        if self.looks_for_schemas
-            && may_have_schema(record)
-            && self.sink.decoded(in_log).leaves_schema_in(record)
-        {
-            self.looks_for_schemas = false;
-            self.bar.suspend(|| {
-                self.output.warn(
-                    "records seem to have a schema, but are compared as bytes, so the selection may miss them; '--schemas \
-                     URL' or '--schema FILE' decodes them, and '--no-schemas' turns this warning off",
-                );
-            });
+        let is_selected = self.sink.test(in_log)?;
+        let is_doubtful =
+            !self.schema_doubts.sides.is_empty() && may_have_schema(record) && self.may_have_missed(in_log);
+        if is_doubtful && is_selected == Some(false) {
+            return Ok(None);
         }
         let is_within = self.limit.as_ref().is_none_or(|it| it.contains(self.partition, record.offset.0));
-        Ok(self.sink.test(in_log)?.map(|is_selected| is_selected && is_within))
+        Ok(is_selected.map(|is_selected| is_selected && is_within))
     }
 
     fn list(&mut self, reason: Reason, batch: &BatchHeader, record: &RecordRef<'_>) -> anyhow::Result<()> {

@@ -2,6 +2,7 @@
 
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::internal_topics::InternalTopic;
+use klamm_cli_base::render::LogRecord;
 use klamm_cli_base::schemas::{self, Decoded, Side, Undecodable};
 use klamm_record::RecordRef;
 
@@ -59,7 +60,10 @@ impl Decoder {
         self.decodes_internal || self.schemas.as_ref().is_some_and(|schemas| schemas.applies_to(record))
     }
 
-    pub(super) fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
+    pub(super) fn decode(
+        &mut self,
+        LogRecord { topic, batch, record, .. }: LogRecord<'_>,
+    ) -> Result<Decoded, Undecodable> {
         let mut decoded = Decoded::default();
         match (InternalTopic::named(topic).filter(|_| self.decodes_internal), &mut self.schemas) {
             (Some(internal), _) => {
@@ -67,8 +71,8 @@ impl Decoder {
                 decoded.key = key.map(|key| key.to_string().into());
                 decoded.value = value.map(|value| value.to_string().into());
             }
-            (None, Some(schemas)) => decoded = schemas.decode(topic, record)?,
-            (None, None) => {}
+            (None, Some(schemas)) if !batch.is_control() => decoded = schemas.decode(topic, record)?,
+            (None, _) => {}
         }
         Ok(decoded)
     }

@@ -108,7 +108,7 @@ pub(crate) struct FilterFlags {
     /// value, which must be JSON, be decoded by --schema or --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are
     /// also available. If repeated, all conditions must be true
     #[arg(long = "where", value_name = "CONDITION", help_heading = SELECTION_HEADING)]
-    conditions: Vec<String>,
+    pub(crate) conditions: Vec<String>,
 
     #[command(flatten, next_help_heading = SELECTION_HEADING)]
     pub(crate) lines: LineFlags,
@@ -328,6 +328,9 @@ impl Setup<'_> {
         } else {
             None
         };
+        // `--parse` says that the values are text.
+        let reads_lines = self.filters.lines.format()?.is_some();
+        let registry = registry.filter(|registry| !(reads_lines && registry.is_unrequested()));
         if registry.is_none() && files.is_empty() {
             return Ok(None);
         }

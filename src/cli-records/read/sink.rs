@@ -498,7 +498,7 @@ impl Sink {
         let decoded = if decoder.has_key_file() {
             self.decode(LogRecord { record: &only_key, ..record }, writer)?
         } else {
-            decoder.decode(record.topic, &only_key).ok()
+            decoder.decode(LogRecord { record: &only_key, ..record }).ok()
         };
         Ok(decoded.is_some_and(|decoded| decoded.has_key(&self.key_json)))
     }
@@ -593,10 +593,8 @@ fn decode(
     decoder: &mut Option<Decoder>,
     record: LogRecord<'_>,
 ) -> Result<Result<Decoded, Undecodable>, PrintError> {
-    let (Some(decoder), false) = (decoder, record.batch.is_control()) else {
-        return Ok(Ok(Decoded::default()));
-    };
-    match decoder.decode(record.topic, record.record) {
+    let Some(decoder) = decoder else { return Ok(Ok(Decoded::default())) };
+    match decoder.decode(record) {
         Err(error) if error.cause == Cause::Registry => {
             Err(PrintError::Format { offset: record.record.offset.0, why: error.to_string() })
         }

@@ -82,13 +82,18 @@ fn an_unknown_id_fails_only_where_a_schema_is_to_be_expected() {
         "{error}"
     );
 
-    project.store("numbers", &[Some(&7_i64.to_be_bytes())]);
-    assert_eq!(project.run("count numbers --by '$offset'").succeeded(), "0\t1\n");
+    // The second number begins like the ID 1.
+    project.store("numbers", &[Some(&7_i64.to_be_bytes()), Some(&17_000_000_i64.to_be_bytes())]);
+    assert_eq!(project.run("count numbers --by '$partition'").succeeded(), "0\t2\n");
     project.run("consume numbers -e --schemas auto").failed(1);
-    project.run("erase numbers --grep secret").failed(1);
-    project.run("erase numbers --grep secret --no-schemas").succeeded();
+    project.run("erase numbers --grep secret").succeeded();
+    assert_eq!(project.run("consume sales -c 1 -R --where true -f %s{hex}").succeeded(), "000000000118");
 
     project.run("backup copy --exclude _schemas").succeeded();
+    assert!(project.run("erase sales --grep amount -d copy").failed(1).contains("cannot read 2 records"));
+    for selection in ["--grep amount --no-schemas", "--grep k:anna", "--key anna"] {
+        project.run(&format!("erase sales {selection} -d copy")).succeeded();
+    }
     for command in ["consume sales -e", "dump-segment sales --print-data-log"] {
         assert!(
             project

@@ -30,6 +30,8 @@ pub struct Decoded {
     pub is_comparable: bool,
     /// Whether a message has fields that its type does not declare, or declares otherwise.
     pub has_unknown_fields: bool,
+    /// The type URL of an `Any` whose content stays encoded, because the schema lacks that type.
+    pub unknown_type: Option<String>,
 }
 
 /// Fails for a field that does not fit its declaration, which suggests that the bytes have another type.
@@ -56,6 +58,7 @@ fn decode_with(
         budget: Budget::of_record(bytes.len()),
         is_comparable: true,
         has_unknown_fields: false,
+        unknown_type: None,
     };
     let value = decoder.message(id, &[bytes], 0).map_err(|error| {
         let location = if error.steps.is_empty() { String::new() } else { error.location() + ": " };
@@ -65,6 +68,7 @@ fn decode_with(
         value,
         is_comparable: decoder.is_comparable,
         has_unknown_fields: decoder.has_unknown_fields,
+        unknown_type: decoder.unknown_type,
     })
 }
 
@@ -75,6 +79,7 @@ struct Decoder<'a> {
     budget: Budget,
     is_comparable: bool,
     has_unknown_fields: bool,
+    unknown_type: Option<String>,
 }
 
 impl Decoder<'_> {
@@ -244,7 +249,10 @@ impl Decoder<'_> {
         let mut members = Members::from([(TYPE.to_owned(), url.into())]);
         match well_known::packed_type(self.symbols, url) {
             None if url.is_empty() && content.is_empty() => members.clear(),
-            None => drop(members.insert(PACKED.to_owned(), Json::String(STANDARD.encode(content)))),
+            None => {
+                self.unknown_type.get_or_insert_with(|| crate::beginning(url, 200));
+                members.insert(PACKED.to_owned(), Json::String(STANDARD.encode(content)));
+            }
             Some(_) if depth >= DEPTH_MAX => return Err(ValueError::too_deep()),
             Some(inner) if Special::of(self.symbols, inner).is_some() => {
                 members.insert("value".to_owned(), self.message(inner, &[content], depth + 1)?);

@@ -78,6 +78,35 @@ fn imports_are_found_above_the_file_and_needed_only_for_its_fields() {
 }
 
 #[test]
+fn a_name_means_the_type_that_its_file_imports() {
+    let project = Project::with_value(b"\x0a\x02\x08\x64");
+    let money = |package: &str, kind: &str| {
+        proto(&format!("package {package}; message Money {{ {kind} cents = 1; }}"))
+    };
+    project.write("q/money.proto", money("acme", "int32"));
+    project.write("q/legacy.proto", money("acme.orders", "sint32"));
+    project.write("q/note.proto", proto("import 'legacy.proto';"));
+    let order =
+        "package acme.orders; import 'money.proto'; import 'note.proto'; message Order { Money total = 1; }";
+    project.write("q/order.proto", proto(order));
+    for flags in ["q/order.proto", "q --message Order"] {
+        assert_eq!(project.decoded(flags), "{\"total\":{\"cents\":100}}\n", "{flags}");
+    }
+
+    project.write(
+        "p/a/main.proto",
+        proto("import 'common.proto'; import 'b/user.proto'; message Main { User user = 1; }"),
+    );
+    project.write("p/a/common.proto", proto(""));
+    project.write("p/b/user.proto", proto("import 'common.proto'; message User { Role role = 1; }"));
+    project.write("p/b/common.proto", proto("enum Role { NONE = 0; ADMIN = 100; }"));
+    assert_eq!(project.decoded("p/a/main.proto"), "{\"user\":{\"role\":\"ADMIN\"}}\n");
+
+    project.write("date.proto", proto("package google.type; message Date { bytes year = 1; }"));
+    assert_eq!(project.decoded("date.proto"), "{\"year\":\"CGQ=\"}\n");
+}
+
+#[test]
 fn a_folder_is_one_schema_whose_used_types_must_have_one_definition() {
     let any = b"\x0a\x07x/Money\x12\x02\x08\x07";
     let project = Project::with_value(&delimited(1, any));
@@ -91,6 +120,8 @@ fn a_folder_is_one_schema_whose_used_types_must_have_one_definition() {
     symlink("..", project.0.path().join("protos/a/loop")).unwrap();
     let event = "{\"body\":{\"@type\":\"x/Money\",\"cents\":7}}\n";
     assert_eq!(project.decoded("protos --message Event"), event);
+    let error = project.run("erase t --grep cents --schema protos/a/event.proto").failed(1);
+    assert!(error.contains("offset 0 has an Any of the undefined type \"x/Money\""), "{error}");
 
     project.write("protos/broken.proto", proto("message {"));
     let skipping = project.run("consume t -e --schema protos --message Event");

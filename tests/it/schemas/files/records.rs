@@ -1,5 +1,8 @@
 //! What the commands do with the records of a schema file.
 
+use std::io::{BufRead as _, BufReader, Write as _};
+use std::net::TcpListener;
+
 use std::process::Stdio;
 
 use nix::pty::openpty;
@@ -178,6 +181,21 @@ fn a_bare_name_stays_a_subject_wherever_a_registry_could_be_meant() {
     project.pipe(ANNA, &format!("produce t --schema sale.avsc {}", as_default(&registry))).succeeded();
     let (plain, with_id) = ("08071204616e6e61", "00000000010008071204616e6e61");
     assert_eq!(project.hex("t"), format!("{with_id} {with_id} {plain} {plain} 0e08616e6e61 "));
+
+    let unavailable = TcpListener::bind("127.0.0.1:0").unwrap();
+    let flags = as_default(&unavailable.local_addr().unwrap().to_string());
+    std::thread::spawn(move || {
+        for mut stream in unavailable.incoming().flatten() {
+            BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
+            stream.write_all(b"HTTP/1.1 503 Service Unavailable\r\ncontent-length: 0\r\n\r\n").unwrap();
+        }
+    });
+    assert!(
+        project
+            .pipe(ANNA, &format!("produce t --schema order.proto {flags}"))
+            .failed(1)
+            .contains("error 503")
+    );
 
     let error =
         project.pipe(ANNA, &format!("produce t --schema sale.avsc -b {}", broker.address())).failed(1);
