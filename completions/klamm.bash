@@ -2399,7 +2399,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__dump__subcmd__segment)
-            opts="-d -f -o -R -h --files --dir --json --raw --summary --batches --format --hex --whole --next-intact --position --from --to --offset --since --until --where --time-zone --raw-input --parse --schemas --schemas-user --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
+            opts="-d -f -o -R -F -X -h --files --dir --json --raw --summary --batches --format --hex --whole --next-intact --position --from --to --offset --since --until --where --time-zone --raw-input --parse --schemas --schemas-user --command-config --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --deep-iteration --print-data-log --skip-record-metadata --max-bytes --verify-index-only --index-sanity-check --max-message-size --key-decoder-class --value-decoder-class --offsets-decoder --transaction-log-decoder --cluster-metadata-decoder --share-group-state-decoder --remote-log-metadata-decoder --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2470,6 +2470,18 @@ _klamm() {
                     return 0
                     ;;
                 --schemas-user)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                --command-config)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                -F)
+                    COMPREPLY=()
+                    return 0
+                    ;;
+                -X)
                     COMPREPLY=()
                     return 0
                     ;;

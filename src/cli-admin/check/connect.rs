@@ -82,8 +82,12 @@ pub(super) async fn check_brokers(
         let other =
             end.as_ref().map(|end| end.as_ref().map(|arrival| arrival.metadata.cluster_id.as_deref()));
         let mut finding = evaluate(*id, broker, other, cluster.cluster_id.as_deref(), &options.connect_to);
-        if let (Some(remedy), Some(advice)) = (&mut finding.remedy, &advice) {
-            *remedy = format!("{remedy}; or, {advice}");
+        if let Some(remedy) = &mut finding.remedy {
+            match (pair_remedy(broker, &options.connect_to), &advice) {
+                (Some(of_pair), _) => *remedy = of_pair,
+                (None, Some(advice)) => *remedy = format!("{remedy}; or, {advice}"),
+                (None, None) => {}
+            }
         }
         if let Some(Ok(arrival)) = end {
             if finding.is_ok
@@ -91,13 +95,30 @@ pub(super) async fn check_brokers(
                 && let Err(error @ ConnectionError::WrongNode { .. }) =
                     check_broker(&arrival.connection, cluster, *id).await
             {
-                finding = Finding::failed(finding.step, error.to_string(), None);
+                finding = Finding::failed(
+                    finding.step,
+                    error.to_string(),
+                    pair_remedy(broker, &options.connect_to),
+                );
+            } else {
+                reached.insert(*id, arrival.connection);
             }
-            reached.insert(*id, arrival.connection);
         }
         report.add(&finding)?;
     }
     Ok(reached)
+}
+
+/// What to do about a broker that cannot be reached, for a user who maps addresses.
+fn pair_remedy(broker: &BrokerMetadata, connect_to: &ConnectTo) -> Option<String> {
+    let address = broker.address.as_ref().filter(|_| *connect_to != ConnectTo::default())?;
+    let property = ConnectTo::PROPERTY;
+    Some(match connect_to.reachable(address) {
+        same if same == address => {
+            format!("add the pair {address}=localhost:PORT to {property}, with its forwarded port")
+        }
+        reachable => format!("forward {reachable} to this broker, or correct its pair in {property}"),
+    })
 }
 
 /// The setting for a tunnel, if no advertised address leads to the cluster of `home`.

@@ -28,7 +28,9 @@ mod transactions;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
+use klamm_cli_base::args::{ClientProperties, Connection};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS};
 use klamm_cli_base::lines::LineFlags;
@@ -52,6 +54,8 @@ use crate::dump_segment::range::{Bound, Range};
 use crate::dump_segment::schemas::Schemas;
 use crate::dump_segment::table::BatchTable;
 use crate::verify::paths;
+
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The flags that concern records, which the views of whole batches do not show.
 const RECORD_FLAGS: [&str; 8] = [
@@ -89,6 +93,7 @@ const RECORD_FLAGS: [&str; 8] = [
 #[command(group = clap::ArgGroup::new("view").conflicts_with_all(["summary", "verify_index_only", "index_sanity_check"]))]
 #[command(mut_args(|arg| match arg.get_id().as_str() {
     "schema" | "key_schema" => arg.conflicts_with_all(["summary", "verify_index_only", "index_sanity_check", "decoder"]),
+    "command_config" | "x" => arg.hide_short_help(true),
     _ => arg,
 }))]
 #[command(after_help = "\
@@ -195,6 +200,9 @@ pub struct Args {
 
     #[command(flatten)]
     registry: RegistryArgs,
+
+    #[command(flatten)]
+    properties: ClientProperties,
 
     #[command(flatten)]
     decoding: DecodingArgs,
@@ -346,7 +354,9 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let records = args.kafka.records(output.is_terminal() && !args.raw);
     let conditions = Conditions::compile(&args.conditions, args.lines.format()?.as_ref())?;
-    let schemas = Schemas::new(args.registry, &args.decoding, !conditions.is_empty(), args.dir.as_deref())?;
+    let config = || Connection::to_cluster("", REGISTRY_TIMEOUT, &args.properties).client_config(output);
+    let schemas =
+        Schemas::new(args.registry, &args.decoding, !conditions.is_empty(), args.dir.as_deref(), config)?;
     let mut dump =
         Dump::new(disk, &args.kafka, OutputOptions { json: args.json, raw: args.raw }, range, output);
     dump.position = args.position;

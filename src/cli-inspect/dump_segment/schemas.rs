@@ -40,6 +40,7 @@ impl Schemas {
         decoding: &DecodingArgs,
         has_conditions: bool,
         dir: Option<&Path>,
+        config: impl FnOnce() -> anyhow::Result<ClientConfig>,
     ) -> anyhow::Result<Option<Self>> {
         let url = registry.named();
         let uses_ids = !decoding.no_schemas && (url.is_some() || has_conditions);
@@ -51,7 +52,7 @@ impl Schemas {
             Decoder::new(decoding.load_files()?, runtime.handle().clone(), decoding, has_conditions);
         let mut directories = None;
         if uses_ids && url.is_some_and(|url| url != "auto") {
-            decoder.set_registry(Some(registry.registry(&ClientConfig::default())?));
+            decoder.set_registry(Some(registry.registry(&config()?)?));
         } else if uses_ids {
             let named = dir.map(Path::to_owned).or_else(directory_of_environment);
             directories = Some(Directories { registry, named, current: None });

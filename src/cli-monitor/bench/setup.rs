@@ -66,7 +66,8 @@ pub fn targets(
     else {
         bail!("no address in {bootstrap}");
     };
-    let mut options = WireOptions { client: connection.client_config(output)?.client, advice: None };
+    let mut options =
+        WireOptions { client: connection.client_config(output)?.client, advice: None, cluster_id: None };
     let (answering, mut wire) = connect_to_any(&addresses, &options, connection.timeout.time)?;
     let mut existing = Vec::new();
     if selector::has_pattern(&selectors) {
@@ -88,6 +89,8 @@ pub fn targets(
         .collect();
     let advertised = Vec::from_iter(brokers.values().cloned());
     options.advice = tunnel_advice(&addresses, answering, &advertised, &options.client);
+    options.cluster_id =
+        response.cluster_id.as_deref().filter(|_| options.client.checks_nodes).map(str::to_owned);
     let mut targets = Vec::new();
     for topic in &response.topics {
         targets.extend(leaders_of(topic, &brokers, &options)?);

@@ -14,6 +14,7 @@ use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{Address, BlockingTlsStream, BrokerError, ClientOptions, Entered, Entry, Login};
 use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
+use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::{Decoder, EncodedPiece, Request, Str, decode_whole, frame};
 use klamm_types::{Clock, SystemClock, print_duration};
 use nix::poll::{PollFd, PollFlags};
@@ -72,6 +73,17 @@ pub struct WireOptions {
     pub client: ClientOptions,
     /// Added to the error if an address cannot be reached.
     pub advice: Option<String>,
+    /// The cluster that every address must lead to.
+    pub cluster_id: Option<String>,
+}
+
+impl WireOptions {
+    fn advised(&self, problem: String) -> Error {
+        match &self.advice {
+            Some(advice) => anyhow!("{problem}; {advice}"),
+            None => Error::msg(problem),
+        }
+    }
 }
 
 /// A connection and the API versions that its broker supports.
@@ -88,10 +100,8 @@ impl Wire {
     pub fn connect(address: &Address, options: &WireOptions, timeout: Duration) -> anyhow::Result<Self> {
         let ClientOptions { connect_to, tls, login, .. } = &options.client;
         let peer = connect_to.describe(address);
-        let socket = connect_any(connect_to.reachable(address), timeout).map_err(|error| {
-            let advice = options.advice.as_ref().map(|advice| format!("; {advice}")).unwrap_or_default();
-            anyhow!("cannot connect to a broker at {peer}: {error}{advice}")
-        })?;
+        let socket = connect_any(connect_to.reachable(address), timeout)
+            .map_err(|error| options.advised(format!("cannot connect to a broker at {peer}: {error}")))?;
         socket.set_read_timeout(Some(timeout.max(UNRESPONSIVE_TIMEOUT_MIN)))?;
         socket.set_write_timeout(Some(RESPONSE_TIMEOUT.max(timeout)))?;
         let transport = match (tls, address) {
@@ -111,7 +121,19 @@ impl Wire {
         if let Some(login) = login {
             wire.authenticate(login).with_context(|| format!("authentication with {} failed", wire.peer))?;
         }
+        wire.check_cluster(options)?;
         Ok(wire)
+    }
+
+    fn check_cluster(&mut self, options: &WireOptions) -> anyhow::Result<()> {
+        let Some(expected) = &options.cluster_id else { return Ok(()) };
+        let metadata = self.call(&MetadataRequest { topics: Some(Vec::new()), ..Default::default() })?;
+        match metadata.cluster_id.as_deref() {
+            Some(other) if other != expected => {
+                Err(options.advised(format!("{} leads to another cluster ({other})", self.peer)))
+            }
+            _ => Ok(()),
+        }
     }
 
     fn authenticate(&mut self, login: &Login) -> anyhow::Result<()> {

@@ -81,7 +81,11 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             options.warn = |_| {};
             options.limit(args.connection.timeout.time);
         });
-        let poller = Poller::new(cluster.await?.once(), args.interval);
+        let cluster = cluster.await?;
+        if let Some(warning) = cluster.reachability_warning().await {
+            output.warn(warning);
+        }
+        let poller = Poller::new(cluster.once(), args.interval);
         let is_printed = args.json || args.count.is_some() || !output.is_terminal();
         let shown = async {
             if is_printed { print(args, &poller, output).await } else { screen::show(&poller).await }

@@ -130,7 +130,7 @@ pub(super) fn explain_to_client(error: &Error) -> String {
         ) => {
             format!(
                 "{why}. Connect by a name that the certificate has, or reissue it for this one ('klamm serve --tls' does \
-                for --advertise HOST:PORT)"
+                for --advertise HOST:PORT). Behind a tunnel, klamm.connect.to maps the certificate's name to the tunnel's address"
             )
         }
         Error::InvalidCertificate(why) => format!("its certificate is rejected: {}", cause(why)),

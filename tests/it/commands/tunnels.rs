@@ -1,6 +1,6 @@
 //! Brokers that are reached at another address than they advertise.
 
-use std::net::{SocketAddr, TcpStream};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
 
 use socket2::{Domain, Socket, Type};
@@ -59,11 +59,26 @@ fn dropped_packets_get_the_warning_too() {
 }
 
 #[test]
+fn a_port_that_accepts_and_closes_gets_the_warning_too() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let broker = Server::start(&["--advertise", &listener.local_addr().unwrap().to_string(), "--topic", "t"]);
+    std::thread::spawn(move || listener.incoming().for_each(drop));
+    for line in ["tail t", "top --json"] {
+        let warning = Process::start(&mut command(&broker, line)).log_line();
+        assert!(warning.contains("does not answer as that broker would; behind a tunnel"), "{warning}");
+    }
+}
+
+#[test]
 fn a_pair_keeps_the_check_of_the_cluster_and_errors_show_both_addresses() {
-    let other = Server::start(&[]);
+    let other = Server::start(&["--topic", "t"]);
     let broker = Server::start(&["--advertise", other.address(), "--topic", "t"]);
     let warning = Process::start(&mut command(&broker, "tail t")).log_line();
     assert!(warning.contains("which leads to another node; behind a tunnel"), "{warning}");
+    let error = run(&mut command(&broker, "bench produce t --duration 1s")).failed(1);
+    assert!(error.contains("leads to another cluster") && error.contains("behind a tunnel"), "{error}");
+    let checked = run(&mut command(&broker, "check -X klamm.connect.to=a:1=b:1"));
+    assert!(checked.out.contains(&format!("add the pair {}=localhost:PORT", other.address())), "{checked:?}");
     let pair = format!("-X klamm.connect.to={0}={0}", other.address());
     let checked = run(&mut command(&broker, &format!("check {pair}")));
     assert!(checked.code == Some(4) && checked.out.contains(") leads to another cluster"), "{checked:?}");
