@@ -1,13 +1,32 @@
 //! Checks JSON text and finds the members of an object, without building values.
 //!
-//! It accepts RFC 8259 and nothing else, except that strings are not checked for UTF-8. A parser that builds
-//! values or explains errors takes its tokens from [`skip_space`], [`string`], [`number`] and [`literal`].
+//! It accepts RFC 8259 and nothing else, except that strings are not checked for UTF-8. That grammar allows half a
+//! surrogate pair, which JavaScript writes for a string that was cut within an emoji. A parser that builds values or
+//! explains errors takes its tokens from [`skip_space`], [`string`], [`number`] and [`literal`].
 //!
 //! The functions that check one part of a text return what follows it.
 
 /// Whether `json` is one value, with arrays and objects nested at most `depth_max` deep.
 pub fn is_valid(json: &[u8], depth_max: usize) -> bool {
     value(skip_space(json), depth_max).is_some_and(|rest| skip_space(rest).is_empty())
+}
+
+/// Like [`is_valid`], but refuses half a surrogate pair, as many parsers do. For text that klamm embeds in JSON of its own.
+pub fn is_portable(json: &[u8], depth_max: usize) -> bool {
+    is_valid(json, depth_max) && (!json.contains(&b'\\') || has_whole_characters(json))
+}
+
+fn has_whole_characters(mut json: &[u8]) -> bool {
+    while let Some(at) = json.iter().position(|byte| *byte == b'\\') {
+        json = match &json[at + 1..] {
+            [b'u', digits @ ..] => match character(digits) {
+                Some((Some(_), rest)) => rest,
+                _ => return false,
+            },
+            [_, rest @ ..] | rest => rest,
+        };
+    }
+    true
 }
 
 /// Calls `each` with the key (between its quotes, still escaped) and the value of each member of an object. Returns
@@ -149,8 +168,17 @@ pub fn string(mut json: &[u8]) -> Result<(&[u8], bool), StringError> {
     }
 }
 
-/// The text of a value that the scan has accepted. `None` if it is no string.
+/// The text of a value that the scan has accepted. `None` if it is no string, or has half a surrogate pair.
 pub fn unescape(json: &[u8]) -> Option<Vec<u8>> {
+    unescape_with(json, None)
+}
+
+/// Like [`unescape`], but half a surrogate pair becomes U+FFFD.
+pub fn unescape_lossy(json: &[u8]) -> Option<Vec<u8>> {
+    unescape_with(json, Some(char::REPLACEMENT_CHARACTER))
+}
+
+fn unescape_with(json: &[u8], replacement: Option<char>) -> Option<Vec<u8>> {
     let mut rest = json.strip_prefix(b"\"")?;
     let mut text = Vec::with_capacity(json.len());
     loop {
@@ -168,7 +196,9 @@ pub fn unescape(json: &[u8]) -> Option<Vec<u8>> {
         (byte, rest) = match rest {
             [b'"', ..] => return Some(text),
             [b'\\', b'u', after @ ..] => {
-                rest = push_character(after, &mut text)?;
+                let found;
+                (found, rest) = character(after)?;
+                text.extend_from_slice(found.or(replacement)?.encode_utf8(&mut [0; 4]).as_bytes());
                 continue;
             }
             [b'\\', letter, after @ ..] => (unescaped(*letter), after),
@@ -189,31 +219,23 @@ fn unescaped(letter: u8) -> u8 {
     }
 }
 
-/// Starts after the `u` of an escape.
-fn push_character<'a>(json: &'a [u8], text: &mut Vec<u8>) -> Option<&'a [u8]> {
-    let (mut code, mut rest) = code_unit(json)?;
-    if (0xd800..0xdc00).contains(&code) {
-        let low;
-        (low, rest) = code_unit(rest.strip_prefix(b"\\u")?)?;
-        code = 0x1_0000 + ((code - 0xd800) << 10) + low.checked_sub(0xdc00)?;
+/// Starts after the `u` of an escape. There is no character for half a surrogate pair.
+fn character(json: &[u8]) -> Option<(Option<char>, &[u8])> {
+    let (first, rest) = code_unit(json)?;
+    if (0xd800..0xdc00).contains(&first)
+        && let Some((second @ 0xdc00..0xe000, rest)) = rest.strip_prefix(b"\\u").and_then(code_unit)
+    {
+        return Some((char::from_u32(0x1_0000 + ((first - 0xd800) << 10) + second - 0xdc00), rest));
     }
-    text.extend_from_slice(char::from_u32(code)?.encode_utf8(&mut [0; 4]).as_bytes());
-    Some(rest)
+    Some((char::from_u32(first), rest))
 }
 
-/// Starts after the backslash. Surrogates must come in pairs.
+/// Starts after the backslash.
 fn escape(json: &[u8]) -> Option<&[u8]> {
     if let [b'"' | b'\\' | b'/' | b'b' | b'f' | b'n' | b'r' | b't', rest @ ..] = json {
         return Some(rest);
     }
-    match code_unit(json.strip_prefix(b"u")?)? {
-        (0xd800..0xdc00, rest) => {
-            let (low, rest) = code_unit(rest.strip_prefix(b"\\u")?)?;
-            (0xdc00..0xe000).contains(&low).then_some(rest)
-        }
-        (0xdc00..0xe000, _) => None,
-        (_, rest) => Some(rest),
-    }
+    Some(code_unit(json.strip_prefix(b"u")?)?.1)
 }
 
 fn code_unit(json: &[u8]) -> Option<(u32, &[u8])> {
@@ -272,6 +294,21 @@ mod tests {
                 assert_eq!(first_special(word), word.iter().position(is_special).unwrap_or(8), "{word:?}");
             }
         }
+    }
+
+    #[test]
+    fn half_a_surrogate_pair_is_valid_and_has_no_exact_text() {
+        for (json, text) in [
+            (r#""ok \ud83d""#, "ok \u{fffd}"),
+            (r#""\ude42\ud83d\u0041""#, "\u{fffd}\u{fffd}A"),
+            (r#""\ud83d\ud83d\ude42\n""#, "\u{fffd}🙂\n"),
+        ] {
+            let json = json.as_bytes();
+            assert!(is_valid(json, 0) && !is_portable(json, 0), "{text}");
+            assert_eq!(unescape(json), None, "{text}");
+            assert_eq!(unescape_lossy(json), Some(text.into()));
+        }
+        assert!(is_portable(br#"["\\ud83d", "\ud83d\ude42"]"#, 1));
     }
 
     #[test]

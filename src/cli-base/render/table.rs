@@ -197,7 +197,8 @@ fn unquoted(content: &str) -> Cow<'_, str> {
     if !content.contains('\\') {
         return content.into();
     }
-    serde_json::from_str::<String>(&format!("\"{content}\"")).unwrap_or_default().into()
+    let text = scan::unescape_lossy(format!("\"{content}\"").as_bytes()).unwrap_or_default();
+    String::from_utf8(text).unwrap_or_default().into()
 }
 
 fn cell_of_json(json: &str) -> Cell<'_> {

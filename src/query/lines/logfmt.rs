@@ -78,7 +78,7 @@ fn split_before(text: &[u8], is_end: impl Fn(&u8) -> bool) -> (&[u8], &[u8]) {
 fn write_escaped(text: &[u8], out: &mut Vec<u8>) {
     let start = out.len();
     [b"\"", text, b"\""].iter().for_each(|part| out.extend_from_slice(part));
-    if str::from_utf8(text).is_err() || !scan::is_valid(&out[start..], 0) {
+    if str::from_utf8(text).is_err() || !scan::is_portable(&out[start..], 0) {
         out.truncate(start);
         write_bytes(text, out);
     }

@@ -201,10 +201,14 @@ impl<'a> Parser<'a> {
                 StringError::InvalidEscape => "a string with an invalid escape",
             })
         })?;
-        let quoted = self.advance(rest.len());
         if has_escapes {
-            return serde_json::from_str(quoted).map_err(|error| error.to_string());
+            let quoted = &self.rest().as_bytes()[..self.rest().len() - rest.len()];
+            let text = scan::unescape(quoted).and_then(|text| String::from_utf8(text).ok());
+            let text = text.ok_or_else(|| self.error("a string with half a surrogate pair"))?;
+            self.advance(rest.len());
+            return Ok(text);
         }
+        let quoted = self.advance(rest.len());
         Ok(quoted[1..quoted.len() - 1].to_owned())
     }
 

@@ -56,7 +56,8 @@ pub fn write(record: &RecordView<'_>, out: &mut Vec<u8>) {
 /// quoted, since they could not be told from text and from a tombstone.
 pub fn write_with_json_value(record: &RecordView<'_>, out: &mut Vec<u8>) {
     let is_embedded = |value: &&str| {
-        !value.trim_ascii_start().starts_with(['"', 'n']) && scan::is_valid(value.as_bytes(), DEPTH_MAX - 1)
+        !value.trim_ascii_start().starts_with(['"', 'n'])
+            && scan::is_portable(value.as_bytes(), DEPTH_MAX - 1)
     };
     let text = record.value.filter(|_| !record.is_decoded.1).and_then(|value| str::from_utf8(value).ok());
     let Some(text) = text.filter(is_embedded) else { return write(record, out) };

@@ -286,7 +286,7 @@ fn write_cell(number: &str, cell: &str, types: Option<FieldTypes>, out: &mut Vec
 /// A cell that has none of the types is written as a string, which the schema then rejects by name.
 fn write_typed(number: &str, cell: &str, types: FieldTypes, out: &mut Vec<u8>) {
     let truth = types::boolean(cell);
-    let is_nested = || cell.starts_with(['[', '{']) && scan::is_valid(cell.as_bytes(), NESTED_DEPTH_MAX);
+    let is_nested = || cell.starts_with(['[', '{']) && scan::is_portable(cell.as_bytes(), NESTED_DEPTH_MAX);
     if types.null && cell.is_empty() {
         out.extend_from_slice(b"null");
     } else if types.number && is_plain_number(number.as_bytes()) {
