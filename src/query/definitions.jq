@@ -1,45 +1,44 @@
 # Where jaq's functions differ from jq's, or are missing. These come after jaq's definitions, and hide them.
 
-def tonumber: _tonumber;
 def toboolean:
   if isboolean then . elif . == "true" or . == "false" then . == "true"
   else error("cannot parse \(tojson) as a boolean") end;
 
 def test($pattern; $flags): _test($pattern; $flags);
 def test($pattern): _test($pattern; null);
-def scan($pattern; $flags):
-  matches($pattern; "g" + $flags)[] | map(.string) | if length > 1 then .[1:] else .[0] end;
+def scan($pattern; $flags): _scan($pattern; "g" + $flags)[];
 def scan($pattern): scan($pattern; null);
+def capture($pattern; $flags): _capture($pattern; $flags)[];
+def capture($pattern): capture($pattern; null);
+def sub($pattern; replacement; $flags):
+  reduce _pieces_and_captures($pattern; $flags)[] as $part (""; . + ($part | if isobject then replacement end));
+def sub($pattern; replacement): sub($pattern; replacement; null);
+def gsub($pattern; replacement; $flags): sub($pattern; replacement; "g" + $flags);
+def gsub($pattern; replacement): sub($pattern; replacement; "g");
 
 def contains($part): _check_containment($part) | _contains($part);
 def inside($whole): . as $part | $whole | contains($part);
 
 def _reverse: reverse;
 def reverse: if length == 0 then [] else _reverse end;
-def _flatten: flatten;
-def flatten: [.[]] | _flatten;
+def flatten: flatten(infinite);
 
 def _indices($part): indices($part);
 def indices($part): if . == null then null elif isobject then .[$part] else _indices($part) end;
 def index($part): indices($part)[0];
 def rindex($part): indices($part)[-1];
 
-def join($separator):
-  [.[] | if . == null then "" elif isarray or isobject then error("cannot join \(tojson)") else tostring end]
-  | reduce .[1:][] as $text (.[0] // ""; . + $separator + $text);
+def recurse: _recurse;
+def map_values(change): .[] |= first(change);
 
-def from_entries:
-  reduce .[] as $entry ({};
-    ($entry | .key // .Key // .name // .Name) as $key
-    | if $key | isstring | not then error("cannot use \($key | tojson) as a key") end
-    | .[$key] = ($entry | if has("value") then .value else .Value end));
-
-def with_entries(change): to_entries | map(change) | from_entries;
+def _range($from; $to; $step): range($from; $to; $step);
+def range($from; $to; $step): if $step == 0 then empty else _range($from; $to; $step) end;
+def nearbyint: rint;
 
 def trimstr($affix): ltrimstr($affix) | rtrimstr($affix);
 
-def IN(candidates): . as $value | any(candidates; . == $value);
-def IN(values; candidates): any(values; IN(candidates));
+def IN(values; candidates): any(_eq(candidates; values); .);
+def IN(candidates): IN(candidates; .);
 
 def INDEX(rows; key): reduce rows as $row ({}; .[$row | key | tostring] = $row);
 def INDEX(key): INDEX(.[]; key);
@@ -58,10 +57,10 @@ def del(paths): _delete([path(paths)]);
 def pick(paths): reduce path_value(paths) as [$path, $found] (null; setpath($path; $found));
 
 def _key: if isstring then . else error("cannot use \(tojson) as the key of an object") end;
-def tojson: _tojson;
-def @json: _tojson;
-def _tostring: tostring;
-def tostring: if isarray or isobject then _tojson else _tostring end;
+def _sliceable: if isobject then error("cannot slice \(tojson)") end;
 
-def @csv: _csv;
-def @tsv: _tsv;
+def todateiso8601: strftime("%Y-%m-%dT%H:%M:%SZ");
+def todate: todateiso8601;
+
+def @sh: [if isarray then .[] end | if . >= "" then "'\(escape_sh)'" else tostring end] | join(" ");
+def @base64d: tostring | . + ["", "", "==", "="][utf8bytelength % 4] | decode_base64;

@@ -4,10 +4,13 @@
 use jaq_core::load::parse::Def;
 use jaq_core::native::{self, Fun};
 use jaq_core::{Cv, Native, ValXs, load};
-use jaq_json::{Error, Val, ValR, read};
+use jaq_json::{Error, Val, ValR};
 use jaq_std::ValT as _;
 
-use crate::{Limited, QueryError, limits, numbers, operators, paths, patterns, print};
+use crate::{
+    Limited, QueryError, builtins, constants, descent, limits, numbers, operators, paths, patterns, print,
+    read,
+};
 
 const DEFINITIONS: &str = include_str!("definitions.jq");
 
@@ -17,12 +20,29 @@ const HALTING: [&str; 2] = ["halt", "halt_error"];
 pub(crate) fn definitions() -> Vec<Def<&'static str>> {
     let of_jaq = jaq_core::defs().chain(jaq_std::defs()).chain(jaq_json::defs());
     let own = load::parse(DEFINITIONS, |parser| parser.defs()).into_iter().flatten();
+    let natives = own_natives();
+    // A definition would hide a native function, also from jaq's other definitions.
+    let is_kept = |definition: &Def<&str>| !is_replaced(definition.name, definition.args.len(), &natives);
     // jaq's `inside` calls `contains`, which is defined only after it.
-    let is_kept = |name| name != "inside" && !HALTING.contains(&name);
-    of_jaq.filter(|definition| is_kept(definition.name)).chain(own).collect()
+    of_jaq.filter(|definition| is_kept(definition) && definition.name != "inside").chain(own).collect()
 }
 
-pub(crate) fn natives() -> impl Iterator<Item = Fun<Limited>> {
+pub(crate) fn natives() -> Vec<Fun<Limited>> {
+    let mut own = own_natives();
+    let of_jaq = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
+    let renamed = of_jaq
+        .map(|(name, arguments, run)| (if name == "contains" { "_contains" } else { name }, arguments, run));
+    let kept: Vec<_> =
+        renamed.filter(|(name, arguments, _)| !is_replaced(name, arguments.len(), &own)).collect();
+    own.extend(kept);
+    own
+}
+
+fn is_replaced(name: &str, arity: usize, own: &[Fun<Limited>]) -> bool {
+    HALTING.contains(&name) || own.iter().any(|(own, arguments, _)| *own == name && arguments.len() == arity)
+}
+
+fn own_natives() -> Vec<Fun<Limited>> {
     let mut own: Vec<Fun<Limited>> = vec![
         ("fromjson", native::v(0), Native::<Limited>::new(from_json)),
         ("has", native::v(1), Native::<Limited>::new(|call| with_argument(call, has))),
@@ -31,17 +51,16 @@ pub(crate) fn natives() -> impl Iterator<Item = Fun<Limited>> {
             native::v(1),
             Native::<Limited>::new(|call| with_argument(call, check_containment)),
         ),
-        ("_tonumber", native::v(0), Native::<Limited>::new(|(_, text)| native::bome(numbers::parse(text)))),
+        ("tonumber", native::v(0), Native::<Limited>::new(|(_, text)| native::bome(numbers::parse(text)))),
     ];
+    own.extend(builtins::functions());
+    own.extend(descent::functions());
+    own.extend(constants::functions());
     own.extend(operators::functions());
     own.extend(paths::functions());
     own.extend(patterns::functions());
     own.extend(print::functions());
-    let hidden: Vec<&str> = own.iter().map(|(name, ..)| *name).chain(HALTING).collect();
-    let of_jaq = jaq_core::funs().chain(jaq_std::funs()).chain(jaq_json::funs());
-    let renamed = of_jaq
-        .map(|(name, arguments, run)| (if name == "contains" { "_contains" } else { name }, arguments, run));
-    renamed.filter(move |(name, ..)| !hidden.contains(name)).chain(own)
+    own
 }
 
 fn with_argument((mut context, input): Cv<'_, Limited>, run: fn(Val, &Val) -> ValR) -> ValXs<'_, Val> {
@@ -51,10 +70,14 @@ fn with_argument((mut context, input): Cv<'_, Limited>, run: fn(Val, &Val) -> Va
 /// The text is from within a record, so it has the limits of a record.
 fn from_json((context, input): Cv<'_, Limited>) -> ValXs<'_, Val> {
     let Val::TStr(text) = &input else { return native::bome(Err(Error::typ(input, "string"))) };
-    if !context.data().budget.admits(text) {
+    let budget = context.data().budget;
+    if let Some(value) = read::strict(text, budget.depth_max()) {
+        return native::bome(Ok(value));
+    }
+    if !budget.admits(text) {
         limits::abandon(QueryError::TooDeep);
     }
-    let parsed = read::parse_single(text);
+    let parsed = jaq_json::read::parse_single(text);
     native::bome(parsed.map_err(|why| Error::str(format_args!("cannot parse {input} as JSON: {why}"))))
 }
 
@@ -79,4 +102,33 @@ fn check_containment(input: Val, part: &Val) -> ValR {
         return Ok(input);
     }
     Err(Error::str(format_args!("cannot check whether {input} contains {part}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::syntax::{Term, children};
+
+    #[test]
+    fn every_function_has_a_row_in_the_table_that_is_compared_with_jq() {
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/interop/suites/functions.jq");
+        let table = std::fs::read_to_string(path).unwrap();
+        let defined = definitions().into_iter().map(|definition| (definition.name, definition.args.len()));
+        let native = natives().into_iter().map(|(name, arguments, _)| (name, arguments.len()));
+        let mut lacking: BTreeSet<_> =
+            defined.chain(native).filter(|(name, _)| !name.starts_with('_')).collect();
+        for row in table.lines().filter(|line| !line.is_empty() && !line.starts_with(['>', '#'])) {
+            let mut program = crate::compile::parse(row).unwrap();
+            let mut open = vec![&mut program];
+            while let Some(term) = open.pop() {
+                if let Term::Call(name, arguments) = term {
+                    lacking.remove(&(*name, arguments.len()));
+                }
+                open.extend(children(term));
+            }
+        }
+        assert_eq!(lacking, BTreeSet::new());
+    }
 }

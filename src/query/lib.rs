@@ -1,5 +1,9 @@
 //! jq's language on records: conditions (`--where`), fields (`%s{.price}`) and programs (`--jq`).
 
+mod builtins;
+mod compile;
+mod constants;
+mod descent;
 mod diagnosis;
 mod fast_path;
 mod functions;
@@ -11,7 +15,9 @@ mod operators;
 mod paths;
 mod patterns;
 mod print;
+mod read;
 mod results;
+mod stages;
 mod syntax;
 pub mod times;
 
@@ -20,13 +26,13 @@ use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use compile::Compiled;
+use constants::Constants;
 pub use diagnosis::{Diagnosis, Explanation};
 use fast_path::{FastPath, Members, Program};
 use jaq_core::data::HasLut;
-use jaq_core::load::parse::Def;
-use jaq_core::load::{self, Arena, Error, File, Loader};
-use jaq_core::{Compiler, Ctx, DataT, Filter, Lut, Vars, unwrap_valr};
-use jaq_json::{Val, ValR, read};
+use jaq_core::{Ctx, DataT, Lut, Vars, unwrap_valr};
+use jaq_json::{Val, ValR};
 use klamm_json::scan;
 use klamm_record::RecordRef;
 use limits::{Budget, on_large_stack, within_budget};
@@ -35,7 +41,7 @@ pub use lines::LineFormat;
 pub use mistakes::is_empty_pattern;
 pub use print::{Printed, tsv_cell};
 pub use results::Input;
-use syntax::Term;
+use syntax::{Term, Within};
 use times::TimeContext;
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
@@ -43,12 +49,6 @@ const SHORT_QUERY_BYTES: usize = 128;
 
 /// An error can quote a whole record. A longer message than twice this keeps only its two ends.
 const MESSAGE_END_CHARACTERS: usize = 80;
-
-/// The name under which the rewritten query is defined.
-const REWRITTEN: &str = "_query";
-
-/// The variables that give a query the rest of the record.
-const VARIABLES: [&str; 6] = ["$topic", "$partition", "$key", "$offset", "$timestamp", "$headers"];
 
 thread_local! {
     /// For the JSON of a line.
@@ -101,6 +101,7 @@ impl DataT for Limited {
 #[derive(Clone)]
 struct Evaluation<'a> {
     lut: &'a Lut<Limited>,
+    constants: &'a Constants,
     budget: &'a Budget,
     mixing: &'a Cell<Mixing>,
 }
@@ -185,9 +186,13 @@ fn message(error: jaq_json::Error) -> String {
 #[derive(Clone)]
 pub struct Query {
     text: String,
-    filter: Arc<Filter<Limited>>,
+    compiled: Arc<Compiled>,
     fast_path: Option<Arc<FastPath>>,
     program: Option<Arc<Program>>,
+    /// The condition of a leading `select`, if it reads only some members and the rest of the query reads more.
+    selection: Option<Arc<Self>>,
+    /// The members that a [`LineFormat`] must have: those of a query that reads the value only by paths.
+    required_names: Vec<String>,
     /// See [`within_budget`].
     was_long: Arc<AtomicBool>,
     has_variables: bool,
@@ -236,52 +241,37 @@ impl Query {
     }
 
     fn compile_here(text: &str, part: fn(Term<'_>) -> Term<'_>) -> Result<Self, String> {
-        let mut term = load::parse(text, |parser| parser.term()).map(part);
-        term.iter_mut().try_for_each(mistakes::check)?;
-        let tests_assignment = term.as_ref().is_some_and(mistakes::tests_assignment);
-        let has_empty_search = term.as_mut().is_some_and(mistakes::has_empty_search);
-        let fast_path = term.as_mut().and_then(FastPath::of).map(Arc::new);
-        let program = term.as_ref().and_then(Program::of).map(Arc::new);
-        term.iter_mut().for_each(operators::replace);
-        // The loader takes a syntax tree only as a definition. Given text that is not a term, it explains why.
-        let code = if term.is_some() { REWRITTEN } else { text };
-        let rewritten = term.map(|body| Def { name: REWRITTEN, args: Vec::new(), body });
-        let mut definitions: Vec<Def<&str>> = functions::definitions();
-        definitions.extend(rewritten);
-        let arena = Arena::default();
-        let loaded = Loader::new(definitions).load(&arena, File { code, path: () });
-        let modules = loaded.map_err(|errors| {
-            let first = errors.into_iter().next().map(|(_, error)| error);
-            let at = |rest: &str| if rest.is_empty() { "its end".to_owned() } else { format!("{rest:?}") };
-            match first {
-                Some(Error::Lex(all)) => all
-                    .first()
-                    .map(|(expected, rest)| format!("{} expected at {}", expected.as_str(), at(rest))),
-                Some(Error::Parse(all)) => all
-                    .first()
-                    .map(|(expected, rest)| format!("{} expected at {}", expected.as_str(), at(rest))),
-                _ => None,
-            }
-            .unwrap_or_else(|| "invalid jq query".to_owned())
-        })?;
+        let mut term = part(compile::parse(text)?);
+        mistakes::check(&mut term)?;
+        Ok(Self {
+            tests_assignment: mistakes::tests_assignment(&term),
+            has_empty_search: mistakes::has_empty_search(&mut term),
+            required_names: FastPath::of(&mut term, Within::Operators)
+                .map(FastPath::into_names)
+                .unwrap_or_default(),
+            ..Self::of_term(text, term)?
+        })
+    }
+
+    fn of_term(text: &str, term: Term<'_>) -> Result<Self, String> {
+        let term = stages::without_leading_identity(term);
+        let program = Program::of(&term).map(Arc::new);
+        let condition = stages::leading_condition(&term);
+        let mut term = stages::with_plain_paths(term);
+        let fast_path = FastPath::of(&mut term, Within::OperatorsAndFunctions).map(Arc::new);
+        let condition = condition.filter(|_| fast_path.is_none());
         let has_variables = text.contains('$');
-        let variables = VARIABLES.into_iter().filter(|_| has_variables);
-        let compiler = Compiler::default().with_funs(functions::natives()).with_global_vars(variables);
-        let filter = compiler.compile(modules).map_err(|errors| {
-            let names = errors.iter().flat_map(|(_, errors)| {
-                errors.iter().map(|(name, kind)| format!("{} {name}", kind.as_str()))
-            });
-            format!("there is no {}", names.collect::<Vec<_>>().join(", "))
-        })?;
         Ok(Self {
             text: text.to_owned(),
-            filter: Arc::new(filter),
+            compiled: Arc::new(Compiled::of(term, has_variables)?),
             fast_path,
             program,
+            selection: condition.map(|condition| Self::of_term(text, condition)).transpose()?.map(Arc::new),
+            required_names: Vec::new(),
             was_long: Arc::default(),
             has_variables,
-            tests_assignment,
-            has_empty_search,
+            tests_assignment: false,
+            has_empty_search: false,
             lines: None,
             keeps_bytes: false,
             has_ordered_text: Arc::default(),
@@ -293,8 +283,7 @@ impl Query {
     pub fn compile_for(text: &str, lines: Option<&LineFormat>) -> Result<Self, String> {
         let query = Self { lines: lines.cloned(), ..Self::compile(text)? };
         if let Some((format, known)) = lines.and_then(|format| Some((format, format.field_names()?)))
-            && let Some(name) =
-                query.names().into_iter().flatten().find(|name| !known.contains(&name.as_str()))
+            && let Some(name) = query.required_names.iter().find(|name| !known.contains(&name.as_str()))
         {
             return Err(format!("'{format}' has no field {name}; it has {}", known.join(", ")));
         }
@@ -339,21 +328,22 @@ impl Query {
     }
 
     /// Applies `finish` to the results for `json`.
-    fn run<T: Send>(
+    fn run<T>(
         &self,
         json: &[u8],
         scanned: Option<&(&FastPath, Members<'_>)>,
-        variables: impl Fn() -> [Val; 6] + Sync,
+        variables: impl Fn() -> [Val; 6],
         finish: fn(Results<'_>) -> T,
     ) -> Result<(T, Mixing), QueryError> {
         within_budget(json.len(), &self.was_long, |budget| {
             let named = scanned.and_then(|(fast_path, members)| fast_path.parse(members));
-            let value = named.map_or_else(|| parse(json, budget), Ok)?;
+            let value = named.map_or_else(|| read::value(json, budget), Ok)?;
             let mixing = Cell::default();
-            let evaluation = Evaluation { lut: &self.filter.lut, budget, mixing: &mixing };
+            let Compiled { filter, constants } = &*self.compiled;
+            let evaluation = Evaluation { lut: &filter.lut, constants, budget, mixing: &mixing };
             let variables = self.has_variables.then(&variables).into_iter().flatten();
             let context = Ctx::<Limited>::new(evaluation, Vars::new(variables));
-            let finished = finish(&mut self.filter.id.run((context, value)).map(unwrap_valr));
+            let finished = finish(&mut filter.id.run((context, value)).map(unwrap_valr));
             Ok((finished, mixing.get()))
         })
     }
@@ -464,211 +454,5 @@ fn text_of(value: &Val) -> Vec<u8> {
     text
 }
 
-fn parse(json: &[u8], budget: &Budget) -> Result<Val, QueryError> {
-    // Brackets in plain text are not nesting.
-    let may_nest = matches!(json.trim_ascii_start().first(), Some(b'[' | b'{' | b'#'));
-    if may_nest && !budget.admits(json) {
-        return Err(QueryError::TooDeep);
-    }
-    read::parse_single(json).map_err(|_| QueryError::NotJson)
-}
-
 #[cfg(test)]
-mod tests {
-    use klamm_record::{BatchBuilder, BatchRef, Compression, DecompressionLimits, HeaderRef, Scratch};
-
-    use super::*;
-
-    pub(crate) fn with_record<T>(value: &[u8], work: impl FnOnce(&RecordRef<'_>) -> T) -> T {
-        let mut builder = BatchBuilder::new(Compression::NONE);
-        let header = HeaderRef { key: b"source", value: Some(b"web") };
-        builder.append(1, Some(b"user-7"), Some(value), [header]);
-        let bytes = builder.build().unwrap();
-        let mut scratch = Scratch::new();
-        let batch = BatchRef::first(&bytes).unwrap();
-        let mut records = batch.records(&DecompressionLimits::default(), &mut scratch).unwrap();
-        work(&records.next().unwrap().unwrap())
-    }
-
-    fn outcome(query: &str, value: &str) -> Result<Outcome, QueryError> {
-        with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test("orders", 0, record))
-    }
-
-    fn test(query: &str, value: &str) -> Result<bool, QueryError> {
-        outcome(query, value).map(|outcome| outcome == Outcome::Selected)
-    }
-
-    #[test]
-    fn the_first_true_result_or_error_decides() {
-        for (query, expected) in [
-            (r#".tags[] == "x""#, Outcome::Selected),
-            ("null, false, 0", Outcome::Selected),
-            ("true, .tags.name", Outcome::Selected),
-            ("false, .tags.name, true", Outcome::Failed),
-            (r#".tags | contains("x")"#, Outcome::Failed),
-            ("1 / (.tags | length - 2) > 0", Outcome::Failed),
-            (r#".tags[] == "z""#, Outcome::Rejected),
-            (".tags.name?", Outcome::Rejected),
-            ("(1, 2) == (2, .tags.name)", Outcome::Selected),
-        ] {
-            assert_eq!(outcome(query, r#"{"tags":["y","x"]}"#), Ok(expected), "{query}");
-        }
-    }
-
-    #[test]
-    fn a_long_error_keeps_both_of_its_ends() {
-        let value = format!(r#"{{"items":[{}1]}}"#, "\"ä\",".repeat(1_000));
-        let query = Query::compile(".items.sku").unwrap();
-        let message = with_record(value.as_bytes(), |record| query.failure("t", 0, record)).unwrap();
-        assert!(message.starts_with("cannot index [") && message.ends_with(r#"with "sku""#), "{message}");
-        assert!(message.chars().count() < 200, "{message}");
-    }
-
-    #[test]
-    fn functions_give_the_results_of_jq() {
-        for yes in [
-            r#""timeout" | test("time(?=out)")"#,
-            r#""GRÖSSE" | test("^grö\\w+$"; "i")"#,
-            r#""done\n" | test("done$") and (test("done[$]") | not)"#,
-            r#""ab" | test(["A", "i"]) and test("a"; null)"#,
-            r#""äb" | [match("(x)?(b)").captures[].offset] == [-1, 1]"#,
-            r#""ba" | [match("(?:(a)|(b))+").captures[].offset] == [1, 0]"#,
-            r#""b" | [scan("(a)?(b)")] == [[null, "b"]]"#,
-            r#""a1b22" | gsub("(?<n>\\d+)"; "<\(.n)>") == "a<1>b<22>" and [splits("\\d+")] == ["a", "b", ""]"#,
-            r#"([{"Key": "a", "Value": 1}] | from_entries) == {"a": 1} and (".5" | tonumber | tojson) == "0.5""#,
-            r#"["", "1 2"] | map(try fromjson catch "no") == ["no", "no"]"#,
-            r#"["a", null, 1] | join("-") == "a--1""#,
-            r#"(null | index("x")) == null and 5.5 % 2 == 1 and IN(0, 1) and IN(1, 2; 2, 3)"#,
-            r#"["007", ".5", "+1.", "1e2"] | map(tonumber) == [7, 0.5, 1, 100]"#,
-            r#"["", "1 2", "[1]"] | map(try tonumber catch "no") == ["no", "no", "no"]"#,
-        ] {
-            assert_eq!(outcome(yes, "1"), Ok(Outcome::Selected), "{yes}");
-        }
-    }
-
-    #[test]
-    fn a_query_that_can_never_run_is_rejected() {
-        for (query, word) in [
-            (r#".a | test("[e")"#, "invalid regular expression \"[e\""),
-            (r#".a and any(.b[]; try capture("a", "(" + "b"))"#, "\"(b\""),
-            (r#"gsub("("; "x"; .flags)"#, "invalid regular expression"),
-            (r#"split(.pattern; "q")"#, "'q' is not a flag"),
-            (r#"test(["a", "q"])"#, "'q' is not a flag"),
-            (r#"match("a|ab"; "l")"#, "not supported"),
-            (r#". as {(scan("(")): $x} | $x"#, "invalid regular expression"),
-            (r#"test("[z-a]")"#, "class range"),
-            ("test(1)", "not a string"),
-            ("startswith(5)", "needs a string"),
-            (".level == error", "quotes"),
-            ("halt", "halt"),
-        ] {
-            let message = Query::compile(query).unwrap_err();
-            assert!(message.contains(word), "{query}: {message}");
-        }
-        for fine in
-            [r#"split("[")"#, r#"test("[\(.a)]")"#, r#"def test(f): f; test("[")"#, r#"test("a #("; .x)"#]
-        {
-            assert!(Query::compile(fine).is_ok(), "{fine}");
-        }
-    }
-
-    #[test]
-    fn an_assignment_is_noticed_where_it_is_taken_for_a_test() {
-        let notices = |query| Query::compile(query).unwrap().tests_assignment();
-        for mistake in
-            [".a = 1", ".b and (.a = 1)", ".b | any(.a = 1)", "(.a = 1) | not", "if .a = 1 then 1 end"]
-        {
-            assert!(notices(mistake), "{mistake}");
-        }
-        for meant in [".a == 1", ".a = 1 | .a == .b", "(.a = 1) == .b"] {
-            assert!(!notices(meant), "{meant}");
-        }
-    }
-
-    #[test]
-    fn numbers_are_compared_by_every_digit_wherever_the_comparison_is() {
-        let value = r#"{"sum":1234567890123.4567,"parts":[0.1]}"#;
-        for yes in [
-            ".sum < 1234567890123.4568 and .sum == 1234567890123.45670",
-            "[.[]] | any(. == 1234567890123.4568) | not",
-            "def small: . < 1234567890123.4568; .sum | small",
-            ".parts[0] * 2 == 0.2",
-        ] {
-            assert_eq!(test(yes, value), Ok(true), "{yes}");
-        }
-    }
-
-    #[test]
-    fn conditions_see_the_value_and_the_record() {
-        let value = r#"{"amount":120,"country":"DE","lines":[{"sku":"a"}]}"#;
-        for yes in [
-            r#".amount > 100 and .country == "DE""#,
-            r#".lines | any(.sku == "a")"#,
-            r#"$key == "user-7" and $topic == "orders" and $headers.source == "web""#,
-            ".country | test(\"^D\")",
-        ] {
-            assert_eq!(test(yes, value), Ok(true), "{yes}");
-        }
-        for no in [".amount > 200", ".missing", ".amount.cents", "empty"] {
-            assert_eq!(test(no, value), Ok(false), "{no}");
-        }
-        assert_eq!(test("true", "no JSON"), Err(QueryError::NotJson));
-    }
-
-    fn nested(depth: usize) -> String {
-        format!("{}1{}", "{\"a\":".repeat(depth), "}".repeat(depth))
-    }
-
-    #[test]
-    fn values_are_read_up_to_the_limit_of_depth_and_rejected_beyond() {
-        let deepest = nested(DEPTH_MAX);
-        let found = Query::compile(".a").unwrap().find(Some(deepest.as_bytes()), 0);
-        assert_eq!(found, Ok(Ok(Some(nested(DEPTH_MAX - 1).into_bytes()))));
-        assert_eq!(test(". == . and ([..] | length) > 1", &deepest), Ok(true));
-        assert_eq!(test(".a", &nested(DEPTH_MAX + 1)), Err(QueryError::TooDeep));
-        assert_eq!(test(".", &"[".repeat(100_000)), Err(QueryError::TooDeep));
-        assert_eq!(test(".", &format!("text {}", "[".repeat(100_000))), Err(QueryError::NotJson));
-    }
-
-    #[test]
-    fn json_within_a_string_has_the_same_limit() {
-        let inner = |depth| format!("\"{}{}\"", "[".repeat(depth), "]".repeat(depth));
-        assert_eq!(test("fromjson | length == 1", &inner(DEPTH_MAX)), Ok(true));
-        for query in ["fromjson", "try fromjson catch true"] {
-            assert_eq!(test(query, &inner(100_000)), Err(QueryError::TooDeep), "{query}");
-        }
-    }
-
-    #[test]
-    fn queries_without_end_are_stopped_and_long_ones_are_not() {
-        for endless in ["def f: [f]; f", "def f: 1 + f; f", "def f: f; f", "def f: [.] | f; f"] {
-            assert_eq!(test(endless, "1"), Err(QueryError::Endless), "{endless}");
-        }
-        assert_eq!(test("def f: if . == 0 then 0 else 1 + (. - 1 | f) end; f == .", "1000"), Ok(true));
-        assert_eq!(test(&format!("{}.{}", "(".repeat(1_000), ")".repeat(1_000)), "1"), Ok(true));
-        assert!(Query::compile(&"(".repeat(100_000)).unwrap_err().contains("nested"));
-    }
-
-    #[test]
-    fn fields_are_found_as_text() {
-        let find = |query: &str| {
-            Query::compile(query).unwrap().find(Some(br#"{"a":"x","b":{"c":[1,2]}}"#), 0).unwrap()
-        };
-        assert_eq!(find(".a").unwrap().as_deref(), Some(&b"x"[..]));
-        assert_eq!(find(".b.c").unwrap().as_deref(), Some(&b"[1,2]"[..]));
-        assert_eq!(find(".d"), Ok(None));
-        assert_eq!(find("first(.b.d | ascii_downcase) | tojson"), Ok(None));
-        assert!(find(".b | ascii_downcase").is_err());
-        assert!(find(".a.d").unwrap_err().contains("cannot index"));
-    }
-
-    #[test]
-    fn an_invalid_query_is_explained() {
-        for (query, word) in
-            [(".a ==", "expected"), ("nosuch", "nosuch"), ("$x", "x"), (".a | (", "expected")]
-        {
-            let message = Query::compile(query).unwrap_err();
-            assert!(message.contains(word), "{query}: {message}");
-        }
-    }
-}
+mod tests;

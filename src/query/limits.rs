@@ -3,13 +3,13 @@
 //! jaq parses, evaluates, prints and drops values by recursion, and has no limits. So a query runs within a [`Budget`]:
 //! first a small one on the caller's stack, which is enough for almost every record, then a large one on a stack of its own.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use rayon_core::{ThreadPool, ThreadPoolBuilder};
+use corosensei::stack::DefaultStack;
 
-use crate::QueryError;
+use crate::{QueryError, raise};
 
 /// How deeply arrays and objects may be nested, in a value and in a query.
 pub const DEPTH_MAX: usize = 5_000;
@@ -25,8 +25,8 @@ const SMALL_STEPS_MAX: u64 = 2_000;
 const LARGE_STACK_BYTES: [usize; 2] = [1 << 30, 64 << 20];
 
 thread_local! {
-    /// Started by the first record that needs it.
-    static LARGE_STACK: OnceCell<Option<ThreadPool>> = const { OnceCell::new() };
+    /// Mapped for the first record that needs it.
+    static LARGE_STACK: Cell<Option<DefaultStack>> = const { Cell::new(None) };
 }
 
 /// What one evaluation may use.
@@ -56,8 +56,8 @@ impl Budget {
         !is_deeper(json, self.depth_max)
     }
 
-    pub(crate) fn admits_depth(&self, depth: usize) -> bool {
-        depth <= self.depth_max
+    pub(crate) fn depth_max(&self) -> usize {
+        self.depth_max
     }
 
     /// Runs `work`, and catches the [`QueryError`] that it unwinds with.
@@ -75,11 +75,11 @@ pub(crate) fn abandon(error: QueryError) -> ! {
 }
 
 /// Runs `work` with the small budget, and again with the large one if that is not enough. `was_long` says that the query has
-/// exceeded the small budget for the last record, and so will probably do that again.
-pub(crate) fn within_budget<T: Send>(
+/// exceeded the small budget for an earlier record. Changing stacks costs less than running twice.
+pub(crate) fn within_budget<T>(
     value_bytes: usize,
     was_long: &AtomicBool,
-    work: impl Fn(&Budget) -> Result<T, QueryError> + Sync,
+    work: impl Fn(&Budget) -> Result<T, QueryError>,
 ) -> Result<T, QueryError> {
     if !was_long.load(Ordering::Relaxed) {
         match Budget::new(SMALL_DEPTH_MAX, SMALL_STEPS_MAX, 256 << 10).spend(&work) {
@@ -87,25 +87,18 @@ pub(crate) fn within_budget<T: Send>(
             outcome => return outcome,
         }
     }
+    raise(was_long);
     let steps_max = STEPS_MAX + STEPS_PER_BYTE * value_bytes as u64;
-    let spend = || {
-        let budget = Budget::new(DEPTH_MAX, steps_max, 32 << 20);
-        let outcome = budget.spend(&work);
-        was_long.store(steps_max - budget.steps_left.get() > SMALL_STEPS_MAX, Ordering::Relaxed);
-        outcome
-    };
-    LARGE_STACK
-        .with(|thread| thread.get_or_init(large_stack).as_ref().ok_or(QueryError::NoStack)?.install(spend))
+    on_large_stack(|| Budget::new(DEPTH_MAX, steps_max, 32 << 20).spend(&work))?
 }
 
-/// Runs `work` on a new thread with a large stack, and waits for it.
-pub(crate) fn on_large_stack<T: Send>(work: impl FnOnce() -> T + Send) -> Result<T, QueryError> {
-    Ok(large_stack().ok_or(QueryError::NoStack)?.install(work))
-}
-
-fn large_stack() -> Option<ThreadPool> {
-    let start = |bytes| ThreadPoolBuilder::new().num_threads(1).stack_size(bytes).build().ok();
-    LARGE_STACK_BYTES.into_iter().find_map(start)
+/// Runs `work` in this thread, on a large stack.
+pub(crate) fn on_large_stack<T>(work: impl FnOnce() -> T) -> Result<T, QueryError> {
+    let map = || LARGE_STACK_BYTES.into_iter().find_map(|bytes| DefaultStack::new(bytes).ok());
+    let mut stack = LARGE_STACK.take().or_else(map).ok_or(QueryError::NoStack)?;
+    let result = corosensei::on_stack(&mut stack, work);
+    LARGE_STACK.set(Some(stack));
+    Ok(result)
 }
 
 #[inline(never)]

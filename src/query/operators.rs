@@ -1,13 +1,15 @@
-//! Replaces jaq's comparisons, arithmetic, assignments and keys by functions that behave as jq's do.
+//! Replaces jaq's comparisons, arithmetic, assignments, keys, slices and interpolations by functions that behave as jq's do.
 
 use jaq_core::Native;
+use jaq_core::load::lex::StrPart;
 use jaq_core::load::parse::BinaryOp;
 use jaq_core::native::{self, Fun};
 use jaq_core::ops::{Cmp, Math};
+use jaq_core::path::{Opt, Part, Path};
 use jaq_json::Val;
 
 use crate::syntax::{Term, children, constant_string};
-use crate::{Limited, numbers};
+use crate::{Limited, constants, numbers};
 
 const COMPARISONS: [(Cmp, &str); 6] = [
     (Cmp::Lt, "_lt"),
@@ -46,7 +48,36 @@ pub(crate) fn replace(query: &mut Term<'_>) {
                 *key = Term::BinOp(Box::new(std::mem::take(key)), BinaryOp::Pipe(None), Box::new(check));
             }
         }
+        if let Term::Str(format @ None, parts) = term
+            && parts.iter().filter(|part| matches!(part, StrPart::Term(_))).count() > constants::VALUES_MAX
+        {
+            *format = Some("@text");
+        }
+        if matches!(term, Term::Recurse) {
+            *term = Term::Call("_recurse", Vec::new());
+        }
+        replace_last_slice(term);
         open.extend(children(term));
+    }
+}
+
+/// jaq cannot slice null, but it can index it with the object that stands for a slice in a path. It would index an object
+/// too, so the value is checked first.
+fn replace_last_slice(term: &mut Term<'_>) {
+    let Term::Path(start, path) = term else { return };
+    let is_slice =
+        |part: &Part<Term<'_>>| matches!(part, Part::Range(from, to) if from.is_some() || to.is_some());
+    let Some(at) = path.0.iter().rposition(|(part, _)| is_slice(part)) else { return };
+    let before = Term::Path(std::mem::take(start), Path(path.0.drain(..at).collect()));
+    let (part, optional) = &mut path.0[0];
+    let mut check = Term::Call("_sliceable", Vec::new());
+    if matches!(optional, Opt::Optional) {
+        check = Term::TryCatch(Box::new(check), None);
+    }
+    **start = Term::BinOp(Box::new(before), BinaryOp::Pipe(None), Box::new(check));
+    if let Part::Range(from, to) = part {
+        let ends = [from, to].map(|end| end.take().unwrap_or(Term::Call("null", Vec::new())));
+        *part = Part::Index(Term::Call("_slice", ends.into()));
     }
 }
 

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use jaq_core::box_iter::box_once;
 use jaq_core::native::{self, Fun};
-use jaq_core::{Bind, Cv, Native, ValT as _, ValX};
+use jaq_core::{Bind, Ctx, Cv, Native, ValT as _, ValX};
 use jaq_json::{Error, Map, Rc, Val, ValR};
 use jaq_std::ValT as _;
 
@@ -17,7 +17,7 @@ use crate::{Limited, QueryError};
 /// An assignment fills an array with null up to its index.
 const ADDED_ELEMENTS_MAX: usize = 1 << 24;
 
-pub(crate) fn functions() -> [Fun<Limited>; 2] {
+pub(crate) fn functions() -> [Fun<Limited>; 3] {
     let delete = Native::<Limited>::new(|(mut context, value)| {
         let paths = context.pop_var();
         native::bome(checked(&paths, context.data().budget).and_then(|paths| delete(value, &paths)))
@@ -29,7 +29,20 @@ pub(crate) fn functions() -> [Fun<Limited>; 2] {
             Native::<Limited>::new(|call| box_once(modify(call))),
         ),
         ("_delete", native::v(1), delete),
+        ("_slice", native::v(2), Native::<Limited>::new(|(context, _)| native::bome(Ok(slice_key(context))))),
     ]
+}
+
+/// The key that stands for a slice in a path. jq widens a slice with fractional ends.
+fn slice_key(mut context: Ctx<'_, Limited>) -> Val {
+    let whole = |end: Val, round: fn(f64) -> f64| match end.as_f64() {
+        Some(number) if number.is_nan() => Val::Null,
+        Some(number) if !end.is_int() => Val::from(round(number) as isize),
+        _ => end,
+    };
+    let end = whole(context.pop_var(), f64::ceil);
+    let start = whole(context.pop_var(), f64::floor);
+    Val::obj(Map::from_iter([(Val::utf8_str("start"), start), (Val::utf8_str("end"), end)]))
 }
 
 /// Replaces the value at each path by the first result of a filter, and then deletes those for which it had none.
@@ -54,7 +67,7 @@ fn modify((mut context, mut value): Cv<'_, Limited>) -> ValX<'_, Val> {
 fn checked<'a>(paths: &'a Val, budget: &Budget) -> Result<Vec<&'a [Val]>, Error> {
     let Val::Arr(paths) = paths else { return Err(Error::typ(paths.clone(), "array")) };
     let check = |path: &'a Val| match path {
-        Val::Arr(keys) if budget.admits_depth(keys.len()) => Ok(keys.as_slice()),
+        Val::Arr(keys) if keys.len() <= budget.depth_max() => Ok(keys.as_slice()),
         Val::Arr(_) => limits::abandon(QueryError::TooDeep),
         other => Err(Error::typ(other.clone(), "path")),
     };

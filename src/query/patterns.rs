@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-use fancy_regex::{CompileError, Match, Regex, RegexBuilder};
+use fancy_regex::{Captures, CompileError, Match, Regex, RegexBuilder};
 use jaq_core::native::{self, Fun};
 use jaq_core::{Cv, Native};
 use jaq_json::{Error, Val, ValR};
@@ -97,22 +97,22 @@ impl Pattern {
         self.before_line_break.as_ref().filter(|_| text.ends_with('\n')).unwrap_or(&self.regex)
     }
 
-    /// The matches, each as an array of its groups, and the pieces of text around them.
-    fn split(&self, text: &str) -> Result<(Vec<Val>, Vec<Val>), String> {
+    /// The matches, each as `describe` gives it, and the pieces of text around them.
+    fn split<'t>(
+        &self,
+        text: &'t str,
+        mut describe: impl FnMut(&Captures<'t, str>) -> Val,
+    ) -> Result<(Vec<Val>, Vec<&'t str>), String> {
         self.check_positions()?;
         let regex = self.regex_for(text);
         let mut matches = Vec::new();
         let mut pieces = Vec::new();
-        let mut position = Position { text, byte: 0, character: 0 };
         let mut piece_start = 0;
         let mut from = 0;
         while let Some(groups) = regex.captures_from_pos(text, from).map_err(|why| why.to_string())? {
             let Some(whole) = groups.get(0) else { break };
-            let named = regex.capture_names().enumerate();
-            matches.push(
-                named.map(|(at, name)| position.group(groups.get(at), (at > 0).then_some(name))).collect(),
-            );
-            pieces.push(text.get(piece_start..whole.start()).unwrap_or_default().to_owned().into());
+            matches.push(describe(&groups));
+            pieces.push(text.get(piece_start..whole.start()).unwrap_or_default());
             piece_start = whole.end();
             // An empty match must not be found again.
             let next = text[whole.end()..].chars().next().map_or(1, char::len_utf8);
@@ -121,8 +121,14 @@ impl Pattern {
                 break;
             }
         }
-        pieces.push(text[piece_start..].to_owned().into());
+        pieces.push(&text[piece_start..]);
         Ok((matches, pieces))
+    }
+
+    /// An object of the groups that have a name.
+    fn named(&self, groups: &Captures<'_, str>) -> Val {
+        let names = self.regex.capture_names().enumerate();
+        Val::obj(names.filter_map(|(at, name)| Some((owned(name?), matched(groups.get(at))))).collect())
     }
 }
 
@@ -147,13 +153,12 @@ impl Position<'_> {
     /// The object that `match` gives for a group. The whole match has no `name`, and an unnamed group has null.
     #[allow(clippy::option_option, reason = "a member is absent, null or a string")]
     fn group(&mut self, found: Option<Match<'_>>, name: Option<Option<&str>>) -> Val {
-        let text = |text: Option<&str>| text.map_or(Val::Null, |text| text.to_owned().into());
         let members = [
             ("offset", found.map_or(Val::from(-1isize), |found| self.move_to(found.start()).into())),
             ("length", found.map_or(0, |found| found.as_str().chars().count()).into()),
-            ("string", text(found.map(|found| found.as_str()))),
+            ("string", matched(found)),
         ];
-        let members = members.into_iter().chain(name.map(|name| ("name", text(name))));
+        let members = members.into_iter().chain(name.map(|name| ("name", name.map_or(Val::Null, owned))));
         Val::obj(members.map(|(key, value)| (Val::utf8_str(key), value)).collect())
     }
 }
@@ -168,6 +173,14 @@ fn reason(error: &fancy_regex::Error) -> String {
         return cause.to_owned();
     }
     error.to_string()
+}
+
+fn owned(text: &str) -> Val {
+    Val::utf8_str(text.to_owned())
+}
+
+fn matched(group: Option<Match<'_>>) -> Val {
+    group.map_or(Val::Null, |group| owned(group.as_str()))
 }
 
 fn string(value: &Val) -> Option<std::borrow::Cow<'_, str>> {
@@ -207,30 +220,48 @@ fn test(pattern: &Pattern, text: &str) -> Result<Val, String> {
     pattern.is_match(text).map(Val::from)
 }
 
+/// Each match as an array of its groups.
 fn matches(pattern: &Pattern, text: &str) -> Result<Val, String> {
-    Ok(pattern.split(text)?.0.into_iter().collect())
+    let mut position = Position { text, byte: 0, character: 0 };
+    let describe = |groups: &Captures<'_, str>| {
+        let names = pattern.regex.capture_names().enumerate();
+        names.map(|(at, name)| position.group(groups.get(at), (at > 0).then_some(name))).collect()
+    };
+    Ok(pattern.split(text, describe)?.0.into_iter().collect())
+}
+
+/// The text of each match, or an array of its groups if it has any.
+fn scan(pattern: &Pattern, text: &str) -> Result<Val, String> {
+    let describe = |groups: &Captures<'_, str>| match groups.len() {
+        1 => matched(groups.get(0)),
+        _ => groups.iter().skip(1).map(matched).collect(),
+    };
+    Ok(pattern.split(text, describe)?.0.into_iter().collect())
+}
+
+fn captures(pattern: &Pattern, text: &str) -> Result<Val, String> {
+    Ok(pattern.split(text, |groups| pattern.named(groups))?.0.into_iter().collect())
 }
 
 fn pieces(pattern: &Pattern, text: &str) -> Result<Val, String> {
-    Ok(pattern.split(text)?.1.into_iter().collect())
+    Ok(pattern.split(text, |_| Val::Null)?.1.into_iter().map(owned).collect())
 }
 
-fn pieces_and_matches(pattern: &Pattern, text: &str) -> Result<Val, String> {
-    let (matches, pieces) = pattern.split(text)?;
-    let mut matches = matches.into_iter();
-    Ok(pieces.into_iter().flat_map(|piece| [piece].into_iter().chain(matches.next())).collect())
+fn pieces_and_captures(pattern: &Pattern, text: &str) -> Result<Val, String> {
+    let (captures, pieces) = pattern.split(text, |groups| pattern.named(groups))?;
+    let mut captures = captures.into_iter();
+    Ok(pieces.into_iter().flat_map(|piece| [owned(piece)].into_iter().chain(captures.next())).collect())
 }
 
-/// `_test`, and replacements for the functions on which jaq defines `match`, `capture`, `splits` and `sub`.
-pub(crate) fn functions() -> [Fun<Limited>; 4] {
+/// The functions on which klamm's definitions rest, and replacements for those on which jaq defines `match` and `splits`.
+pub(crate) fn functions() -> [Fun<Limited>; 6] {
+    let with_pattern = |name, run| (name, native::v(2), Native::<Limited>::new(run));
     [
-        ("_test", native::v(2), Native::<Limited>::new(|call| native::bome(run(call, test)))),
-        ("matches", native::v(2), Native::<Limited>::new(|call| native::bome(run(call, matches)))),
-        ("split_", native::v(2), Native::<Limited>::new(|call| native::bome(run(call, pieces)))),
-        (
-            "split_matches",
-            native::v(2),
-            Native::<Limited>::new(|call| native::bome(run(call, pieces_and_matches))),
-        ),
+        with_pattern("_test", |call| native::bome(run(call, test))),
+        with_pattern("_scan", |call| native::bome(run(call, scan))),
+        with_pattern("_capture", |call| native::bome(run(call, captures))),
+        with_pattern("_pieces_and_captures", |call| native::bome(run(call, pieces_and_captures))),
+        with_pattern("matches", |call| native::bome(run(call, matches))),
+        with_pattern("split_", |call| native::bome(run(call, pieces))),
     ]
 }

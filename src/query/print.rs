@@ -34,6 +34,14 @@ pub(crate) fn json(value: &Val, out: &mut Vec<u8>) {
     replace_invalid(out, start);
 }
 
+/// Appends a string as it is, and any other value as JSON.
+pub(crate) fn text(value: &Val, out: &mut Vec<u8>) {
+    match value {
+        Val::TStr(text) | Val::BStr(text) => out.extend_from_slice(text),
+        other => json(other, out),
+    }
+}
+
 /// Replaces the bytes from `start` on that are not UTF-8 with U+FFFD.
 #[inline]
 pub(crate) fn replace_invalid(out: &mut Vec<u8>, start: usize) {
@@ -60,8 +68,10 @@ pub(crate) fn exact_json(value: &Val, out: &mut Vec<u8>) {
         Val::Num(Num::Dec(text)) if !scan::is_valid(text.as_bytes(), 0) => {
             exact_json(&Val::from(text.parse().unwrap_or(f64::NAN)), out);
         }
+        Val::Num(Num::Dec(text)) => out.extend_from_slice(text.as_bytes()),
+        Val::Num(Num::Int(integer)) => out.extend_from_slice(itoa::Buffer::new().format(*integer).as_bytes()),
         Val::BStr(bytes) => write_bytes(bytes, out),
-        Val::TStr(bytes) if str::from_utf8(bytes).is_err() => {
+        Val::TStr(bytes) if !has_own_escapes(bytes) || str::from_utf8(bytes).is_err() => {
             write_bytes(bytes, out);
         }
         Val::Arr(items) => {
@@ -89,6 +99,12 @@ pub(crate) fn exact_json(value: &Val, out: &mut Vec<u8>) {
     }
 }
 
+/// Whether jq escapes a character of `text` in another way than [`write_bytes`].
+fn has_own_escapes(text: &[u8]) -> bool {
+    // Without an early exit, the loop is vectorized.
+    text.iter().fold(false, |found, byte| found | matches!(byte, 0x08 | 0x0c | 0x7f))
+}
+
 /// Appends a cell of tab-separated values.
 pub fn tsv_cell(text: &[u8], out: &mut Vec<u8>) {
     for byte in text {
@@ -111,21 +127,37 @@ fn csv_cell(text: &[u8], out: &mut Vec<u8>) {
     out.push(b'"');
 }
 
-pub(crate) fn functions() -> [Fun<Limited>; 3] {
-    let to_json = Native::<Limited>::new(|(_, value)| {
-        let mut text = Vec::new();
-        json(&value, &mut text);
-        native::bome(Ok(Val::utf8_str(text)))
-    });
+pub(crate) fn to_json(value: &Val) -> Val {
+    let mut text = Vec::new();
+    json(value, &mut text);
+    Val::utf8_str(text)
+}
+
+pub(crate) fn functions() -> [Fun<Limited>; 4] {
+    let without_arguments = |name, run| (name, native::v(0), Native::<Limited>::new(run));
     [
-        ("_tojson", native::v(0), to_json),
-        ("_csv", native::v(0), Native::<Limited>::new(|(_, cells)| native::bome(row(cells, b',', csv_cell)))),
-        (
-            "_tsv",
-            native::v(0),
-            Native::<Limited>::new(|(_, cells)| native::bome(row(cells, b'\t', tsv_cell))),
-        ),
+        without_arguments("tojson", |(_, value)| native::bome(Ok(to_json(&value)))),
+        without_arguments("@csv", |(_, cells)| native::bome(row(cells, b',', csv_cell))),
+        without_arguments("@tsv", |(_, cells)| native::bome(row(cells, b'\t', tsv_cell))),
+        without_arguments("@html", |(_, value)| native::bome(Ok(html(&value)))),
     ]
+}
+
+/// jaq would build a search automaton for each value.
+fn html(value: &Val) -> Val {
+    let (mut plain, mut escaped) = (Vec::new(), Vec::new());
+    text(value, &mut plain);
+    for byte in plain {
+        match byte {
+            b'<' => escaped.extend_from_slice(b"&lt;"),
+            b'>' => escaped.extend_from_slice(b"&gt;"),
+            b'&' => escaped.extend_from_slice(b"&amp;"),
+            b'\'' => escaped.extend_from_slice(b"&apos;"),
+            b'"' => escaped.extend_from_slice(b"&quot;"),
+            _ => escaped.push(byte),
+        }
+    }
+    Val::utf8_str(escaped)
 }
 
 fn row(cells: Val, separator: u8, write_text: fn(&[u8], &mut Vec<u8>)) -> ValR {

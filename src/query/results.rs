@@ -4,7 +4,7 @@ use jaq_json::Val;
 use klamm_record::HeaderRef;
 
 use crate::fast_path::{FastPath, Scalar};
-use crate::{BUFFER, Printed, Query, QueryError, Results, message, print};
+use crate::{BUFFER, Outcome, Printed, Query, QueryError, Results, message, outcome, print};
 
 /// What a query sees of a record: its value, and the rest through variables.
 #[derive(Debug, Clone, Copy)]
@@ -109,6 +109,9 @@ impl Query {
         if self.program.as_ref().is_some_and(|program| program.run(json, input.key, each).is_some()) {
             return Ok(Ok(()));
         }
+        if self.selection.as_ref().is_some_and(|condition| condition.rejects(json, input, self.keeps_bytes)) {
+            return Ok(Ok(()));
+        }
         let scanned = self.scan(json);
         if let Some(only) = scanned
             .as_ref()
@@ -129,6 +132,14 @@ impl Query {
             each(if is_string { Printed::String(result) } else { Printed::Json(result) });
         }
         Ok(Ok(()))
+    }
+
+    /// Whether the members that this condition names prove that it has neither a true result nor an error. `select` repeats
+    /// a record for each true result and reports errors, so the whole query must run in any other case.
+    fn rejects(&self, json: &[u8], input: &Input<'_>, keeps_bytes: bool) -> bool {
+        let Some(scanned) = self.scan(json) else { return false };
+        let judged = self.run(json, Some(&scanned), || input.variables(keeps_bytes), outcome);
+        matches!(judged, Ok((Outcome::Rejected, _)))
     }
 }
 
@@ -196,6 +207,24 @@ mod tests {
         {
             assert!(lines(query, value).is_err(), "{query}");
         }
+    }
+
+    #[test]
+    fn everyday_programs_give_the_results_of_jq() {
+        let value = r#"{"ms":1772323200500,"to":"a","cc":"b","list":[],"none":null,"cut":"ok \ud83d"}"#;
+        for (query, expected) in [
+            (r#".ms / 1000 | todate, (gmtime | todateiso8601)"#, "2026-03-01T00:00:00Z|2026-03-01T00:00:00Z"),
+            ("IN(.from; .to, .cc), IN(.to; .list[], .to)", "false|true"),
+            ("1234567890123.4567 | IN(1234567890123.4568)", "false"),
+            (".list | flatten(1), ([.] | flatten(2))", "[]|[]"),
+            (".error.message[0:80], (del(.none[1:]) | has(\"none\"))", "null|true"),
+            (r#""eyJzdWIiOiIxIn0" | @base64d"#, r#"{"sub":"1"}"#),
+            (r#"[1.5, 2.5] | add | "total \(.)", tostring"#, "total 4|4"),
+            (".cut, {cut}, length", "ok \u{fffd}|{\"cut\":\"ok \u{fffd}\"}|6"),
+        ] {
+            assert_eq!(lines(query, value).as_deref(), Ok(expected), "{query}");
+        }
+        assert!(lines(".[1:]", value).unwrap_err().contains("cannot slice"));
     }
 
     #[test]

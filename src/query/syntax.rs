@@ -6,8 +6,15 @@ use jaq_core::path::Part;
 
 pub(crate) type Term<'s> = parse::Term<&'s str>;
 
+/// The terms in which [`named_members`] looks for names.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Within {
+    Operators,
+    OperatorsAndFunctions,
+}
+
 /// The names of the input's members that `term` can see; `None` if it may see the input as a whole.
-pub(crate) fn named_members(term: &mut Term<'_>) -> Option<Vec<String>> {
+pub(crate) fn named_members(term: &mut Term<'_>, within: Within) -> Option<Vec<String>> {
     let mut names = Vec::new();
     let mut open = vec![term];
     while let Some(term) = open.pop() {
@@ -23,7 +30,14 @@ pub(crate) fn named_members(term: &mut Term<'_>) -> Option<Vec<String>> {
                 open.extend(children(term).into_iter().take(1));
             }
             _ if only_passes_input_on(term) => open.extend(children(term)),
-            _ => return None,
+            _ if within == Within::Operators => return None,
+            Term::Call("has", arguments) if arguments.len() == 1 => {
+                names.push(constant_string(&arguments[0])?);
+            }
+            _ => {
+                let count = children_with_input(term)?;
+                open.extend(children(term).into_iter().take(count));
+            }
         }
     }
     names.sort();
@@ -51,6 +65,20 @@ fn only_passes_input_on(term: &Term<'_>) -> bool {
                 | BinaryOp::Cmp(_)
         ),
         _ => false,
+    }
+}
+
+/// For a function that does nothing else with its input, how many of its first children get it.
+fn children_with_input(term: &Term<'_>) -> Option<usize> {
+    match term {
+        Term::Call(name, arguments) => match (*name, arguments.len()) {
+            ("first" | "last" | "isempty" | "add", 1) | ("any" | "all", 2) => Some(1),
+            ("limit" | "IN", 2) => Some(2),
+            _ => None,
+        },
+        // The source and the first state.
+        Term::Fold(_, _, Pattern::Var(_), _) => Some(2),
+        _ => None,
     }
 }
 

@@ -14,14 +14,14 @@ use std::sync::atomic::AtomicBool;
 use jaq_core::load::parse::BinaryOp;
 use jaq_core::ops::Cmp;
 use jaq_core::path::Part;
-use jaq_json::{Map, Val, read};
-use klamm_json::{is_plain_number, scan};
+use jaq_json::{Map, Val};
+use klamm_json::scan;
 
 pub(crate) use self::program::Program;
 use self::search::Search;
 use crate::limits::SMALL_DEPTH_MAX;
-use crate::syntax::{Term, constant_string, named_members};
-use crate::{Printed, numbers, operators, raise};
+use crate::syntax::{Term, Within, constant_string, named_members};
+use crate::{Printed, numbers, operators, raise, read};
 
 const MEMBERS_MAX: usize = 8;
 /// Expressions are evaluated by recursion, on the caller's stack.
@@ -86,18 +86,22 @@ impl Operand<'_> {
 
 /// `None` unless `json` is a string of valid Unicode.
 fn unescape(json: &[u8]) -> Option<String> {
-    String::from_utf8(scan::unescape(json)?).ok()
+    String::from_utf8(scan::unescape_lossy(json)?).ok()
 }
 
 impl FastPath {
-    pub(crate) fn of(term: &mut Term<'_>) -> Option<Self> {
-        let mut names = named_members(term).filter(|names| names.len() <= MEMBERS_MAX)?;
+    pub(crate) fn of(term: &mut Term<'_>, within: Within) -> Option<Self> {
+        let mut names = named_members(term, within).filter(|names| names.len() <= MEMBERS_MAX)?;
         let expression = Expression::of(term, &mut names, EXPRESSION_DEPTH_MAX);
         Some(Self { expression, names, has_ordered_text: AtomicBool::new(false) })
     }
 
     pub(crate) fn names(&self) -> &[String] {
         &self.names
+    }
+
+    pub(crate) fn into_names(self) -> Vec<String> {
+        self.names
     }
 
     /// The member that is the whole query.
@@ -125,7 +129,8 @@ impl FastPath {
     /// An object that the query cannot tell from the scanned one.
     pub(crate) fn parse(&self, members: &Members<'_>) -> Option<Val> {
         let present = self.names.iter().zip(members).filter_map(|(name, text)| Some((name, (*text)?)));
-        let parsed = present.map(|(name, text)| Some((name.clone().into(), read::parse_single(text).ok()?)));
+        let parsed = present
+            .map(|(name, text)| Some((Val::utf8_str(name.clone()), read::strict(text, SMALL_DEPTH_MAX)?)));
         parsed.collect::<Option<Map>>().map(Val::obj)
     }
 }
@@ -267,7 +272,7 @@ impl Expression {
             Self::In(value, candidates) => {
                 let value = value.operand(context)?;
                 for candidate in candidates {
-                    if value.scalar().equals_in_jaq(candidate.evaluate(context)?)? {
+                    if value.scalar().order(candidate.evaluate(context)?)?.is_eq() {
                         return Some(Scalar::Bool(true));
                     }
                 }
@@ -322,19 +327,6 @@ impl<'a> Scalar<'a> {
         match self {
             Self::String(text) => Some(Printed::String(text)),
             other => Some(other.text()?.map_or(Printed::NULL, Printed::Json)),
-        }
-    }
-
-    /// The equality within jaq's definitions, which compares numbers as doubles.
-    fn equals_in_jaq(self, other: Self) -> Option<bool> {
-        let is_exact = |number: &[u8]| {
-            is_plain_number(number) && !number.iter().any(|byte| matches!(byte, b'.' | b'e' | b'E'))
-        };
-        match (self, other) {
-            (Self::Number(left), Self::Number(right)) => {
-                (is_exact(left) && is_exact(right)).then_some(left == right)
-            }
-            _ => Some(self.order(other)?.is_eq()),
         }
     }
 

@@ -3,13 +3,12 @@
 use std::cell::Cell;
 use std::sync::atomic::AtomicBool;
 
-use jaq_core::load::parse::BinaryOp;
 use klamm_json::{scan, write_string};
 
 use super::{Context, EXPRESSION_DEPTH_MAX, Expression, Scalar, find_members, text_at, unescape};
-use crate::Printed;
 use crate::limits::SMALL_DEPTH_MAX;
 use crate::syntax::{Term, constant_string};
+use crate::{Printed, stages};
 
 /// The keys of an object are compared in pairs.
 const KEYS_MAX: usize = 64;
@@ -38,10 +37,7 @@ impl Program {
         let mut conditions = Vec::new();
         let mut rest = term;
         loop {
-            let (stage, next) = match rest {
-                Term::BinOp(left, BinaryOp::Pipe(None), right) => (&**left, &**right),
-                last => (last, &Term::Id),
-            };
+            let (stage, next) = stages::split(rest);
             let Some(condition) = condition_of(stage, &mut names) else { break };
             conditions.push(condition);
             rest = next;
@@ -88,9 +84,7 @@ impl Program {
 }
 
 fn condition_of(term: &Term<'_>, names: &mut Vec<String>) -> Option<Expression> {
-    let Term::Call("select", arguments) = term else { return None };
-    let [condition] = &arguments[..] else { return None };
-    Expression::of(condition, names, EXPRESSION_DEPTH_MAX)
+    Expression::of(stages::condition_of(term)?, names, EXPRESSION_DEPTH_MAX)
 }
 
 impl Output {

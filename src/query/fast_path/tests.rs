@@ -1,11 +1,12 @@
 //! Generated queries and values must give the results and errors that jaq gives.
 
+use klamm_json::scan;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::RngSeed;
 
 use crate::tests::with_record;
-use crate::{Input, Query};
+use crate::{DEPTH_MAX, Input, Query, read};
 
 const SCALARS: &[&str] = &[
     "null",
@@ -31,6 +32,7 @@ const SCALARS: &[&str] = &[
     r#""\u00e4x\/\n\"\ud83d\ude42""#,
     r#""x\u0001\b\u007f""#,
     r#""x\ud83d""#,
+    r#""\ude42x""#,
     r#""größe and more text""#,
     r#""a\"b\\""#,
     r#""\ud83d\ude42""#,
@@ -40,20 +42,7 @@ const SCALARS: &[&str] = &[
     r#""user-7""#,
 ];
 /// jaq accepts some of these.
-const NOT_JSON: &[&str] = &[
-    "NaN",
-    "+1",
-    "007",
-    "1.",
-    "-",
-    "tru",
-    r#"b"x""#,
-    r#""\ud83d""#,
-    r#""\ude42""#,
-    r#""\q""#,
-    "\"\t\"",
-    "1 # c\n",
-];
+const NOT_JSON: &[&str] = &["NaN", "+1", "007", "1.", "-", "tru", r#"b"x""#, r#""\q""#, "\"\t\"", "1 # c\n"];
 const KEYS: &[&str] = &[r#""a""#, r#""a""#, r#""b""#, r#""b""#, r#""c""#, r#""c""#, r#""ä""#, r#""\u0061""#];
 const PATHS: &[&str] = &[".a", ".b", ".c", ".a.b", ".b.a?", r#"."ä""#, r#".["c"].a.b"#];
 const OTHER_TERMS: &[&str] = &[
@@ -73,6 +62,8 @@ const OTHER_TERMS: &[&str] = &[
     "007",
     "-007",
     "@json",
+    r#"{a, "ä": .b}"#,
+    "..",
 ];
 const COMBINATIONS: &[&str] = &[
     "L == R",
@@ -107,6 +98,17 @@ const COMBINATIONS: &[&str] = &[
     r#"L | IN("x", 1, null, 10, 0)"#,
     "L | IN(R, 9007199254740992)",
     "IN(L; R, true)",
+    "L | IN(1.0, 9007199254740992.4)",
+    ". | L",
+    "first(L)",
+    "last(L)",
+    "isempty(L)",
+    "add(L)",
+    "[limit(2; L, R)]",
+    "any(L; R)",
+    "all(L; R)",
+    "reduce L as $x (R; [$x, .a?])",
+    "foreach L as $x (R; .; .b?)",
 ];
 const PROGRAMS: &[&str] = &[
     "L",
@@ -114,6 +116,9 @@ const PROGRAMS: &[&str] = &[
     "select(L)",
     "select(L) | R",
     "select(L) | select(R) | .a",
+    ". | select(. | L) | R",
+    "select(L) | select(R) | length",
+    "select(L, true) | keys",
     "{a, b}",
     "{}",
     "{a, x: L, a: R}",
@@ -162,6 +167,78 @@ fn fill(form: &str, left: &str, right: &str) -> String {
     words.replace_all(form, term).into_owned()
 }
 
+/// A definition hides the query from all that is done for speed, except the replacement of constants.
+fn general(text: &str) -> Query {
+    let query = Query::compile(&format!("def query: {text}; query")).unwrap();
+    assert!(query.fast_path.is_none() && query.program.is_none() && query.selection.is_none());
+    Query { text: text.to_owned(), ..query }
+}
+
+/// Forms that [`crate::constants`] replaces, and equal ones that it leaves to jaq.
+const CONSTANT_FORMS: &[(&str, &str)] = &[
+    ("L | .a.b", r#"L | .["a" + ""]["b" + ""]"#),
+    ("path(.a.b[L])", r#"path(.["a" + ""]["b" + ""][L])"#),
+    ("{x: L, y: R, x: 1}", r#"{("x" + ""): L, ("y" + ""): R, ("x" + ""): 1}"#),
+    (
+        r#""<\(L)\n\(R)""#,
+        r#"L as $left | R as $right | "<" + ($left | tostring) + "\n" + ($right | tostring)"#,
+    ),
+];
+
+/// Native functions, and their definitions.
+const NATIVE_FORMS: &[(&str, &str)] = &[
+    ("[.., path(..)]", "def all: ., (.[]? | all); [all, path(all)]"),
+    ("[paths, paths(L)]", "def all: .[]? | ., all; [path(all), path(all | if L then . else empty end)]"),
+    ("[select(L), path(select(L))]", "def kept: if L then . else empty end; [kept, path(kept)]"),
+    ("any(L; R)", "first((L | if R then true else empty end), false)"),
+    ("all(L; R)", "first((L | if R then empty else false end), true)"),
+    ("map(L)", "[.[] | L]"),
+    ("add(L)", "reduce L as $x (null; . + $x)"),
+];
+
+fn printed(query: &Query, value: &[u8]) -> Option<Vec<String>> {
+    let input = Input {
+        topic: "t",
+        partition: 0,
+        offset: 0,
+        timestamp_ms: 0,
+        key: None,
+        value: Some(value),
+        headers: &[],
+    };
+    let mut printed = Vec::new();
+    query.each(&input, |result| printed.push(format!("{result:?}"))).ok()?.ok().map(|()| printed)
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(100) })]
+
+    #[test]
+    fn replacements_give_the_results_of_what_they_replace(
+        ((form, definition), left, right) in (select([CONSTANT_FORMS, NATIVE_FORMS].concat()), query(), query()),
+        values in prop::collection::vec(record_value(), 20),
+    ) {
+        let text = fill(form, &left, &right);
+        let (replaced, defined) = (general(&text), general(&fill(definition, &left, &right)));
+        // jaq's iterators differ in whether an error counts that an empty result follows.
+        prop_assume!(!text.contains("empty") && !text.contains("[]") && !text.contains('?'));
+        for value in values {
+            prop_assert_eq!(printed(&replaced, &value), printed(&defined, &value), "{} on {}", text, String::from_utf8_lossy(&value));
+        }
+    }
+
+    #[test]
+    fn values_are_read_as_jaq_reads_them(values in prop::collection::vec(record_value(), 40)) {
+        for value in values {
+            let own = read::strict(&value, DEPTH_MAX);
+            prop_assert_eq!(own.is_some(), scan::is_valid(&value, DEPTH_MAX), "{}", String::from_utf8_lossy(&value));
+            if scan::is_portable(&value, DEPTH_MAX) {
+                prop_assert_eq!(format!("{own:?}"), format!("{:?}", jaq_json::read::parse_single(&value).ok()));
+            }
+        }
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::with_cases(300) })]
 
@@ -171,7 +248,7 @@ proptest! {
         values in prop::collection::vec(record_value(), 40),
     ) {
         let fast = Query::compile(&text).unwrap();
-        let plain = Query { fast_path: None, ..fast.clone() };
+        let plain = general(&text);
         for value in values {
             let run = |query: &Query| {
                 (with_record(&value, |record| query.test("t", 0, record)), query.find(Some(&value), 0))
@@ -190,7 +267,7 @@ proptest! {
         let fast = Query::compile(&text).unwrap();
         // A query that reads no member does not look at the value at all.
         prop_assume!(fast.reads_value());
-        let plain = Query { fast_path: None, program: None, ..fast.clone() };
+        let plain = general(&text);
         for value in values {
             let input = Input { topic: "t", partition: 0, offset: 0, timestamp_ms: 0, key, value: Some(&value), headers: &[] };
             let run = |query: &Query| {
@@ -215,10 +292,13 @@ fn ordinary_queries_take_the_fast_path() {
     ] {
         assert_eq!(way(direct), Some(true), "{direct}");
     }
-    for projected in [".user | ascii_downcase", r#".items | any(.sku == "a")"#] {
+    for projected in
+        [".user | ascii_downcase", r#".items | any(.sku == "a")"#, r#"has("id")"#, ". | select(.a[]) | {b}"]
+    {
         assert_eq!(way(projected), Some(false), "{projected}");
     }
-    assert_eq!(way(r#"has("id")"#), None);
+    assert_eq!(way("length"), None);
+    assert!(Query::compile(". | select(.a | length > 1) | keys").unwrap().selection.is_some());
 }
 
 #[test]
