@@ -188,7 +188,8 @@ pub struct Args {
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with_all = ["to", "hex", "next_intact", "summary"])]
     until: Option<String>,
 
-    /// With --deep-iteration, --print-data-log or -f, show only records that satisfy this jq condition; see 'klamm consume'
+    /// Show only records that satisfy this jq condition; see 'klamm consume'. It implies --print-data-log, unless --deep-iteration
+    /// or -f is given
     #[arg(long = "where", value_name = "CONDITION", conflicts_with = "summary")]
     conditions: Vec<String>,
 
@@ -311,6 +312,14 @@ impl KafkaOptions {
         }
     }
 
+    /// For `--where`, which selects nothing among batches and index entries.
+    fn show_records(&mut self, has_format: bool, output: &mut Output) {
+        self.print_data_log |= !self.deep_iteration && !has_format;
+        if self.verify_index_only || self.index_sanity_check {
+            output.warn("'--where' selects the records of logs; indexes are checked whole");
+        }
+    }
+
     fn records(&self, escapes: bool) -> RecordOptions {
         let decoder = self.decoder();
         let any_class = self.key_decoder_class.is_some() || self.value_decoder_class.is_some();
@@ -330,6 +339,9 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     // Like Kafka's decoders, a schema file implies that keys and values are shown.
     args.kafka.print_data_log |= args.decoding.has_files();
+    if !args.conditions.is_empty() {
+        args.kafka.show_records(args.format.is_some(), output);
+    }
     let now_ms = SystemClock::new().now_ms();
     let range = args.range(now_ms, output)?;
     let offset_flag = args.offset_flag(now_ms)?;

@@ -121,6 +121,9 @@ pub(crate) fn compile_query(flag: &str, text: &str, lines: Option<&LineFormat>) 
         "key" | "topic" | "partition" | "offset" | "timestamp" if !text.starts_with('.') => {
             format!("; the record's own is '${text}', and a field begins with a dot: .{text}")
         }
+        "-r" | "-c" | "-rc" | "-cr" | "--raw-output" if flag == "--jq" => {
+            "; omit jq's options: '--jq PROGRAM' prints as 'jq -rc PROGRAM' does".to_owned()
+        }
         _ if text.starts_with(char::is_alphabetic) && text.is_ascii() && is_made_of("_.") => {
             format!("; a field begins with a dot: .{text}")
         }
@@ -146,6 +149,10 @@ impl FormatFlags {
         let is_delimited = self.delimiter != "\\n" || self.key_delimiter.is_some();
         let is_json = self.json || self.json_values;
         !(self.format.is_some() || is_json || is_delimited || self.null || self.raw || self.reads_json())
+    }
+
+    pub(crate) fn has_program(&self) -> bool {
+        self.jq.is_some()
     }
 
     fn reads_json(&self) -> bool {

@@ -3,7 +3,7 @@
 use clap::ColorChoice;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::highlight::Highlighter;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, note_directly};
 use klamm_cli_base::render::{CONTEXT_MARGIN, LongValues, PatternFlags, View, has_colors};
 
 use super::context::Context;
@@ -55,6 +55,14 @@ pub(crate) struct SearchFlags {
     ansi: bool,
 }
 
+/// Whether the command line has `-r`, alone or among other letters. clap does not tell it from `--reverse`.
+fn has_short_reverse() -> bool {
+    let is_reverse =
+        |letters: &str| letters.contains('r') && letters.chars().all(|it| it.is_ascii_alphanumeric());
+    std::env::args_os()
+        .any(|word| word.to_str().and_then(|word| word.strip_prefix('-')).is_some_and(is_reverse))
+}
+
 impl SearchFlags {
     pub(crate) fn has_context(&self) -> bool {
         self.context.or(self.before_context).or(self.after_context).is_some()
@@ -77,6 +85,11 @@ impl SearchFlags {
             return Err(usage(
                 "context is printed around matches: give '--grep PATTERN' or '--where CONDITION'",
             ));
+        }
+        if self.reverse && setup.format.has_program() && has_short_reverse() {
+            note_directly(
+                "'-r' prints the newest records first, as '--reverse' does without this note; --jq always prints raw strings",
+            );
         }
         let mut sink = setup.sink(is_terminal)?;
         let highlights = is_terminal && has_colors(self.color.unwrap_or_default());

@@ -4,6 +4,7 @@ use tempfile::TempDir;
 
 use super::terminal::shown_by;
 use super::{Target, on_both};
+use crate::support::run_with_input;
 
 const NUMBERS: &str = "1\n2\n3\n4\n5\n6\n7\n8\n9\n";
 
@@ -175,6 +176,48 @@ fn a_condition_that_cannot_hold_is_corrected() {
             .failed(0)
             .contains(".x was missing or null")
     );
+}
+
+#[test]
+fn a_condition_makes_a_dump_show_records_and_the_options_of_jq_get_advice() {
+    let (_dir, target) = filled(&[], "{\"a\":1}\n{\"a\":2}\n");
+    let dump = target.run(&words("dump-segment t --where .a==2")).succeeded();
+    assert!(dump.contains("payload: {\"a\":2}") && !dump.contains("{\"a\":1}"), "{dump}");
+
+    for (flags, has_note) in [("-e -r", true), ("-er", true), ("--reverse", false)] {
+        let output = target.run(&words(&format!("consume t --jq .a {flags}")));
+        assert_eq!(
+            (output.succeeded().as_str(), output.err.contains("newest records first")),
+            ("2\n1\n", has_note)
+        );
+    }
+    for command in ["consume t", "tail t"] {
+        assert!(target.run(&words(&format!("{command} --jq -r .a"))).failed(2).contains("omit jq's options"));
+    }
+}
+
+#[test]
+fn half_a_surrogate_pair_is_stored_unchanged_and_read_as_a_replacement_character() {
+    let line = "{\"id\":\"u1\",\"cut\\udc00\":1,\"text\":\"ok \\ud83d\"}\n";
+    let (_dir, target) = filled(&["--key-field", ".id", "-k", "none"], line);
+    target.produce(&["t", "--json-array", "--key-field", ".id"], format!("[{line}]"));
+    for (flags, expected) in [
+        ("-K |", format!("u1|{line}")),
+        ("--where .id==\"u1\" --parse json", line.to_owned()),
+        ("--jq .text", "ok \u{fffd}\n".to_owned()),
+        ("--jq [.[]]", "[\"u1\",1,\"ok \u{fffd}\"]\n".to_owned()),
+    ] {
+        assert_eq!(
+            target.run(&words(&format!("consume t -e {flags}"))).succeeded(),
+            expected.repeat(2),
+            "{flags}"
+        );
+    }
+    let table = target.run(&words("consume t -c 1 --csv")).succeeded();
+    assert_eq!(Vec::from_iter(table.lines()), ["id,cut\u{fffd},text", "u1,1,ok \u{fffd}"]);
+    // Other programs must be able to read the output, and text is never altered on its way in.
+    assert!(target.run(&words("consume t -c 1 --json-values")).succeeded().contains("ok \\\\ud83d"));
+    run_with_input(&mut target.command(&words("produce t --json")), "{\"value\":\"\\ud83d\"}\n").failed(1);
 }
 
 #[test]
