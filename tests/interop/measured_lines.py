@@ -70,17 +70,6 @@ def jobs(shape: str) -> Iterator[Job]:
         yield Job("`count --by`", "klamm count plain -d data --by .level", "DuckDB", f'duckdb -jsonlines -c "{GROUPING_SQL}"')
 
 
-def query_jobs() -> Iterator[Job]:
-    consume = "klamm consume plain -d data -e"
-    equals = f"{consume} --where '.level == \"error\"'"
-    for condition in ('.text | contains("abc")', '.text | test("ab[cd]e")', '.level | IN("error", "fatal")'):
-        yield Job(f"`--where '{condition}'`", f"{consume} --where '{condition}'", "`==`", equals, is_compared=False)
-    for program in ('select(.level == "error")', "{id, user}", "{id, seconds: (.ms / 1000)}"):
-        yield Job(f"`--jq '{program}'`", f"{consume} --jq '{program}'", "jq", f"jq -c '{program}' lines")
-    yield Job("`produce --json`", "klamm produce t -d new --json < records", "`--key-field`",
-              "klamm produce t -d new --key-field .topic < records", "rm -rf new; sync")
-
-
 def shell(command: str, folder: Path) -> tuple[float, int]:
     """Seconds that `command` takes, and the number of lines that it writes into a pipe."""
     began = time.perf_counter()
@@ -157,16 +146,6 @@ def short_runs(folder: Path) -> Iterator[str]:
     for name, own in times.items():
         median = statistics.median(own)
         yield f"| – | {name} | {median * 1000:.1f} ms | One `sqlite3` insert | {theirs * 1000:.1f} ms | {theirs / median:.2f} |"
-
-
-def query_rows(world: World, runs: int) -> Iterator[str]:
-    folder = world.folder / "queries"
-    prepare("flat", folder, LINES // 5)
-    shell("klamm consume plain -d data -e --json > records", folder)
-    yield "| Job | klamm | Peer | The peer's time | Ratio |\n|---|---|---|---|---|"
-    for job in query_jobs():
-        ours, theirs = measure(job, folder, runs)
-        yield f"| {job.title} | {ours:.3f} s | {job.peer} | {theirs:.3f} s | {theirs / ours:.2f} |"
 
 
 def rows(world: World, runs: int, shapes: list[str]) -> Iterator[str]:
