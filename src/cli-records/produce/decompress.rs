@@ -1,7 +1,7 @@
 //! Decodes gzip and zstd input on a thread of its own, which writes to a pipe that the input loop reads.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, PipeReader, PipeWriter, Read, Write as _};
+use std::io::{self, BufRead, BufReader, PipeReader, Read, Write};
 use std::os::fd::AsFd as _;
 use std::thread::{self, JoinHandle};
 
@@ -10,9 +10,12 @@ use indicatif::ProgressBar;
 use nix::errno::Errno;
 use nix::fcntl::{FcntlArg, fcntl};
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use thiserror::Error;
 
 use super::args::Args;
+use super::encoding::HEAD_BYTES;
 use super::parser::Syntax;
+use super::ship::names;
 use super::signatures::{Compressed, GZIP, ZIP};
 
 const BUFFER_BYTES: usize = 128 << 10;
@@ -30,16 +33,28 @@ pub(super) enum IfCompressed {
 }
 
 impl IfCompressed {
-    pub(super) fn new(args: &Args, Syntax { splitter, .. }: &Syntax) -> Self {
-        let reads_lines =
-            splitter.reads_text() && matches!(splitter.terminator(), Some(b"\n" | b"\r\n" | b"\r"));
+    pub(super) fn new(args: &Args, syntax: &Syntax) -> Self {
         if args.no_decompress {
             Self::Keep
-        } else if args.decompress || reads_lines {
+        } else if args.decompress || syntax.expects_plain_lines {
             Self::Decompress
         } else {
             Self::Warn
         }
+    }
+}
+
+/// Intact data that only another program can decode.
+#[derive(Debug, Error)]
+#[error("{why}; {remedy}")]
+pub(super) struct Unsupported {
+    pub(super) why: String,
+    remedy: String,
+}
+
+impl Unsupported {
+    pub(super) fn of(error: &io::Error) -> Option<&Self> {
+        error.get_ref()?.downcast_ref()
     }
 }
 
@@ -79,11 +94,20 @@ pub(super) fn check_format(format: Compressed, file: Option<&str>) -> io::Result
         return Ok(());
     }
     let workbook = if format == ZIP { "save a workbook as CSV, and otherwise " } else { "" };
-    Err(io::Error::other(format!(
-        "it is compressed with {}, and klamm reads only gzip and zstd; {workbook}use: {}",
-        format.name,
-        format.pipeline(file)
-    )))
+    Err(io::Error::other(Unsupported {
+        why: format!("it is compressed with {}, and klamm reads only gzip and zstd", format.name),
+        remedy: format!("{workbook}use: {}", format.pipeline(file)),
+    }))
+}
+
+/// Fails for a file with a compressed name that has zeros in place of its signature. The rest is no text.
+pub(super) fn check_zeros(name: &str, head: &[u8]) -> io::Result<()> {
+    if names::is_compressed(name) && head.starts_with(&[0, 0]) {
+        return Err(io::Error::other(
+            "it has the name of a compressed file, but begins with zeros, as after a crash; restore it from a backup",
+        ));
+    }
+    Ok(())
 }
 
 /// Fails if `head`, the start of what has been decompressed, is compressed again.
@@ -95,7 +119,18 @@ pub(super) fn reject_nested(name: &str, head: &[u8]) -> anyhow::Result<()> {
     Ok(())
 }
 
-fn decode(format: Compressed, input: impl Read, output: &mut PipeWriter) -> io::Result<()> {
+/// The first bytes of the content of `input`, as far as they can be decoded.
+pub(super) fn decode_head(format: Compressed, input: impl Read) -> Vec<u8> {
+    let mut head = vec![0; HEAD_BYTES];
+    let mut room = &mut head[..];
+    // The decoding fails once the head is full. The pass that sends the input reports any damage.
+    let _ = decode(format, input, &mut room);
+    let length = HEAD_BYTES - room.len();
+    head.truncate(length);
+    head
+}
+
+fn decode(format: Compressed, input: impl Read, output: &mut impl Write) -> io::Result<()> {
     let mut input = BufReader::with_capacity(BUFFER_BYTES, input);
     let mut buffer = vec![0; BUFFER_BYTES];
     let mut copy = |from: &mut dyn Read| loop {
@@ -110,10 +145,13 @@ fn decode(format: Compressed, input: impl Read, output: &mut PipeWriter) -> io::
     };
     decoded.map_err(|error| match error.kind() {
         _ if error.raw_os_error().is_some() => error,
-        kind @ io::ErrorKind::UnexpectedEof => io::Error::new(kind, format!("the {} data is truncated", format.name)),
-        _ if error.to_string().contains("too much memory") => io::Error::other(
-            "the zstd data needs a window of more than 128MiB; use 'zstdcat --long=31 FILE | klamm produce …'",
-        ),
+        kind @ io::ErrorKind::UnexpectedEof => {
+            io::Error::new(kind, format!("the {} data is truncated", format.name))
+        }
+        _ if error.to_string().contains("too much memory") => io::Error::other(Unsupported {
+            why: "the zstd data needs a window of more than 128MiB".to_owned(),
+            remedy: "use 'zstdcat --long=31 FILE | klamm produce …'".to_owned(),
+        }),
         _ => io::Error::other(format!("cannot decompress the {} data: {error}", format.name)),
     })
 }

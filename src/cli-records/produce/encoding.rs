@@ -1,12 +1,49 @@
-//! Detects byte-order marks, UTF-16 and binary files from the first bytes of an input.
+//! Detects byte-order marks, UTF-16, tar archives and binary files from the first bytes of an input.
 //!
 //! These heuristics apply only to input that is read as lines of text. With other delimiters, any bytes are valid.
 
 use klamm_cli_base::text_file::{ByteOrderMark, unmarked_utf16};
+use klamm_types::shell_word;
+
+use super::signatures::Compressed;
 
 /// The number of leading bytes that are examined.
 pub(super) const HEAD_BYTES: usize = 8 << 10;
 const TAR_MAGIC_AT: usize = 257;
+const TAR_MAGIC: &[u8] = b"ustar";
+
+fn is_tar(head: &[u8]) -> bool {
+    head.get(TAR_MAGIC_AT..).is_some_and(|rest| rest.starts_with(TAR_MAGIC))
+        && head[..TAR_MAGIC_AT].contains(&0)
+}
+
+/// Whether more bytes could show a tar archive. `head` then has no complete line, so waiting holds nothing back.
+pub(super) fn may_become_tar(head: &[u8]) -> bool {
+    head.len() < TAR_MAGIC_AT + TAR_MAGIC.len() && memchr::memchr2(b'\n', b'\r', head).is_none()
+}
+
+/// Rejects a tar archive, whose headers would be sent with its lines. `head` is the start of the content of `file`, or of a
+/// stream that has this `compression`.
+pub(super) fn reject_tar(
+    name: &str,
+    head: &[u8],
+    file: Option<&str>,
+    compression: Option<Compressed>,
+) -> anyhow::Result<()> {
+    if !is_tar(head) {
+        return Ok(());
+    }
+    // tar recognizes the compression only of a file.
+    let unpack = match (file, compression) {
+        (Some(file), _) => format!("tar -xOf {}", shell_word(file)),
+        (None, Some(format)) => format!("… | {} | tar -xOf -", format.command),
+        (None, None) => "… | tar -xOf -".to_owned(),
+    };
+    anyhow::bail!(
+        "{name} is a tar archive and was not sent; if its files have not been sent before, unpack it and name them, or \
+         use: {unpack} | klamm produce …"
+    )
+}
 
 /// Rejects UTF-16 input, of which every line would be garbled. `head` is the start of the input.
 pub(super) fn reject_utf16(name: &str, head: &[u8]) -> anyhow::Result<()> {
@@ -29,13 +66,15 @@ fn has_wide_line_ends(head: &[u8]) -> bool {
 
 /// A warning for input that does not seem to be lines which end in `terminator`.
 pub(super) fn not_lines(name: &str, head: &[u8], terminator: Option<&[u8]>) -> Option<String> {
+    // Compressed data after the lines has a message of its own.
+    let head = &head[..Compressed::among_lines(head, head.len()).map_or(head.len(), |(at, _)| at)];
     let ends_in_newline = terminator.is_some_and(|end| end.ends_with(b"\n"));
     not_text(name, head).or_else(|| returns_only(name, head).filter(|_| ends_in_newline))
 }
 
 /// A warning for input that is clearly not text.
 fn not_text(name: &str, head: &[u8]) -> Option<String> {
-    if head.contains(&0) && head.get(TAR_MAGIC_AT..).is_some_and(|rest| rest.starts_with(b"ustar")) {
+    if is_tar(head) {
         return Some(format!(
             "{name} is a tar archive, whose headers are being sent with its lines; use 'tar -xOf FILE | klamm produce …'"
         ));

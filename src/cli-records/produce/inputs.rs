@@ -1,5 +1,6 @@
 //! Opens and checks the inputs on the command line, so that a mistake is found before a topic is created or anything is sent.
 
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, anyhow};
@@ -9,9 +10,10 @@ use klamm_cli_base::text_file::ByteOrderMark;
 use klamm_storage::disk::descriptor_budget;
 
 use super::args::Args;
-use super::decompress::{IfCompressed, check_format};
-use super::encoding::reject_utf16;
+use super::decompress::{IfCompressed, check_format, check_zeros};
+use super::encoding::{reject_tar, reject_utf16};
 use super::parser::Syntax;
+use super::ship::names;
 use super::signatures::Compressed;
 use super::source::Source;
 
@@ -76,15 +78,41 @@ pub(super) fn check_all(
             CheckedInput::Closed(path.clone())
         });
     }
+    if let Some([newer, older]) = args.files.windows(2).find(|pair| is_newer_rotation(&pair[0], &pair[1])) {
+        output.warn(format_args!(
+            "{} is sent before the older {}, because files are sent in the order of the arguments; to keep the order of \
+             the lines, name the oldest first, as $(ls -rt FILE…) does",
+            newer.display(),
+            older.display()
+        ));
+    }
     Ok(inputs)
+}
+
+/// Whether both are files of one log, and `first` has the newer lines.
+fn is_newer_rotation(first: &Path, second: &Path) -> bool {
+    fn describe(path: &Path) -> Option<(&str, i64)> {
+        let metadata = path.metadata().ok()?;
+        Some((
+            path.file_name()?.to_str()?,
+            metadata.mtime().saturating_mul(1_000_000_000).saturating_add(metadata.mtime_nsec()),
+        ))
+    }
+    first.parent() == second.parent()
+        && describe(first).zip(describe(second)).is_some_and(|(first, second)| names::is_newer(first, second))
 }
 
 fn check_head(source: &Source, syntax: &Syntax, if_compressed: IfCompressed) -> anyhow::Result<()> {
     let head = source.peek().with_context(|| source.name.clone())?;
-    if if_compressed == IfCompressed::Decompress
-        && let Some(format) = Compressed::of(&head)
-    {
-        check_format(format, source.path()).with_context(|| source.name.clone())?;
+    let compression = Compressed::of(&head);
+    if if_compressed == IfCompressed::Decompress {
+        let checked = compression
+            .map_or_else(|| check_zeros(&source.name, &head), |it| check_format(it, source.path()));
+        checked.with_context(|| source.name.clone())?;
+    }
+    if syntax.expects_plain_lines {
+        let decoded = compression.map(|format| source.peek_decoded(format));
+        reject_tar(&source.name, decoded.as_ref().unwrap_or(&head), source.path(), compression)?;
     }
     let is_decoded = syntax.structure.is_some() && ByteOrderMark::of(&head).is_some();
     if syntax.splitter.reads_text() && !is_decoded { reject_utf16(&source.name, &head) } else { Ok(()) }

@@ -4,10 +4,24 @@
 use std::ops::AddAssign;
 use std::time::Duration;
 
+use klamm_query::times::TimeContext;
 use klamm_types::Clock;
 
 /// A shorter wait lies between the writes of one message.
 const WAITED_MS_MIN: i64 = 2_000;
+/// The start of 1981. Tools that drop the time of a file put 1970 or 1980 in its place.
+const FILE_TIME_MS_MIN: i64 = 347_155_200_000;
+
+/// What completes the time of a line. A file's lines are no later than its last change, so that gives them their year.
+#[inline]
+pub(super) fn time_context(
+    now_ms: i64,
+    file_modified_ms: Option<i64>,
+    previous_ms: Option<i64>,
+) -> TimeContext {
+    let plausible_ms = file_modified_ms.filter(|time_ms| (FILE_TIME_MS_MIN..now_ms).contains(time_ms));
+    TimeContext { now_ms: plausible_ms.unwrap_or(now_ms), previous_ms }
+}
 
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct LineTime {

@@ -300,8 +300,11 @@ fn syntax(args: &Args) -> anyhow::Result<Syntax> {
     let csv = csv_options(args)?;
     let has_json_fields =
         (args.key_field.is_some() || args.timestamp_field.is_some()) && !args.keeps_lines()?;
+    let splitter = splitter(args)?;
+    let reads_lines = splitter.reads_text() && matches!(splitter.terminator(), Some(b"\n" | b"\r\n" | b"\r"));
     Ok(Syntax {
-        splitter: splitter(args)?,
+        splitter,
+        expects_plain_lines: reads_lines && !args.no_decompress,
         structure: args
             .csv
             .then_some(Structure::Csv(csv))

@@ -6,7 +6,7 @@ use klamm_types::shell_word;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Compressed {
     pub(super) name: &'static str,
-    command: &'static str,
+    pub(super) command: &'static str,
 }
 
 pub(super) const GZIP: Compressed = Compressed { name: "gzip", command: "zcat" };
@@ -16,12 +16,13 @@ const SEVEN_ZIP: Compressed = Compressed { name: "7z", command: "7z x -so" };
 const BZIP2: Compressed = Compressed { name: "bzip2", command: "bzcat" };
 const LZ4: Compressed = Compressed { name: "lz4", command: "lz4cat" };
 
-/// Each is long enough that no text begins with it. `?` stands for any byte, `#` for a digit, and `^` for a byte below 32.
+/// Each is long enough that no text begins with it. `?` stands for any byte, `#` for a digit, `^` for a byte below 32, and `%`
+/// for one from 0x50 to 0x5f.
 const SIGNATURES: [(&[u8], Compressed); 15] = [
     (b"\x1f\x8b\x08^", GZIP),
     (b"\x28\xb5\x2f\xfd", ZSTD),
-    // The skippable frame with which pzstd begins.
-    (b"P*M\x18???\0", ZSTD),
+    // A skippable frame, such as that with which pzstd begins.
+    (b"%*M\x18???^", ZSTD),
     (b"\xfd7zXZ\0", Compressed { name: "xz", command: "xzcat" }),
     (b"]\0\0??\xff\xff\xff\xff\xff\xff\xff\xff", Compressed { name: "lzma", command: "xzcat" }),
     (b"\x04\x22\x4d\x18", LZ4),
@@ -43,6 +44,7 @@ fn agrees(head: &[u8], signature: &[u8]) -> bool {
         b'?' => true,
         b'#' => byte.is_ascii_digit(),
         b'^' => *byte < 32,
+        b'%' => matches!(byte, 0x50..=0x5f),
         _ => byte == expected,
     })
 }
@@ -56,6 +58,30 @@ impl Compressed {
         }
         let is_it = |(signature, _): &(&[u8], Self)| head.len() >= signature.len() && agrees(head, signature);
         SIGNATURES.into_iter().find(is_it).map(|(_, format)| format)
+    }
+
+    /// Whether `bytes` may begin with gzip or zstd data. It runs for each line, so it takes only the first two bytes.
+    #[inline]
+    pub(super) fn may_begin(bytes: &[u8]) -> bool {
+        let Some(pair) = bytes.first_chunk() else { return false };
+        let pair = u16::from_be_bytes(*pair);
+        (pair == 0x1f8b) | (pair == 0x28b5) | (pair & 0xf0ff == 0x502a)
+    }
+
+    /// Whether `bytes` begins with a whole signature of gzip or zstd.
+    #[inline]
+    pub(super) fn at_line_start(bytes: &[u8]) -> Option<Self> {
+        if !Self::may_begin(bytes) {
+            return None;
+        }
+        Self::of(bytes)
+    }
+
+    /// The first line in the first `length` of `bytes` that begins with gzip or zstd data, by its offset.
+    pub(super) fn among_lines(bytes: &[u8], length: usize) -> Option<(usize, Self)> {
+        let later = memchr::memchr2_iter(b'\n', b'\r', &bytes[..length]).map(|end| end + 1);
+        let mut starts = std::iter::once(0).chain(later).filter(|start| *start < length);
+        starts.find_map(|start| Some((start, Self::at_line_start(&bytes[start..])?)))
     }
 
     /// Whether more bytes could complete a signature.
@@ -78,6 +104,11 @@ impl Compressed {
         }
     }
 
+    /// What is wrong with an input in which a line begins with this format.
+    pub(super) fn among_lines_error(self) -> String {
+        format!("{} data follows plain lines, and is split into records without decompression", self.name)
+    }
+
     /// The warning for an input that is split as it is.
     pub(super) fn warning(self, input: &str, file: Option<&str>) -> String {
         let remedy =
@@ -93,6 +124,16 @@ impl Compressed {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_signature_of_gzip_and_zstd_is_found_at_the_start_of_a_line() {
+        let skippable = (0x50..=0x5f).map(|first| (vec![first, b'*', b'M', 0x18, b'\n', 0, 0, 0], ZSTD));
+        let others = [(b"\x1f\x8b\x08\0".to_vec(), GZIP), (b"\x28\xb5\x2f\xfd".to_vec(), ZSTD)];
+        for (signature, format) in skippable.chain(others) {
+            let bytes = [b"a", &signature[..], b"\n", &signature].concat();
+            assert_eq!(Compressed::among_lines(&bytes, bytes.len()), Some((signature.len() + 2, format)));
+        }
+    }
 
     #[test]
     fn a_line_that_only_begins_like_a_signature_is_text_at_once() {

@@ -14,7 +14,7 @@ use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::termios::{LocalFlags, tcgetattr};
 
-use super::decompress::Decompression;
+use super::decompress::{Decompression, decode_head};
 use super::encoding::HEAD_BYTES;
 use super::signatures::Compressed;
 use super::waker::Waker;
@@ -37,7 +37,10 @@ pub(super) struct Source {
     pub(super) is_pipe: bool,
     /// Known only for a regular file.
     pub(super) size: Option<u64>,
-    pub(super) is_decompressed: bool,
+    /// The modification time of a regular file when it was opened.
+    opened_modified_ms: Option<i64>,
+    /// The format that is being decoded.
+    pub(super) compression: Option<Compressed>,
     /// Writes to `file`, until that has ended.
     decompression: Option<Decompression>,
     utf16: Option<Utf16Decoder>,
@@ -83,9 +86,10 @@ impl Source {
             cut_line_bytes: None,
             is_pipe: metadata.file_type().is_fifo() || metadata.file_type().is_socket(),
             size: metadata.is_file().then_some(metadata.len()),
+            opened_modified_ms: modified_ms(&metadata),
             name,
             file,
-            is_decompressed: false,
+            compression: None,
             decompression: None,
             utf16: None,
             remaining: u64::MAX,
@@ -94,6 +98,10 @@ impl Source {
             end: 0,
             is_at_end: false,
         })
+    }
+
+    pub(super) fn is_decompressed(&self) -> bool {
+        self.compression.is_some()
     }
 
     /// The path under which another program can read the input again.
@@ -113,7 +121,7 @@ impl Source {
         self.is_at_end = false;
         self.file = OwnedFd::from(pipe).into();
         self.decompression = Some(decompression);
-        self.is_decompressed = true;
+        self.compression = Some(format);
         self.size = None;
         Ok(())
     }
@@ -143,6 +151,17 @@ impl Source {
         let count = self.file.read_at(&mut head, position)?;
         head.truncate(count);
         Ok(head)
+    }
+
+    /// Like [`Self::peek`], for the content of a file that is compressed in `format`.
+    pub(super) fn peek_decoded(&self, format: Compressed) -> Vec<u8> {
+        self.reopen().map(|again| decode_head(format, again.file)).unwrap_or_default()
+    }
+
+    /// When a regular file was last written, in milliseconds since 1970.
+    pub(super) fn modified_ms(&self) -> Option<i64> {
+        // A plain file may grow while it is read.
+        if self.size.is_some() { modified_ms(&self.file.metadata().ok()?) } else { self.opened_modified_ms }
     }
 
     /// Whether the buffer may contain a complete record. Its first `searched` bytes contain none, so only the rest is
@@ -250,6 +269,10 @@ impl Source {
             && line.strip_suffix(b"\n").unwrap_or(line).len() >= TERMINAL_LINE_BYTES_MAX
             && tcgetattr(&self.file).is_ok_and(|modes| modes.local_flags.contains(LocalFlags::ICANON))
     }
+}
+
+fn modified_ms(metadata: &std::fs::Metadata) -> Option<i64> {
+    metadata.is_file().then(|| metadata.mtime().saturating_mul(1_000))
 }
 
 /// Why [`Source::wait`] returned.

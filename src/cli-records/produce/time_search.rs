@@ -2,12 +2,12 @@
 
 use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
-use klamm_query::times::TimeContext;
 
 use super::error::SendError;
-use super::line_time::{LineTime, Origin};
+use super::line_time::{LineTime, Origin, time_context};
 use super::parser::{Place, Receiver};
 use super::sender::{SendOptions, TopicRules};
+use super::signatures::Compressed;
 
 /// So much input without a time is no header.
 pub(super) const SEARCHED_BYTES_MAX: usize = 1 << 20;
@@ -16,7 +16,11 @@ pub(super) struct TimeSearch<'a> {
     options: &'a SendOptions,
     /// A time that the topic rejects does not count.
     rules: TopicRules,
-    pub(super) context: TimeContext,
+    pub(super) now_ms: i64,
+    /// The time of the line before the search.
+    previous_ms: Option<i64>,
+    /// See [`time_context`].
+    pub(super) file_modified_ms: Option<i64>,
     pub(super) has_records: bool,
     pub(super) found: Option<LineTime>,
     /// Whether the query would fail for every line, and perhaps slowly.
@@ -24,8 +28,17 @@ pub(super) struct TimeSearch<'a> {
 }
 
 impl<'a> TimeSearch<'a> {
-    pub(super) fn new(options: &'a SendOptions, rules: TopicRules, context: TimeContext) -> Self {
-        Self { options, rules, context, has_records: false, found: None, has_failed: false }
+    pub(super) fn new(options: &'a SendOptions, rules: TopicRules, now_ms: i64) -> Self {
+        Self {
+            options,
+            rules,
+            now_ms,
+            previous_ms: None,
+            file_modified_ms: None,
+            has_records: false,
+            found: None,
+            has_failed: false,
+        }
     }
 
     /// The search for the lines after `time`. `None` if those without a time are rejected, or get that of `--timestamp`.
@@ -36,8 +49,8 @@ impl<'a> TimeSearch<'a> {
         now_ms: i64,
     ) -> Option<Self> {
         let has_default = options.fixed.timestamp_ms.is_some() && time.last_ms.is_none();
-        let context = TimeContext { now_ms, previous_ms: time.last_ms };
-        (options.fields.estimates_times() && !has_default).then(|| Self::new(options, rules, context))
+        (options.fields.estimates_times() && !has_default)
+            .then(|| Self { previous_ms: time.last_ms, ..Self::new(options, rules, now_ms) })
     }
 }
 
@@ -52,8 +65,9 @@ impl Receiver for TimeSearch<'_> {
 
     fn record(&mut self, record: &mut InputRecord<'_>, _: &[u8]) -> Result<(), SendError> {
         self.has_records = true;
-        match self.options.fields.time_of(record, self.context) {
-            Ok(Some(time_ms)) if self.rules.check_time(time_ms, self.context.now_ms).is_ok() => {
+        let context = time_context(self.now_ms, self.file_modified_ms, self.previous_ms);
+        match self.options.fields.time_of(record, context) {
+            Ok(Some(time_ms)) if self.rules.check_time(time_ms, self.now_ms).is_ok() => {
                 self.found = Some(LineTime::of(Origin::FirstDatedLine, time_ms));
             }
             Ok(_) => {}
@@ -77,4 +91,6 @@ impl Receiver for TimeSearch<'_> {
     fn reject_too_large(&mut self, _: usize) {}
 
     fn warn(&mut self, _: Place, _: &str) {}
+
+    fn compressed_line(&mut self, _: Place, _: Compressed) {}
 }

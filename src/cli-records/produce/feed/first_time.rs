@@ -31,6 +31,7 @@ impl Feed<'_> {
     pub(super) fn find_first_time(&mut self, input: &mut Input<'_>) -> anyhow::Result<()> {
         let Some(mut lookahead) = input.lookahead.take() else { return Ok(()) };
         let Some(mut search) = self.sender.time_search() else { return Ok(()) };
+        search.file_modified_ms = input.source.modified_ms();
         let mut parser = input.parser.fork();
         let mut searched = 0;
         loop {
@@ -66,6 +67,7 @@ impl Feed<'_> {
         let mut searched = 0;
         for input in &self.later_inputs {
             let mut source = input.reopen()?;
+            search.file_modified_ms = source.modified_ms();
             if self.if_compressed == IfCompressed::Decompress {
                 source.decompress(ProgressBar::hidden()).ok()?;
             }
@@ -86,7 +88,7 @@ impl Feed<'_> {
         let Session { clock, waker, .. } = self.session;
         let holds_until = *lookahead.holds_until.get_or_insert(clock.elapsed() + HOLD_TIME);
         // A compressed file is all there, however slowly it is decompressed.
-        let is_live = source.is_pipe || !source.is_decompressed;
+        let is_live = source.is_pipe || !source.is_decompressed();
         while source.cut_line_bytes.is_none() && !self.is_over(source) {
             let left = is_live.then(|| holds_until.saturating_sub(clock.elapsed()));
             match source.wait(waker, left)? {

@@ -99,7 +99,7 @@ impl<'a> Feed<'a> {
         if interrupt.is_set() && !is_committed {
             return Ok(Exit::Interrupted);
         }
-        Ok(Exit::failed_if(self.sender.has_failures()))
+        Ok(Exit::failed_if(self.sender.has_errors()))
     }
 
     fn send_all(&mut self, inputs: Vec<CheckedInput>) -> anyhow::Result<()> {
@@ -212,7 +212,7 @@ impl<'a> Feed<'a> {
         self.sender.separate_file(size.unwrap_or(0));
         self.sender.set_input_open(source.is_pipe || source.is_terminal);
         // The decompression counts the bytes of the file itself.
-        let counted = Some(&bar).filter(|_| !source.is_decompressed);
+        let counted = Some(&bar).filter(|_| !source.is_decompressed());
         let parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
         let lookahead = Some(Lookahead::default());
         let mut input = Input { source, parser, is_array: false, lookahead, is_skipping: false };
@@ -298,6 +298,9 @@ impl<'a> Feed<'a> {
     /// Sends the complete records in the first `length` bytes of the buffer, and returns how many bytes those were.
     fn take(&mut self, input: &mut Input<'_>, length: usize, is_last: bool) -> anyhow::Result<usize> {
         self.sender.note_time();
+        if !self.options.fields.is_empty() {
+            self.sender.set_file_time(input.source.modified_ms());
+        }
         let mut rest = length;
         loop {
             let taken = input.parser.take(&input.source.bytes().0[..rest], is_last, &mut self.sender)?;
@@ -422,7 +425,7 @@ impl<'a> Feed<'a> {
             }
         }
         // A file keeps the reader waiting only for its decompression.
-        if input.source.is_pipe || !input.source.is_decompressed {
+        if input.source.is_pipe || !input.source.is_decompressed() {
             self.sender.line_time().waited += waited;
         }
         Ok(())

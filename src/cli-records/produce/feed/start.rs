@@ -8,7 +8,7 @@ use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
 
 use super::{Feed, Input};
 use crate::produce::decompress::{IfCompressed, reject_nested};
-use crate::produce::encoding::{HEAD_BYTES, not_lines, reject_utf16};
+use crate::produce::encoding::{HEAD_BYTES, may_become_tar, not_lines, reject_tar, reject_utf16};
 use crate::produce::parser::{Parser, Survey, Syntax, is_array};
 use crate::produce::session::Session;
 use crate::produce::signatures::Compressed;
@@ -85,7 +85,7 @@ impl Feed<'_> {
         if splitter.terminator().is_some()
             && let Some(format) = Compressed::of(bytes)
         {
-            if source.is_decompressed {
+            if source.is_decompressed() {
                 // Between other delimiters, the first record may be compressed by itself.
                 if splitter.reads_text() {
                     reject_nested(&source.name, bytes)?;
@@ -100,6 +100,12 @@ impl Feed<'_> {
         }
         if !is_last && ByteOrderMark::may_follow(bytes) {
             return Ok(false);
+        }
+        if self.syntax.expects_plain_lines {
+            if !is_last && structure.is_none() && may_become_tar(bytes) {
+                return Ok(false);
+            }
+            reject_tar(&source.name, bytes, source.path(), source.compression)?;
         }
         let mark = ByteOrderMark::of(bytes);
         if let Some((mark, decoder)) = mark.zip(mark.and_then(Utf16Decoder::new))

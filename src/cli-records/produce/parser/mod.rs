@@ -14,6 +14,7 @@ pub(super) use self::csv::{CsvOptions, Layout, Survey, Types};
 use self::json_array::Expected;
 pub(super) use self::json_array::is_array;
 use super::error::SendError;
+use super::signatures::Compressed;
 
 /// How the command line says that input is to be read.
 pub(super) struct Syntax {
@@ -22,6 +23,8 @@ pub(super) struct Syntax {
     pub(super) structure: Option<Structure>,
     /// Whether keys or values must be JSON, so that a blank line cannot be a record.
     pub(super) needs_json: bool,
+    /// Whether the input is lines, among which compressed data is a mistake.
+    pub(super) expects_plain_lines: bool,
 }
 
 /// Input whose records depend on what precedes them, so that no [`Splitter`] can parse it.
@@ -72,7 +75,8 @@ pub(super) trait Receiver {
     /// Counts as one line. `text` is what `--tee` prints.
     fn record(&mut self, record: &mut InputRecord<'_>, text: &[u8]) -> Result<(), SendError>;
 
-    /// Takes any number of the leading records of `bytes` at once, and returns their length.
+    /// Takes any number of the leading records of `bytes` at once, and returns their length. It leaves one that
+    /// [may begin](Compressed::may_begin) with compressed data.
     fn records(&mut self, delimited: &Delimited, bytes: &[u8]) -> Result<usize, SendError>;
 
     /// The lines above the first row of a table. They are also passed to [`Self::skip`].
@@ -88,6 +92,9 @@ pub(super) trait Receiver {
     fn reject_too_large(&mut self, input_bytes: usize);
 
     fn warn(&mut self, place: Place, warning: &str);
+
+    /// The first line of an input that begins with compressed data. It is passed on like any other.
+    fn compressed_line(&mut self, place: Place, format: Compressed);
 }
 
 /// What a message is about.
@@ -119,6 +126,8 @@ impl Taken {
 pub(super) struct Parser<'a> {
     syntax: &'a Syntax,
     is_lenient: bool,
+    /// Until compressed data has been found.
+    expects_plain_lines: bool,
     state: State<'a>,
 }
 
@@ -137,7 +146,12 @@ impl<'a> Parser<'a> {
             Some(Structure::Csv(options)) => State::Csv(CsvParser::new(options, schema, is_lenient)),
             Some(Structure::JsonArray) => State::JsonArray(Expected::default()),
         };
-        Self { syntax, is_lenient: is_lenient && syntax.splitter.reads_text(), state }
+        Self {
+            syntax,
+            is_lenient: is_lenient && syntax.splitter.reads_text(),
+            expects_plain_lines: syntax.expects_plain_lines,
+            state,
+        }
     }
 
     /// A parser that goes on from the same place, to look ahead.
@@ -161,7 +175,10 @@ impl<'a> Parser<'a> {
     ) -> Result<Taken, SendError> {
         match &mut self.state {
             State::Split => self.split(bytes, is_last, receiver),
-            State::Csv(csv) => csv.take(bytes, is_last, receiver),
+            State::Csv(csv) => {
+                let taken = csv.take(bytes, is_last, receiver)?;
+                Ok(self.check_rows(bytes, taken, receiver))
+            }
             State::JsonArray(expected) => json_array::take(expected, bytes, is_last, receiver),
         }
     }
@@ -210,7 +227,37 @@ impl<'a> Parser<'a> {
         csv.find_layout(head)
     }
 
-    fn split(&self, bytes: &[u8], is_last: bool, receiver: &mut dyn Receiver) -> Result<Taken, SendError> {
+    /// Looks for compressed data in what has been `taken` of a table.
+    fn check_rows(&mut self, bytes: &[u8], taken: Taken, receiver: &mut dyn Receiver) -> Taken {
+        // A table is refused as a whole if the rows that follow its header are not text.
+        let is_refused = taken.malformed.is_some() && self.lacks_header();
+        let found = Compressed::among_lines(bytes, if is_refused { bytes.len() } else { taken.length });
+        if is_refused && let Some((_, format)) = found {
+            let why = format!(
+                "{} data follows plain lines, so no row was sent; name each file instead of joining them",
+                format.name
+            );
+            return Taken::until(taken.length, Place::Input, why);
+        }
+        self.report_compressed(found.map(|(_, format)| format), Place::Input, receiver);
+        taken
+    }
+
+    fn report_compressed(&mut self, found: Option<Compressed>, place: Place, receiver: &mut dyn Receiver) {
+        if self.expects_plain_lines
+            && let Some(format) = found
+        {
+            self.expects_plain_lines = false;
+            receiver.compressed_line(place, format);
+        }
+    }
+
+    fn split(
+        &mut self,
+        bytes: &[u8],
+        is_last: bool,
+        receiver: &mut dyn Receiver,
+    ) -> Result<Taken, SendError> {
         let splitter = &self.syntax.splitter;
         // With `-D ''` an empty file is a record with an empty value.
         let is_empty_whole = is_last && bytes.is_empty() && matches!(splitter, Splitter::Whole { .. });
@@ -224,7 +271,16 @@ impl<'a> Parser<'a> {
                 }
             }
             let rest = &bytes[at..];
-            at += match splitter.take(rest, is_last) {
+            let next = splitter.take(rest, is_last);
+            let compressed = match next {
+                Take::Incomplete => None,
+                Take::Record(length, _) if splitter.joins_lines() => {
+                    Compressed::among_lines(rest, length).map(|(_, it)| it)
+                }
+                _ => Compressed::at_line_start(rest),
+            };
+            self.report_compressed(compressed, Place::NextLine, receiver);
+            at += match next {
                 Take::Incomplete => break,
                 Take::Skip(length) => {
                     receiver.skip(1);

@@ -12,7 +12,7 @@ use klamm_types::plural;
 use super::lines::{Cause, Lack, Lines, ZONE_REMEDY};
 use super::record::Fixed;
 use crate::produce::args::Args;
-use crate::produce::line_time::LineTime;
+use crate::produce::line_time::{LineTime, time_context};
 use crate::read::flags::compile_query;
 
 /// The longest part of a field that an error quotes.
@@ -171,7 +171,7 @@ impl Fields {
         lines: &mut Lines,
         mut check_time: impl FnMut(i64) -> Result<(), String>,
     ) -> Result<(), FieldError> {
-        let context = TimeContext { now_ms, previous_ms: lines.time.last_ms };
+        let context = time_context(now_ms, lines.file_modified_ms, lines.time.last_ms);
         let own_ms = record.timestamp_ms;
         let no_key = self.fill_key(record, fixed, context, lines)?;
         let no_time = self.fill_time(record, fixed, context, lines)?;

@@ -36,6 +36,8 @@ const CAUSES: usize = Cause::RejectedTime as usize + 1;
 #[derive(Default)]
 pub(in crate::produce) struct Lines {
     pub(in crate::produce) time: LineTime,
+    /// That of the file that is being read, for times without a year.
+    pub(in crate::produce) file_modified_ms: Option<i64>,
     long_wait_warned_ms: i64,
     /// The lines that fit, and those of them that have given a key.
     pub(super) fitting: u64,

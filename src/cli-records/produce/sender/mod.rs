@@ -9,6 +9,7 @@ mod extent;
 mod fields;
 mod lines;
 mod linger;
+mod options;
 mod oversize;
 mod rate;
 mod record;
@@ -38,6 +39,7 @@ use klamm_client::{
 use klamm_record::BatchHeader;
 pub(super) use lines::Lines;
 pub(super) use linger::Linger;
+pub(super) use options::SendOptions;
 pub(super) use oversize::{INPUT_BYTES_MAX, SizeLimit};
 use parking_lot::Mutex;
 use rate::Pace;
@@ -55,52 +57,13 @@ use super::error::{SendError, is_transient};
 use super::line_time::LineTime;
 use super::parser::{Place, Receiver};
 use super::session::Session;
+use super::signatures::Compressed;
 use super::time_search::TimeSearch;
 use crate::audit_tally::Tally;
 use crate::retention::{Retentions, age_ms};
 
 /// The tag of a record that does not come from the input. Its failure fails the commit, and is not reported otherwise.
 pub(super) const UNTAGGED: u64 = 0;
-
-/// What the command line says about sending.
-pub(super) struct SendOptions {
-    /// The topic of all records; `None` uses each record's own.
-    pub(super) topic: Option<String>,
-    pub(super) fixed: Fixed,
-    pub(super) fields: Fields,
-    pub(super) encoders: Encoders,
-    pub(super) rate: Option<Rate>,
-    pub(super) linger: Linger,
-    pub(super) count_max: u64,
-    /// How long a pipe is read after a signal.
-    pub(super) drain: Duration,
-    /// `--wait`.
-    pub(super) waits: bool,
-    pub(super) invalid_records: InvalidRecords,
-    pub(super) transaction: Option<TransactionOptions>,
-    pub(super) is_report: bool,
-    pub(super) is_json: bool,
-    pub(super) is_tee: bool,
-    pub(super) is_raw: bool,
-    /// What messages count: `line`, `record` or `element`.
-    pub(super) unit: &'static str,
-    /// The flag that strips Windows line endings, if records are lines.
-    pub(super) strips_returns: Option<&'static str>,
-}
-
-impl SendOptions {
-    /// Whether no option has work to do for each record.
-    fn is_plain(&self) -> bool {
-        !self.is_tee
-            && self.fields.is_empty()
-            && self.encoders.key.is_none()
-            && self.encoders.value.is_none()
-            && self.rate.is_none()
-            && self.fixed.headers.is_empty()
-            && self.fixed.file_header.is_none()
-            && self.fixed.due.is_none()
-    }
-}
 
 pub(super) struct Sender<'a> {
     session: &'a Session<'a>,
@@ -236,6 +199,11 @@ impl<'a> Sender<'a> {
         &mut self.lines.time
     }
 
+    /// Sets the modification time of the file of the next records, unless it may be stale.
+    pub(super) fn set_file_time(&mut self, modified_ms: Option<i64>) {
+        self.lines.file_modified_ms = modified_ms;
+    }
+
     pub(super) fn time_search(&self) -> Option<TimeSearch<'a>> {
         TimeSearch::after(self.lines.time, self.options, self.rules.latest, self.session.clock.now_ms())
     }
@@ -262,6 +230,11 @@ impl<'a> Sender<'a> {
 
     pub(super) fn has_failures(&self) -> bool {
         self.reporter.has_failures()
+    }
+
+    /// Whether the exit code has to show that something was not sent as it was meant.
+    pub(super) fn has_errors(&self) -> bool {
+        self.reporter.has_errors()
     }
 
     /// Whether lines have been rejected since the last commit, and none was sent.
@@ -633,6 +606,9 @@ impl Receiver for Sender<'_> {
         let mut count = 0;
         let mut returns = 0;
         for end in ends {
+            if Compressed::may_begin(&bytes[at..]) {
+                break;
+            }
             let Some((key, value)) = delimited.split(&bytes[at..end]) else { break };
             let record = NewRecord { partition, timestamp_ms, key: key.or(default_key), value };
             if count == count_max
@@ -674,6 +650,11 @@ impl Receiver for Sender<'_> {
 
     fn warn(&mut self, place: Place, warning: &str) {
         self.output.warn(format_args!("{}: {warning}", self.reporter.name(place)));
+    }
+
+    fn compressed_line(&mut self, place: Place, format: Compressed) {
+        self.warnings.counts_returns = false;
+        self.reporter.compressed_line(place, format, self.output);
     }
 }
 

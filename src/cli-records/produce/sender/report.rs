@@ -24,6 +24,7 @@ use super::dropped::Dropped;
 use super::extent::Extent;
 use crate::audit_tally::Tally;
 use crate::produce::parser::Place;
+use crate::produce::signatures::Compressed;
 
 /// Further errors within the period are only counted.
 const PRINTED_ERRORS_MAX: u64 = 20;
@@ -116,6 +117,10 @@ pub(super) struct Reporter {
     denied: HashMap<Arc<str>, MessageLimit>,
     /// The topic and size of the largest record that was too large.
     oversize: Option<(String, usize)>,
+    /// Whether compressed data has been taken for lines.
+    has_compressed_lines: bool,
+    /// Whether one transaction covers the whole input.
+    is_all_or_nothing: bool,
     /// The fatal error that halted the producer.
     halt: Option<String>,
     extent: Extent,
@@ -138,6 +143,7 @@ impl Reporter {
             is_report: options.is_report,
             is_json: options.is_json,
             is_holding: options.transaction.is_some(),
+            is_all_or_nothing: options.transaction.as_ref().is_some_and(|it| it.every.is_none()),
             awaits_record: options.is_json,
             unit: options.unit,
             error_limit: MessageLimit::new(PRINTED_ERRORS_MAX, ERROR_PERIOD),
@@ -170,7 +176,22 @@ impl Reporter {
     }
 
     pub(super) fn has_failures(&self) -> bool {
-        self.failed > 0
+        self.failed > 0 || (self.has_compressed_lines && self.is_all_or_nothing)
+    }
+
+    pub(super) fn has_errors(&self) -> bool {
+        self.failed > 0 || self.has_compressed_lines
+    }
+
+    /// Reports compressed data among lines. The input goes on, because a program may be writing to it.
+    pub(super) fn compressed_line(&mut self, place: Place, format: Compressed, output: &mut Output) {
+        self.has_compressed_lines = true;
+        let remedy = if self.is_all_or_nothing {
+            "name each file instead of joining them"
+        } else {
+            "the plain lines were sent, so send only the compressed files again, and name each instead of joining them"
+        };
+        output.error(format_args!("{}: {}; {remedy}", self.name(place), format.among_lines_error()));
     }
 
     /// Whether lines have been rejected since the last commit, and none was sent.

@@ -16,6 +16,7 @@ use klamm_types::random;
 use thiserror::Error;
 
 use super::position::{Fingerprint, Position, Stamp, Tail, WINDOW_BYTES};
+use crate::produce::decompress::check_zeros;
 use crate::produce::signatures::Compressed;
 use crate::produce::source::Source;
 
@@ -60,6 +61,15 @@ struct Start {
     head: Vec<u8>,
     /// That of the content; `None` if the file is compressed.
     length: Option<u64>,
+}
+
+/// How the data of a compressed file ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Decoded {
+    Whole,
+    Truncated,
+    /// It is damaged, or has a format that cannot be read.
+    Failed,
 }
 
 /// The content of a file, from some offset on.
@@ -107,7 +117,10 @@ impl Found {
         let mut source = source.map_err(unreadable)?;
         match length {
             Some(length) => source.limit(length - start),
-            None => source.decompress(ProgressBar::hidden())?,
+            None => {
+                check_zeros(self.name(), &source.peek()?).map_err(FileError::Undecodable)?;
+                source.decompress(ProgressBar::hidden())?;
+            }
         }
         let tail = Tail { window: Vec::new(), end: start };
         let mut content = Content { source, file, tail, truncation: None };
@@ -125,7 +138,8 @@ impl Found {
         }
         let file = self.open_file()?;
         let mut head = read_window(&file, 0)?;
-        let start = if Compressed::of(&head).is_some() {
+        let has_lost_header = self.is_text && check_zeros(self.name(), &head).is_err();
+        let start = if has_lost_header || Compressed::of(&head).is_some() {
             let tail = decodable(self.open_with(None, WINDOW_BYTES as u64))?;
             Start { head: tail.unwrap_or_default().window, length: None }
         } else {
@@ -163,8 +177,15 @@ impl Found {
 
     /// Whether the content is the one that `position` is in.
     pub(super) fn has(&self, position: &Position) -> Result<bool, FileError> {
-        Ok(position.has_head(self.head()?)
-            && self.tail_at(position.sent_bytes)?.is_some_and(|tail| position.follows(&tail)))
+        let head = self.head()?;
+        // Damage also hides the lines shortly before it, which may be the first. It does not make the file another one.
+        let is_appended = self.stamp.is_same_file(position.stamp)
+            && self.stamp.created_ns.is_some()
+            && self.stamp.size >= position.stamp.size;
+        if !position.has_head(head) {
+            return Ok(is_appended && self.tail_at(WINDOW_BYTES as u64)?.is_none());
+        }
+        Ok(self.tail_at(position.sent_bytes)?.map_or(is_appended, |tail| position.follows(&tail)))
     }
 
     /// Whether one of its lines ends with what precedes `position`, as after an edit of earlier lines.
@@ -218,6 +239,7 @@ impl Found {
             waiting_since_ms: None,
             was_current: !self.is_rotated,
             is_live: false,
+            is_copy: false,
             is_only_header: false,
             csv: None,
             line_time_ms: None,
@@ -229,7 +251,21 @@ impl Found {
 
     /// The position at the end of the content, for a file that is not to be sent.
     pub(super) fn end(&self) -> Result<Position, FileError> {
-        let Tail { window, end } = self.last_tail()?;
+        self.position_after(self.last_tail()?)
+    }
+
+    /// Like [`Self::end`], for a compressed file, with how its data ends.
+    pub(super) fn decoded_end(&self) -> Result<(Position, Decoded), FileError> {
+        let (tail, decoded) = match self.open(u64::MAX) {
+            Ok(Content { tail, truncation: None, .. }) => (tail, Decoded::Whole),
+            Ok(Content { tail, .. }) => (tail, Decoded::Truncated),
+            Err(FileError::Undecodable(_)) => (Tail::default(), Decoded::Failed),
+            Err(error) => return Err(error),
+        };
+        Ok((self.position_after(tail)?, decoded))
+    }
+
+    fn position_after(&self, Tail { window, end }: Tail) -> Result<Position, FileError> {
         let fingerprint = Fingerprint::of(self.head()?, &window);
         Ok(Position { sent_bytes: end, known_bytes: end, is_read: true, fingerprint, ..self.start()? })
     }
@@ -255,7 +291,8 @@ impl Found {
         }
         let has_grown = adopted.known_bytes > position.known_bytes || self.stamp.size > position.stamp.size;
         adopted.is_live |= is_in_place && has_grown && (length.is_none() || !adopted.was_current);
-        adopted.is_read &= self.stamp == position.stamp && !has_grown;
+        adopted.is_copy &= self.stamp.size == position.stamp.size;
+        adopted.is_read &= adopted.is_copy || (self.stamp == position.stamp && !has_grown);
         adopted.is_appended |= position.is_read && !adopted.is_read;
         adopted.is_only_header &= !has_grown;
         Ok(adopted)
@@ -270,7 +307,7 @@ impl Content {
                 self.truncation = Some(error);
                 self.fill(limit)
             }
-            Err(error) if self.source.is_decompressed && error.raw_os_error().is_none() => {
+            Err(error) if self.source.is_decompressed() && error.raw_os_error().is_none() => {
                 Err(FileError::Undecodable(error))
             }
             filled => Ok(filled?),
@@ -285,7 +322,7 @@ impl Content {
     /// Fails if the file was truncated since its start was read, so that the buffer may have bytes of a newer one.
     pub(super) fn check_unchanged(&self, head: &[u8]) -> Result<(), FileError> {
         let Tail { window, end } = &self.tail;
-        let is_same = self.source.is_decompressed
+        let is_same = self.source.is_decompressed()
             || (read_window(&self.file, 0)?.starts_with(head)
                 && read_window(&self.file, end - window.len() as u64)?.starts_with(window));
         if is_same { Ok(()) } else { Err(FileError::Changed) }

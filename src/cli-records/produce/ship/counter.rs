@@ -12,6 +12,7 @@ use crate::produce::error::SendError;
 use crate::produce::line_time::LineTime;
 use crate::produce::parser::{Place, Receiver};
 use crate::produce::sender::{FieldError, Lines, SendOptions, SizeLimit, TopicRules};
+use crate::produce::signatures::Compressed;
 use crate::produce::time_search::TimeSearch;
 
 /// Further bad lines of a file are only counted.
@@ -64,7 +65,8 @@ impl<'a> Counter<'a> {
         self.lines.time = LineTime::default();
     }
 
-    pub(super) fn begin_file(&mut self, name: String, position: &Position) {
+    pub(super) fn begin_file(&mut self, name: String, position: &Position, modified_ms: Option<i64>) {
+        self.lines.file_modified_ms = modified_ms;
         self.file = FileCounts { name, line: position.sent_lines, ..FileCounts::default() };
         self.lines.time = position.line_time().unwrap_or(self.lines.time);
     }
@@ -164,5 +166,9 @@ impl Receiver for Counter<'_> {
     fn warn(&mut self, place: Place, warning: &str) {
         let line = if place == Place::NextLine { format!(":{}", self.file.line + 1) } else { String::new() };
         warn_directly(format_args!("{}{line}: {warning}", self.file.name));
+    }
+
+    fn compressed_line(&mut self, place: Place, format: Compressed) {
+        self.warn(place, &format.among_lines_error());
     }
 }

@@ -15,7 +15,7 @@ use super::content::FileError;
 use super::counter::Counter;
 use super::ending::Ending;
 use super::held::HeldFiles;
-use super::line_times::first_time;
+use super::line_times::{finished_ms, first_time};
 use super::look::{self, FamilyLook, Look};
 use super::matching::Basis;
 use super::notice::Notices;
@@ -24,6 +24,7 @@ use super::preview::Preview;
 use super::reading::{Format, ReadError, Reading, give_up};
 use super::{LOOKS_MAX, Shipping, name_of};
 use crate::produce::Args;
+use crate::produce::decompress::Unsupported;
 use crate::produce::parser::{Receiver as _, Syntax};
 use crate::produce::sender::{SendOptions, SizeLimit, TopicRules, check_partition};
 use crate::read::source::Source;
@@ -152,7 +153,7 @@ fn row_of(
     let before = &family.family.positions[&entry.id];
     let mut position = before.clone();
     let ending = Ending::of(family, index, before, shipping, SystemClock::new().now_ms());
-    counter.begin_file(name_of(&entry.file.path), before);
+    counter.begin_file(name_of(&entry.file.path), before, finished_ms(&entry.file, before));
     let mut passed_over = passed_over(before);
     let mut read = || {
         counter.use_first_time(|search| first_time(family, &family.family, index, shipping, format, search));
@@ -164,8 +165,15 @@ fn row_of(
     };
     match ending.has_work(before, format.syntax.splitter.joins_lines()).then(&mut read) {
         Some(Err(ReadError::File(error))) => {
-            notices.report(give_up(&entry.file, &mut position, ending, &error), output);
-            passed_over = Some(error.to_string());
+            if let Some(notice) = give_up(&entry.file, &mut position, ending, &error) {
+                notices.report(notice, output);
+            }
+            passed_over = Some(match &error {
+                FileError::Undecodable(cause) => {
+                    Unsupported::of(cause).map_or_else(|| error.to_string(), |it| it.why.clone())
+                }
+                _ => error.to_string(),
+            });
         }
         Some(Err(ReadError::Send(error))) => return Err(anyhow!(anyhow::Error::from(error))),
         Some(Ok(())) | None => {}

@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 
 use super::Shipping;
+use super::content::Found;
 use super::ending::Ending;
 use super::look::FamilyLook;
 use super::position::{Family, Position};
@@ -77,6 +78,12 @@ impl Waits {
     }
 }
 
+/// The modification time of a file, unless it is seen to grow. The clock of its file system may be wrong.
+pub(super) fn finished_ms(file: &Found, position: &Position) -> Option<i64> {
+    let is_growing = position.is_live || (position.is_appended && !file.is_rotated);
+    (!is_growing).then_some(file.stamp.modified_ns / 1_000_000)
+}
+
 /// Whether there are records after `position`, and none has a time. The reading that sends them reports any error.
 pub(super) fn lacks_times(
     mut reading: Reading<'_>,
@@ -84,7 +91,7 @@ pub(super) fn lacks_times(
     options: &SendOptions,
     now_ms: i64,
 ) -> bool {
-    let mut search = TimeSearch::new(options, TopicRules::default(), now_ms.into());
+    let mut search = TimeSearch::new(options, TopicRules::default(), now_ms);
     while !search.is_stopped() && matches!(reading.step(&mut position, &mut search), Ok(true)) {}
     search.has_records && search.found.is_none()
 }
@@ -102,7 +109,8 @@ pub(super) fn first_time(
     let mut searched_bytes = 0;
     for (index, entry) in look.entries.iter().enumerate().skip(first) {
         let mut position = family.positions.get(&entry.id)?.clone();
-        let mut ending = Ending::of(look, index, &position, shipping, search.context.now_ms);
+        let mut ending = Ending::of(look, index, &position, shipping, search.now_ms);
+        search.file_modified_ms = finished_ms(&entry.file, &position);
         // A record of several lines shows its time before it is complete.
         ending.idle_ms = i64::MAX;
         let Ok(mut reading) = Reading::open(&entry.file, &position, ending, format) else { continue };

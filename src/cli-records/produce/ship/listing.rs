@@ -282,7 +282,16 @@ fn pass_over_unfinished(listed: &mut Listed, patterns: &[Pattern]) {
 fn put_in_order(root: &Path, files: &mut Vec<Found>) {
     files.retain(|file| file.stamp.size > 0 || !file.is_rotated);
     files.order_by_key(|file| !file.is_rotated);
+    let mut set_aside: Vec<Found> =
+        files.extract_if(.., |file| file.is_rotated && names::is_set_aside(file.name())).collect();
     let rotated = files.iter().filter(|file| file.is_rotated).count();
     let original = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
     names::sort(&mut files[..rotated], original, |file| (file.name(), file.stamp.modified_ns));
+    // The numbers in their names run together, so only their times show their places.
+    set_aside.order_by_key(|file| file.stamp.modified_ns);
+    for file in set_aside {
+        let later =
+            files.iter().position(|it| !it.is_rotated || it.stamp.modified_ns > file.stamp.modified_ns);
+        files.insert(later.unwrap_or(files.len()), file);
+    }
 }

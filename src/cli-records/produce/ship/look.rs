@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use klamm_types::{plural, random};
 
 use super::Shipping;
+use super::compressing::Compressions;
 use super::content::{FileError, Found};
 use super::held::HeldFiles;
 use super::listing::{self, Listed, Listing};
@@ -77,6 +78,7 @@ struct Looking<'a> {
     unaccounted: Vec<(&'a Path, Position)>,
     /// The positions of other shippers, with their names, by the name of their FILE.
     foreign: HashMap<&'a std::ffi::OsStr, Vec<(&'a str, &'a Position)>>,
+    compressions: Compressions,
     look: Look,
 }
 
@@ -102,6 +104,7 @@ pub(super) fn take(
         sent: OnceCell::new(),
         unaccounted: Vec::new(),
         foreign,
+        compressions: Compressions::find(&drafts, shipping.follows, now_ms),
         look: Look::default(),
     };
     let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect();
@@ -166,7 +169,7 @@ impl<'a> Looking<'a> {
         let positions = self.positions_of(&mut draft);
         let mut is_readable = listed.unreadable.is_empty();
         let mut entries = Vec::new();
-        for (Candidate { file, position: stored, error }, position) in
+        for (Candidate { file, position: stored, error, .. }, position) in
             draft.candidates.into_iter().zip(positions)
         {
             match error.map_or(position, Err) {
@@ -181,7 +184,7 @@ impl<'a> Looking<'a> {
                     });
                     family.positions.insert(position.id, position);
                 }
-                Ok(None) => self.look.passed_over.push((file.path, "a copy of the current file".to_owned())),
+                Ok(None) => self.look.passed_over.push((file.path, "a copy of another file".to_owned())),
                 Err(FileError::Changed) => return false,
                 Err(error) => {
                     is_readable = false;
@@ -200,15 +203,13 @@ impl<'a> Looking<'a> {
             has_rotated,
             expired_ns: None,
         };
-        if is_readable {
-            self.add_missing(&mut look, &draft.unused);
-        } else {
-            // They may belong to the file that cannot be read.
-            draft
-                .unused
-                .iter()
-                .for_each(|it| _ = look.family.positions.entry(it.id).or_insert_with(|| (*it).clone()));
+        // They may belong to a file that cannot be read, or not yet to its end.
+        let is_kept = |it: &&Position| !is_readable || self.compressions.awaited.contains(&it.id);
+        let (kept, missing): (Vec<&Position>, Vec<&Position>) = draft.unused.into_iter().partition(is_kept);
+        for position in kept {
+            look.family.positions.entry(position.id).or_insert_with(|| position.clone());
         }
+        self.add_missing(&mut look, &missing);
         self.look.families.push(look);
         true
     }
@@ -330,6 +331,7 @@ impl<'a> Looking<'a> {
             && !stored.is_live
             && file.is_rotated
             && !file.is_named
+            && !stored.is_beside_copy()
             && !file.is_compressed()?
         {
             self.warn(format!(
@@ -346,7 +348,8 @@ impl<'a> Looking<'a> {
         file: &Found,
         surroundings: &Surroundings<'_>,
     ) -> Result<Option<Position>, FileError> {
-        match surroundings.decide(file)? {
+        let as_compression = self.compressions.decisions.remove(&file.path).transpose()?;
+        match surroundings.decide(file, as_compression)? {
             Decision::Wait(warning) => {
                 warning.into_iter().for_each(|warning| self.warn(warning));
                 Ok(None)
@@ -354,6 +357,10 @@ impl<'a> Looking<'a> {
             Decision::Duplicate(warning) => {
                 warning.into_iter().for_each(|warning| self.warn(warning));
                 file.end().map(Some)
+            }
+            Decision::Copy(warning) => {
+                warning.into_iter().for_each(|warning| self.warn(warning));
+                Ok(Some(Position { is_copy: true, ..file.end()? }))
             }
             Decision::LeaveOut => {
                 file.end().map(|end| Some(Position { skipped_bytes: Some(end.sent_bytes), ..end }))

@@ -34,6 +34,8 @@ pub(super) struct Candidate {
     /// The position as it was stored.
     pub(super) position: Option<(Position, Basis)>,
     pub(super) error: Option<FileError>,
+    /// Whether a log that was set aside for it still exists.
+    is_beside_original: bool,
 }
 
 /// A family while it is being matched.
@@ -61,7 +63,7 @@ pub(super) struct Matcher<'a> {
 
 impl Candidate {
     fn new(file: Found) -> Self {
-        Self { file, position: None, error: None }
+        Self { file, position: None, error: None, is_beside_original: false }
     }
 
     pub(super) fn is_free(&self) -> bool {
@@ -74,6 +76,12 @@ impl Candidate {
     }
 
     pub(super) fn has(&mut self, position: &Position) -> bool {
+        // Its original keeps its own position, and a log that was written after it only begins alike.
+        let is_of_other =
+            names::is_set_aside(&position.name) || self.file.stamp.modified_ns < position.stamp.modified_ns;
+        if self.is_beside_original && is_of_other {
+            return false;
+        }
         self.attempt(|file| file.has(position)).unwrap_or(false)
     }
 
@@ -89,11 +97,18 @@ impl Candidate {
 
 impl<'a> Matcher<'a> {
     pub(super) fn run(listing: &'a Listing, stored: &'a Stored, held: &'a HeldFiles, is_text: bool) -> Self {
+        let names = listing.values().flat_map(|listed| &listed.files).map(Found::name);
+        let set_aside: Vec<&str> = names.filter(|name| names::is_set_aside(name)).collect();
+        let candidate = |file: &Found| Candidate {
+            is_beside_original: names::is_compressed(file.name())
+                && set_aside.iter().any(|name| names::is_set_aside_for(name, file.name())),
+            ..Candidate::new(file.clone())
+        };
         let draft = |(root, listed): (&'a PathBuf, &'a Listed)| {
             let families = listed.stored.iter().filter_map(|path| stored.families.get(path));
             let mut unused: Vec<&Position> = families.flat_map(|family| family.positions.values()).collect();
             unused.order_by_key(|position| position.stamp.modified_ns);
-            let candidates = listed.files.iter().cloned().map(Candidate::new).collect();
+            let candidates = listed.files.iter().map(candidate).collect();
             Draft { root, listed, candidates, unused, has_kept_inode: false }
         };
         let mut matcher = Self {
@@ -156,11 +171,8 @@ impl<'a> Matcher<'a> {
                     }
                 }
                 draft.has_kept_inode |= furthest.is_some();
-                // What was empty may have become a copy since, such as the temporary file of a compression.
-                let is_copy =
-                    |position: &Position| position.is_empty() && position.name != candidate.file.name();
-                candidate.position =
-                    furthest.filter(|(it, _)| !is_copy(it)).map(|(it, basis)| (it.clone(), basis));
+                furthest.take_if(|(it, _)| may_have_become_copy(&candidate.file, it));
+                candidate.position = furthest.map(|(it, basis)| (it.clone(), basis));
             }
         }
         for draft in &mut self.drafts {
@@ -210,17 +222,27 @@ impl<'a> Matcher<'a> {
             let is_replaced = self.drafts[own].candidates.last().is_some_and(|it| !it.file.is_rotated);
             let mut unused = std::mem::take(&mut self.drafts[own].unused);
             unused.retain(|position| {
-                let is_rotation = |file: &Found| {
-                    (is_replaced || names::is_compressed(file.name()))
-                        && names::is_derived(file.name(), &position.name)
+                if !is_sought(position) {
+                    return true;
+                }
+                let was_current = is_current(position, root);
+                // Another program's file may have a few lines like these.
+                let is_distinct = !position.is_short() || names::without_temporary(&position.name).is_some();
+                let is_rotation = |other: &Path, file: &Found| {
+                    let is_renamed = was_current
+                        && (is_replaced || names::is_compressed(file.name()))
+                        && names::is_derived(file.name(), &position.name);
+                    is_renamed
+                        || (is_distinct
+                            && may_be_compression(file, position)
+                            && is_related((root, &position.name), (other, file.name())))
                 };
-                let others =
-                    self.drafts.iter_mut().filter(|draft| draft.root.file_name() != root.file_name());
-                let mut candidates: Vec<&mut Candidate> = others
-                    .filter(|_| is_sought(position) && is_current(position, root))
-                    .flat_map(|draft| &mut draft.candidates)
-                    .filter(|it| it.is_free() && is_rotation(&it.file))
-                    .collect();
+                let mut candidates = Vec::new();
+                for other in self.drafts.iter_mut().filter(|draft| draft.root.file_name() != root.file_name())
+                {
+                    let free = other.candidates.iter_mut().filter(|it| it.is_free());
+                    candidates.extend(free.filter(|it| is_rotation(other.root, &it.file)));
+                }
                 candidates.order_by_key(|it| it.file.stamp.modified_ns);
                 !candidates.into_iter().any(|it| it.offer(position, Basis::Rotation))
             });
@@ -252,7 +274,9 @@ impl<'a> Matcher<'a> {
                 let free =
                     unlisted.iter().chain(&open).filter(|file| !self.listed.contains(&file.stamp.inode));
                 let mut related = free.filter_map(|file| Some((file, basis(file)?)));
-                let has = |file: &Found| file.is_unchanged(position) || file.has(position).unwrap_or(false);
+                // The same file keeps its position although it cannot be read, which is reported later.
+                let has =
+                    |file: &Found| file.is_unchanged(position) || file.has(position).unwrap_or(by_inode);
                 let Some((file, basis)) = related.find(|(file, _)| has(file) && !is_backup(file)) else {
                     return true;
                 };
@@ -341,7 +365,7 @@ impl Draft<'_> {
             |it: &&Candidate| it.file.head().is_ok_and(|head| position.fingerprint.begins_like(head));
         !self.has_kept_inode
             && !is_current(position, self.root)
-            && self.candidates.iter().filter(begins_alike).nth(1).is_some()
+            && self.candidates.iter().filter(|it| !it.file.is_deleted()).filter(begins_alike).nth(1).is_some()
     }
 
     /// The position that its current file had at the last look, if that file is gone, or was empty and may have been truncated.
@@ -381,7 +405,12 @@ impl Draft<'_> {
         let mut free: Vec<usize> =
             (0..candidates.len()).filter(|index| candidates[*index].is_free()).collect();
         let rivals = unused.clone();
+        let has_kept_current =
+            candidates.last().is_some_and(|it| !it.file.is_rotated && it.position.is_some());
         unused.retain(|position| {
+            if free.is_empty() {
+                return true;
+            }
             // A rotated file stays older than the one that followed it, but the time of a compression says nothing of that.
             let is_newer = |it: &Candidate| {
                 it.position.as_ref().is_some_and(|(newer, _)| {
@@ -389,26 +418,30 @@ impl Draft<'_> {
                         && (!names::is_compressed(&newer.name) || newer.stamp.has_kept_time())
                 })
             };
-            let end = if is_current(position, root) || free.is_empty() {
-                None
-            } else {
-                candidates.iter().position(is_newer)
-            };
+            // The name of the current file, and a temporary or unknown one, has no place among the rotated names.
+            let is_placeless = names::is_set_aside(&position.name)
+                || !names::originals(&position.name).iter().any(|it| it == original);
+            let end = if is_placeless { None } else { candidates.iter().position(is_newer) };
+            // Otherwise a file with an unrelated name may be a later log that begins alike.
+            let takes_any_name = is_placeless || end.is_some() || has_kept_current;
             let is_rotation = |candidate: &mut Candidate| {
                 let name = candidate.file.name();
                 let is_recompressed =
                     name != position.name && names::uncompressed(name) == names::uncompressed(&position.name);
                 let is_next = is_sought(position) && candidate.file.is_rotated;
                 // A name with a date stays, but a number changes with each rotation.
-                let is_compression = names::is_compressed(name)
+                let is_counted = names::is_compressed(name)
                     && !names::is_compressed(&position.name)
                     && names::is_counted(name, original);
-                if is_next && is_current(position, root) {
+                let is_renamed = takes_any_name
+                    && may_be_compression(&candidate.file, position)
+                    && !rivals.iter().any(|rival| rival.name == names::uncompressed(name));
+                if is_next && (is_current(position, root) || names::is_set_aside_for(&position.name, name)) {
                     return true;
                 }
                 // logrotate gives a compressed file the time that the log had before it was copied or renamed.
                 let is_earlier = candidate.file.stamp.is_no_later_than(position.stamp);
-                (is_recompressed || (is_next && is_compression))
+                (is_recompressed || (is_next && (is_counted || is_renamed)))
                     && (is_earlier || !has_other_time(candidate, position))
             };
             let earlier = free
@@ -480,8 +513,39 @@ fn is_same_file(file: &Found, position: &Position, is_of_family: bool) -> bool {
     file.stamp.is_same_file(position.stamp) && (file.stamp.created_ns.is_some() || is_plausible)
 }
 
+/// Whether `file` had no lines of its own at `position`, and has to be judged again: it may be the growing file of a compression.
+fn may_have_become_copy(file: &Found, position: &Position) -> bool {
+    let is_renamed = position.is_empty() && position.name != file.name();
+    let has_no_lines = position.is_copy || (position.known_bytes == 0 && names::is_compressed(file.name()));
+    is_renamed || (has_no_lines && file.stamp.size != position.stamp.size)
+}
+
+/// Whether the names and the times allow that `file` was compressed from the plain file of `position` since the last look.
+fn may_be_compression(file: &Found, position: &Position) -> bool {
+    if !names::is_compressed(file.name()) || names::is_compressed(&position.name) {
+        return false;
+    }
+    if names::is_set_aside(&position.name) {
+        return names::is_set_aside_for(&position.name, file.name());
+    }
+    // A copy that has kept the time of its original is found by that.
+    !file.stamp.has_kept_time() && file.stamp.created_ns >= position.stamp.created_ns
+}
+
+/// Whether a plain and a compressed file, each given by its root and its name, may belong to one log.
+pub(super) fn is_related((root, name): (&Path, &str), (other_root, compressed): (&Path, &str)) -> bool {
+    let is_derived = |name: &str, root: &Path| {
+        root.file_name().and_then(|it| it.to_str()).is_some_and(|original| names::is_derived(name, original))
+    };
+    // Logs of one name in two directories are those of two programs.
+    if root.file_name() == other_root.file_name() {
+        return root == other_root;
+    }
+    names::is_set_aside_for(name, compressed) || is_derived(compressed, root) || is_derived(name, other_root)
+}
+
 /// Whether the file was there at the last look, and had content.
-fn is_sought(position: &Position) -> bool {
+pub(super) fn is_sought(position: &Position) -> bool {
     position.missing_since_ms.is_none() && position.known_bytes > 0 && !position.is_beside_copy()
 }
 

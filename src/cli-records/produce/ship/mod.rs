@@ -5,6 +5,7 @@
 //! ```
 
 mod agreement;
+mod compressing;
 mod content;
 mod counter;
 mod dry_run;
@@ -15,7 +16,7 @@ mod line_times;
 mod listing;
 mod look;
 mod matching;
-mod names;
+pub(super) mod names;
 mod new_files;
 mod notice;
 mod position;
@@ -141,7 +142,8 @@ impl Shipping {
                 return Err(super::inputs::with_order_hint(error, Some(&self.topic)));
             } else if is_missing {
                 output.warn(format_args!("{text} does not exist yet{waiting}"));
-            } else if listing::list(std::slice::from_ref(pattern), &BTreeMap::new(), self.is_text)?.is_empty()
+            } else if pattern.is_glob()
+                && listing::list(std::slice::from_ref(pattern), &BTreeMap::new(), self.is_text)?.is_empty()
             {
                 output.warn(format_args!("no file matches {text}{waiting}"));
             }

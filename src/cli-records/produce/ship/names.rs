@@ -23,13 +23,30 @@ pub(super) fn uncompressed(name: &str) -> &str {
     COMPRESSED.iter().find_map(|suffix| name.strip_suffix(suffix)).unwrap_or(name)
 }
 
-pub(super) fn is_compressed(name: &str) -> bool {
+pub(in crate::produce) fn is_compressed(name: &str) -> bool {
     uncompressed(name) != name
 }
 
 /// The name that a file will have, if this is one that programs use while they write it.
 pub(super) fn without_temporary(name: &str) -> Option<&str> {
     TEMPORARY.iter().find_map(|suffix| name.strip_suffix(suffix))
+}
+
+/// The start of a name that ends in a long number and `.tmp`, without those.
+fn without_serial(name: &str) -> Option<&str> {
+    let numbered = name.strip_suffix(".tmp")?;
+    let start = numbered.trim_end_matches(|character: char| character.is_ascii_digit());
+    (numbered.len() - start.len() > COUNTER_DIGITS_MAX).then_some(start)
+}
+
+/// Whether this is a name that Logback gives a log while it compresses that: the rotated name, a long number, and `.tmp`.
+pub(super) fn is_set_aside(name: &str) -> bool {
+    without_serial(name).is_some()
+}
+
+/// Whether a log has been [set aside](is_set_aside) under `name` to become the file `compressed`.
+pub(super) fn is_set_aside_for(name: &str, compressed: &str) -> bool {
+    name.strip_prefix(uncompressed(compressed)).and_then(without_serial) == Some("")
 }
 
 /// Whether `name` is one under which an editor keeps `original` as it was.
@@ -106,6 +123,7 @@ pub(super) fn originals(name: &str) -> Vec<String> {
         }
     }
     originals.extend(plain.strip_suffix(".old").map(self::originals).unwrap_or_default());
+    originals.extend(without_serial(name).map(self::originals).unwrap_or_default());
     originals.extend((plain != name).then(|| plain.to_owned()));
     originals.order_by_key(String::len);
     originals.dedup();
@@ -159,6 +177,24 @@ pub(super) fn sort<T>(files: &mut [T], original: &str, describe: impl Fn(&T) -> 
     }
 }
 
+/// Whether two files, each given by its name and its modification time, belong to one log, and `first` has the newer lines.
+pub(in crate::produce) fn is_newer(first: (&str, i64), second: (&str, i64)) -> bool {
+    let of_second = originals(second.0);
+    if uncompressed(first.0) == uncompressed(second.0) {
+        return false;
+    }
+    if of_second.iter().any(|original| original == uncompressed(first.0)) {
+        return true;
+    }
+    let Some(original) = originals(first.0).into_iter().find(|it| of_second.contains(it)) else {
+        return false;
+    };
+    let mut files = [first, second];
+    sort(&mut files, &original, |file| *file);
+    // Numbers count in both directions, so they say nothing without the times.
+    files[0] == second && (first.1 > second.1 || !is_counted(first.0, &original))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -175,13 +211,24 @@ mod tests {
             "app.log.old",
             "app.log.2.old.gz",
             "app.1.log",
+            "app.log.2026-01-01.0123456789.tmp",
+            "app-2026-01-01.0.log123456789.tmp",
             "app-20260101.log",
             "app-2026-01-01T09-30-00.000.log.gz",
         ] {
             assert!(is_rotated(name), "{name}: {:?}", originals(name));
         }
-        for name in ["app.log", "app-2.log", "app2.log", "app.log.swp", "app.error.log", "app.log2", ".1", ""]
-        {
+        for name in [
+            "app.log",
+            "app-2.log",
+            "app2.log",
+            "app.log.swp",
+            "app.error.log",
+            "app.log2",
+            "app.log.123456789.tmp",
+            ".1",
+            "",
+        ] {
             assert!(!is_rotated(name), "{name}");
         }
     }
@@ -195,6 +242,22 @@ mod tests {
         }
         for name in ["z.log.1.gz", "1.log", "g-error.log", "big.log.gz", "g2.log.1.gz", "other_g.log"] {
             assert!(!is_rotation_of(name, "g.log"), "{name}");
+        }
+    }
+
+    #[test]
+    fn only_rotations_of_one_log_are_newer_than_each_other() {
+        for (newer, older) in [
+            (("a.log", 1), ("a.log.1.gz", 2)),
+            (("a.log.1", 2), ("a.log.10.gz", 1)),
+            (("a.log-20260102", 1), ("a.log-20260101.gz", 2)),
+        ] {
+            assert!(is_newer(newer, older) && !is_newer(older, newer), "{newer:?}");
+        }
+        for (one, other) in
+            [(("a.log", 2), ("b.log.1", 1)), (("part.1", 1), ("part.2", 1)), (("a", 2), ("a.gz", 1))]
+        {
+            assert!(!is_newer(one, other) && !is_newer(other, one), "{one:?}");
         }
     }
 

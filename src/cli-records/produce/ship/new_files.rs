@@ -8,9 +8,10 @@ use super::content::{FileError, Found};
 use super::matching::is_current;
 use super::names;
 use super::position::Position;
+use crate::produce::decompress::Unsupported;
 
 /// A copy that has changed more recently may still be being written.
-const COPYING_MS: i64 = 5_000;
+pub(super) const COPYING_MS: i64 = 5_000;
 
 /// What is known of the family of a file that has no position.
 pub(super) struct Surroundings<'a> {
@@ -32,18 +33,37 @@ pub(super) struct Surroundings<'a> {
 
 pub(super) enum Decision {
     Send,
-    /// It is sent, although it has the content and the time of the file with this name.
+    /// It is sent, although it has the content of the file with this name.
     SendEqual(String),
     /// The first run does not send old rotated files.
     LeaveOut,
     /// Its lines have been sent from another file. With a warning if that is not certain.
     Duplicate(Option<String>),
-    /// It gets its position once the current file is truncated.
+    /// The same for a compressed file beside its original. It is judged again if it grows.
+    Copy(Option<String>),
+    /// It gets its position once its original is truncated or deleted.
     Wait(Option<String>),
 }
 
 impl Surroundings<'_> {
-    pub(super) fn decide(&self, file: &Found) -> Result<Decision, FileError> {
+    /// `as_compression` is what [`super::compressing`] has found about `file`.
+    pub(super) fn decide(
+        &self,
+        file: &Found,
+        as_compression: Option<Decision>,
+    ) -> Result<Decision, FileError> {
+        match as_compression {
+            None => self.by_family(file),
+            // That is only a reason for a warning.
+            Some(equal @ Decision::SendEqual(_)) => match self.by_family(file)? {
+                Decision::Send => Ok(equal),
+                decision => Ok(decision),
+            },
+            Some(decision) => Ok(decision),
+        }
+    }
+
+    fn by_family(&self, file: &Found) -> Result<Decision, FileError> {
         if !file.is_rotated {
             return Ok(Decision::Send);
         }
@@ -64,7 +84,23 @@ impl Surroundings<'_> {
         if self.is_sent_before(file)? {
             return Ok(Decision::Duplicate(None));
         }
+        if let Some(decision) = self.beside_deleted(file)? {
+            return Ok(decision);
+        }
         self.duplicate(file)
+    }
+
+    /// Decides about a compression that cannot be read, if a follower has read a deleted file of its family to the end.
+    fn beside_deleted(&self, file: &Found) -> Result<Option<Decision>, FileError> {
+        let mut deleted = self.known.iter().map(|(known, _)| *known).filter(|it| it.is_deleted()).peekable();
+        if deleted.peek().is_none() || !file.head()?.is_empty() {
+            return Ok(None);
+        }
+        let Err(FileError::Undecodable(error)) = file.open(1) else { return Ok(None) };
+        let Some(unsupported) = Unsupported::of(&error) else { return Ok(None) };
+        let is_certain = deleted
+            .any(|it| file.stamp.has_time_of(it.stamp) || names::is_set_aside_for(it.name(), file.name()));
+        Ok(Some(Decision::Copy((!is_certain).then(|| cannot_be_compared(file, unsupported)))))
     }
 
     /// Whether `copytruncate` may be between its two steps: `file` was copied from `current`, which still has those lines.
@@ -96,7 +132,9 @@ impl Surroundings<'_> {
         for position in self.unused.iter().filter(|position| !position.is_empty()) {
             let Position { stamp, fingerprint, sent_bytes, .. } = position;
             let is_sent = if head.is_empty() {
-                file.stamp.has_time_of(*stamp) && position.unsent_bytes() == 0
+                let is_its =
+                    file.stamp.has_time_of(*stamp) || names::is_set_aside_for(&position.name, file.name());
+                is_its && position.unsent_bytes() == 0
             } else {
                 // A later file that only begins alike was written after the last line of that one.
                 is_current(position, self.root)
@@ -150,11 +188,21 @@ impl Surroundings<'_> {
     }
 }
 
-fn taken_for_copy(file: &Found, original: &Found) -> String {
+pub(super) fn taken_for_copy(file: &Found, original: &Found) -> String {
     format!(
         "{} is taken for a copy of {}, which begins with the same lines, and is not sent; if it is no copy, send it with \
          'klamm produce' without '--resume'",
         file.path.display(),
         original.name()
+    )
+}
+
+/// Names no pipeline that reads the file, because that would double the lines that were sent of its original.
+pub(super) fn cannot_be_compared(file: &Found, unsupported: &Unsupported) -> String {
+    format!(
+        "{}: {}; it cannot be compared with what was sent, and any lines that only it has are not sent; compress with \
+         gzip, or only after the next rotation, as logrotate does with 'delaycompress'",
+        file.path.display(),
+        unsupported.why
     )
 }

@@ -113,6 +113,9 @@ pub(super) struct Position {
     /// Whether the file has been seen growing although it is compressed, or only has the name of a rotated file.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_live: bool,
+    /// Whether the file is a compressed copy, perhaps unfinished, whose lines are sent from its original.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) is_copy: bool,
     /// Whether the content is one line, which may be the header of a table.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_only_header: bool,

@@ -1,5 +1,7 @@
 //! Reads the rest of one file through a parser, and moves its position.
 
+use std::io::ErrorKind;
+
 use klamm_cli_base::format::input::Resume;
 use klamm_cli_base::schemas::Encoder;
 use klamm_cli_base::text_file::ByteOrderMark;
@@ -7,12 +9,14 @@ use klamm_types::plural;
 
 use super::content::{Content, FileError, Found};
 use super::ending::Ending;
+use super::new_files::cannot_be_compared;
 use super::notice::Notice;
-use super::position::{Fingerprint, Position};
-use crate::produce::decompress::reject_nested;
-use crate::produce::encoding::{not_lines, reject_utf16};
+use super::position::{Fingerprint, Position, WINDOW_BYTES};
+use crate::produce::decompress::{Unsupported, reject_nested};
+use crate::produce::encoding::{not_lines, reject_tar, reject_utf16};
 use crate::produce::error::SendError;
 use crate::produce::parser::{Parser, Place, Receiver, Syntax, line_end};
+use crate::produce::signatures::ZSTD;
 
 /// A compressed file that has changed more recently may still be being written.
 const COMPRESSING_MS: i64 = 5_000;
@@ -67,6 +71,8 @@ impl<'a> Reading<'a> {
     ) -> Result<Self, FileError> {
         let content = file.open(position.sent_bytes)?;
         if !position.follows(&content.tail) || !position.has_head(file.head()?) {
+            // Damage may hide the first lines.
+            file.open(WINDOW_BYTES as u64)?;
             return Err(FileError::Changed);
         }
         let name = &content.source.name;
@@ -74,6 +80,10 @@ impl<'a> Reading<'a> {
         if format.syntax.splitter.reads_text() {
             reject_nested(name, file.head()?).map_err(|error| FileError::Malformed(error.to_string()))?;
             reject_utf16(name, file.head()?).map_err(|error| FileError::Malformed(error.to_string()))?;
+            if format.syntax.expects_plain_lines {
+                reject_tar(name, file.head()?, Some(name), None)
+                    .map_err(|error| FileError::Malformed(error.to_string()))?;
+            }
             let text = without_zeros(file.head()?);
             let text = &text[..hole_in(text).unwrap_or(text.len())];
             content_warning =
@@ -277,7 +287,17 @@ impl<'a> Reading<'a> {
     /// Notes that the content has been read to its end, at `length`.
     fn conclude(&mut self, position: &mut Position, length: u64) -> Result<(), FileError> {
         if let Some(error) = self.content.truncation.take().filter(|_| !position.is_live) {
-            return Err(FileError::Undecodable(error));
+            let source = &self.content.source;
+            // Nothing marks a flush in zstd data, but a cut rarely falls between two lines.
+            let is_flushed = source.compression == Some(ZSTD) && source.is_exhausted() && length > 0;
+            if !is_flushed || self.ending.has_successor {
+                return Err(FileError::Undecodable(error));
+            }
+            position.is_live = true;
+            self.notices.push(Notice::Warning(format!(
+                "{}: the zstd data has no end after line {}; unless its program still has it open, later lines are lost",
+                source.name, position.sent_lines
+            )));
         }
         // The current file can be shorter because it has just been truncated, which the next look explains.
         if length < position.known_bytes && self.file.is_rotated {
@@ -316,20 +336,39 @@ impl<'a> Reading<'a> {
 }
 
 /// What to say about a file that cannot be read on. If that will never change, the rest of it is given up.
-pub(super) fn give_up(file: &Found, position: &mut Position, ending: Ending, error: &FileError) -> Notice {
+pub(super) fn give_up(
+    file: &Found,
+    position: &mut Position,
+    ending: Ending,
+    error: &FileError,
+) -> Option<Notice> {
     let path = file.path.display();
+    let is_fresh = ending.idle_ms < COMPRESSING_MS;
+    let extent = format!("it is sent only up to line {}", position.sent_lines);
     let text = match error {
-        FileError::Undecodable(_) if ending.idle_ms < COMPRESSING_MS => {
-            return Notice::Failure(format!("{path}: {error}; it may still be being compressed"));
+        FileError::Undecodable(cause) => match Unsupported::of(cause) {
+            // A follower looks again when the compression has ended, and may then know the original.
+            Some(_) if is_fresh && ending.follows => return None,
+            Some(unsupported) => cannot_be_compared(file, unsupported),
+            None if !is_fresh => format!("{path}: {error}; {extent}"),
+            None if cause.kind() != ErrorKind::UnexpectedEof => {
+                return Some(Notice::Failure(format!("{path}: {error}")));
+            }
+            None if ending.follows => return None,
+            None => {
+                return Some(Notice::Failure(format!("{path}: {error}; it may still be being compressed")));
+            }
+        },
+        FileError::Malformed(text) if !ending.is_finished => return Some(Notice::Failure(text.clone())),
+        FileError::Malformed(text) if position.sent_bytes == 0 => text.clone(),
+        FileError::Malformed(text) => format!("{text}; {extent}"),
+        FileError::Unreadable(_) | FileError::Changed => {
+            return Some(Notice::Failure(format!("{path}: {error}")));
         }
-        FileError::Malformed(text) if !ending.is_finished => return Notice::Failure(text.clone()),
-        FileError::Unreadable(_) | FileError::Changed => return Notice::Failure(format!("{path}: {error}")),
-        FileError::Undecodable(_) => format!("{path}: {error}"),
-        FileError::Malformed(text) => text.clone(),
     };
     position.is_read = true;
     position.known_bytes = position.sent_bytes;
-    Notice::Loss(format!("{text}; it is sent only up to line {}", position.sent_lines))
+    Some(Notice::Loss(text))
 }
 
 fn line_count(bytes: &[u8]) -> u64 {

@@ -22,7 +22,7 @@ use super::agreement::Destination;
 use super::content::{FileError, Found};
 use super::ending::Ending;
 use super::held::HeldFiles;
-use super::line_times::{Waits, first_time, lacks_times};
+use super::line_times::{Waits, finished_ms, first_time, lacks_times};
 use super::look::{self, FamilyLook};
 use super::notice::{Notice, Notices};
 use super::position::Position;
@@ -110,7 +110,7 @@ pub(in crate::produce) fn run<'a>(
     if session.interrupt.ends_input() && !(shipping.follows && session.interrupt.is_termination()) {
         return Ok(Exit::Interrupted);
     }
-    Ok(shipper.notices.exit(shipper.sender.has_failures()))
+    Ok(shipper.notices.exit(shipper.sender.has_errors()))
 }
 
 impl<'a> Shipper<'a> {
@@ -448,11 +448,10 @@ impl<'a> Shipper<'a> {
                     Err(ReadError::Send(error)) => return Err(error),
                     Err(ReadError::File(FileError::Changed)) => return Ok(false),
                     Err(ReadError::File(error)) => {
-                        self.report(
-                            positions
-                                .stored
-                                .change(root, entry.id, |it| give_up(&entry.file, it, ending, &error)),
-                        );
+                        let notice = positions
+                            .stored
+                            .change(root, entry.id, |it| give_up(&entry.file, it, ending, &error));
+                        self.report(notice.flatten());
                     }
                 }
             }
@@ -510,6 +509,7 @@ impl<'a> Shipper<'a> {
         let mut reading = Reading::open(&entry.file, position, ending, self.format)?;
         self.sender.begin_input(&entry.file.path.display().to_string(), position.sent_lines, false);
         self.sender.set_file_name(&self.shipping.log_name(root, &positions.stored.families[root]));
+        self.sender.set_file_time(finished_ms(&entry.file, position));
         if position.sent_bytes == 0 {
             self.sender.separate_file(entry.file.stamp.size);
         }

@@ -1,7 +1,9 @@
 //! Compressed input.
 
+use std::process::Command;
+
 use super::LogDir;
-use crate::support::{Process, run_with_input};
+use crate::support::{Process, klamm, run, run_with_input};
 
 /// `printf 'one\ntwo\n' | gzip -n`
 const GZIP: &[u8] =
@@ -131,8 +133,75 @@ fn a_shipper_names_the_files_that_it_cannot_decompress_and_sends_the_others() {
         files(&root, [b"\xfd7zXZ\0...", &zstd::encode_all(GZIP, 3).unwrap(), b"plain\n"]);
     let output = dir.klamm(&["produce", "t", "--resume", &xz, &twice, &plain], b"");
     assert!(
-        output.code != Some(0) && output.err.contains("xzcat") && output.err.contains("twice"),
+        output.code != Some(0) && output.err.contains("with xz") && output.err.contains("twice"),
         "{output:?}"
     );
     assert_eq!(dir.consume("t", "%v|"), "plain|");
+}
+
+#[test]
+fn compressed_data_after_plain_lines_is_reported_once_and_every_line_is_sent() {
+    let dir = LogDir::new();
+    let skippable = [&b"\x5d*M\x18\0\0\0\0"[..], &zstd("z")].concat();
+    for (topic, data, flags) in [("a", GZIP, &[][..]), ("b", &skippable, &["--record-start", "^p"])] {
+        let input = [b"p1\np2\n", data, b"\n", data, b"\np3\n"].concat();
+        let output = dir.klamm(&[&["produce", topic], flags].concat(), &input);
+        assert_eq!(
+            (output.code, output.err.matches("the plain lines were sent").count()),
+            (Some(1), 1),
+            "{output:?}"
+        );
+        assert!(!output.err.contains("looks binary"), "{output:?}");
+        assert_eq!(dir.klamm(&["count", topic, "--grep", "p[23]"], b"").succeeded(), "2\n");
+    }
+    let input = [b"p1\n", GZIP].concat();
+    assert!(
+        dir.klamm(&["produce", "table", "--csv"], &input).failed(1).contains("gzip data follows plain lines")
+    );
+    dir.produce(&["kept", "--no-decompress"], &input);
+    dir.produce(&["kept", "-D", "1\\n"], &input);
+    assert!(
+        dir.klamm(&["produce", "all", "--transactional-id", "all"], &input)
+            .failed(1)
+            .contains("stdin:2: gzip")
+    );
+    assert_eq!(dir.consume("all", "%o"), "");
+}
+
+#[test]
+fn a_tar_archive_is_refused_with_a_pipeline_that_sends_its_lines() {
+    let home = tempfile::tempdir().unwrap();
+    let shell = |script: &str| {
+        let script = format!("klamm() {{ \"$0\" \"$@\" -d data; }}; {script}");
+        run(Command::new("sh").args(["-c", &script]).arg(klamm().get_program()).current_dir(home.path()))
+    };
+    shell("echo line > a.log; tar cf a.tar a.log; tar czf a.tgz a.log").succeeded();
+    for command in
+        ["klamm produce t a.log a.tgz", "cat a.tgz | klamm produce t", "klamm produce t --resume a.tar a.log"]
+    {
+        let message = shell(command).failed(1);
+        let pipeline = message.trim_end().split("use: ").nth(1).unwrap();
+        shell(&pipeline.replace("… |", "cat a.tgz |").replace('…', "t")).succeeded();
+    }
+    // Of the refused commands, only the shipper has sent its other file.
+    assert_eq!(shell("klamm consume t -e").succeeded(), "line\n".repeat(4));
+    assert_eq!(
+        shell("klamm produce kept a.tar -D '' && klamm produce kept a.tar --no-decompress").code,
+        Some(0)
+    );
+}
+
+#[test]
+fn rotated_files_that_come_newest_first_get_one_warning_and_keep_their_order() {
+    let dir = LogDir::new();
+    let root = tempfile::tempdir().unwrap();
+    let [older, _] = files(&root, [GZIP, b""]);
+    let current = older.strip_suffix(".0").unwrap();
+    std::fs::write(current, "three\n").unwrap();
+    assert_eq!(
+        dir.produce(&["t", current, &older, current, &older], b"").matches("before the older").count(),
+        1
+    );
+    assert_eq!(dir.produce(&["t", &older, current], b""), "");
+    assert_eq!(dir.consume("t", "%v|"), "three|one|two|three|one|two|one|two|three|");
 }

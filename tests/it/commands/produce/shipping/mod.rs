@@ -1,5 +1,6 @@
 //! `--resume` and `--follow`.
 
+mod compressing;
 mod contents;
 mod files;
 mod runs;

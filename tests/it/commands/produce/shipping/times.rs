@@ -82,3 +82,18 @@ fn a_header_gets_the_first_time_in_a_dry_run_and_across_runs_and_files() {
     site.ship_after("", &format!("app.log* {FLAGS}"), 0);
     assert_eq!(times(&site), [7; 4]);
 }
+
+#[test]
+fn a_time_without_a_year_takes_that_of_its_file() {
+    let site = site();
+    site.shell(
+        "printf 'header\nNov 14 22:13:20 h app: a\n' > old; cp old stripped; touch -d @1700100000 old; touch -d @1 stripped
+         gzip -k old",
+    );
+    let flags = "--parse syslog --timestamp-field .time --time-zone UTC";
+    for files in ["old old.gz", "--resume old", "stripped"] {
+        site.run(&format!("produce t {files} {flags}")).succeeded();
+    }
+    let times = times(&site);
+    assert!(times[..6] == [0; 6] && times[7] > 0, "{times:?}");
+}
