@@ -27,12 +27,28 @@ pub(super) fn run(steps: &[steps::Step], _: Option<&str>) -> Option<Failure> {
 fn equal_rotated_files_in_a_copied_volume_are_not_skipped_in_silence() {
     use steps::Step::{CopyVolume, Program, Rotate, Ship, Write};
     let write = |lines| Write { lines, is_cut: false };
-    let rotate = || Rotate { cuts_to_size: false };
+    let rotate = || Rotate { cuts_to_size: false, compression: steps::Compression::default() };
     let history = [
         vec![Program(steps::Scheme::NumbersCompressed, steps::Voice::Banner(1))],
         vec![write(100), Ship, rotate(), write(1), Ship, rotate(), Ship],
         vec![write(1), rotate(), write(1), rotate(), write(1), rotate()],
         vec![write(100), CopyVolume { keeps_times: false }, rotate()],
+    ];
+    assert_eq!(run(&history.concat(), None).map(|failure| failure.title), None);
+}
+
+#[test]
+fn a_log_that_is_compressed_beside_its_original_arrives_once() {
+    use steps::Step::{Program, Rotate, Ship, Write};
+    let write = Write { lines: 100, is_cut: false };
+    let rotate = |looks, killed_after| Rotate {
+        cuts_to_size: false,
+        compression: steps::Compression { looks, killed_after },
+    };
+    let history = [
+        vec![Program(steps::Scheme::Logback, steps::Voice::Banner(100))],
+        vec![write.clone(), Ship, rotate(u8::MAX, None)],
+        vec![write, rotate(0, Some(3))],
     ];
     assert_eq!(run(&history.concat(), None).map(|failure| failure.title), None);
 }

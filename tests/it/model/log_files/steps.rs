@@ -31,6 +31,23 @@ pub enum Scheme {
     DateFirst,
     /// The file has the name of a rotated one of another program's file.
     SecondProgram,
+    /// The log gets a temporary name, is compressed under a rotated one, and is deleted.
+    Logback,
+    /// The same, with a pattern that also matches the temporary name.
+    LogbackMatched,
+    /// The same, with compressed files whose names the shipper does not know.
+    LogbackUnknown,
+    /// The log is compressed under its own name, and is then replaced.
+    CompressedInPlace,
+}
+
+/// What happens during a compression beside the original.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Compression {
+    /// The shipper runs after each step whose bit is set.
+    pub looks: u8,
+    /// The program is killed after so many steps of writing the compressed file.
+    pub killed_after: Option<usize>,
 }
 
 /// What a program writes.
@@ -55,6 +72,7 @@ pub enum Step {
     /// Also deletes the oldest files beyond three, if they have been shipped.
     Rotate {
         cuts_to_size: bool,
+        compression: Compression,
     },
     Ship,
     NewHost,
@@ -97,6 +115,10 @@ impl ReferenceStateMachine for Plan {
                 Svlogd,
                 DateFirst,
                 SecondProgram,
+                Logback,
+                LogbackMatched,
+                LogbackUnknown,
+                CompressedInPlace,
             ];
             let voices = vec![Voice::Unique, Voice::Banner(1), Voice::Banner(100), Voice::Repeating];
             return (select(schemes), select(voices))
@@ -104,9 +126,16 @@ impl ReferenceStateMachine for Plan {
                 .boxed();
         }
         let write = (select(&[1, 1, 3, 100][..]), prop::bool::weighted(0.25));
+        let looks = prop_oneof![Just(0), Just(u8::MAX), any::<u8>()];
+        let rotate = (any::<bool>(), looks, prop::option::weighted(0.25, 0..=4_usize)).prop_map(
+            |(cuts_to_size, looks, killed_after)| Step::Rotate {
+                cuts_to_size,
+                compression: Compression { looks, killed_after },
+            },
+        );
         prop_oneof![
             if plan.has_written { 4 } else { 30 } => write.prop_map(|(lines, is_cut)| Step::Write { lines, is_cut }),
-            if plan.has_written { 14 } else { 1 } => any::<bool>().prop_map(|cuts_to_size| Step::Rotate { cuts_to_size }),
+            if plan.has_written { 14 } else { 1 } => rotate,
             10 => Just(Step::Ship),
             1 => Just(Step::NewHost),
             1 => Just(Step::NameShipper),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::steps::{Scheme, Step, Voice};
+use super::steps::{Compression, Scheme, Step, Voice};
 use crate::model::check::Violation;
 use crate::model::shell::{Output, Shell};
 
@@ -54,6 +54,8 @@ impl World {
             Scheme::Release => "l/now/app.log",
             Scheme::Svlogd => "l/current",
             Scheme::SecondProgram => "'l/app*.log'",
+            Scheme::LogbackMatched => "'l/app.log*'",
+            Scheme::LogbackUnknown => "'l/app*'",
             _ => "l/app.log",
         };
         Self {
@@ -101,8 +103,10 @@ impl World {
         match *step {
             Step::Program(..) => Ok(()),
             Step::Write { lines, is_cut } => self.write(lines, is_cut),
-            Step::Rotate { cuts_to_size } => self.rotate(cuts_to_size),
+            Step::Rotate { cuts_to_size, compression } => self.rotate(cuts_to_size, compression),
             Step::Ship => self.ship(),
+            // Another shipper's positions are sought only under the name of their log, which these files lose.
+            Step::NewHost if self.scheme == Scheme::LogbackUnknown && !self.is_named => Ok(()),
             Step::NewHost => {
                 self.host += 1;
                 self.is_in_doubt |= !self.is_named;
@@ -190,7 +194,7 @@ impl World {
         Ok(())
     }
 
-    fn rotate(&mut self, cuts_to_size: bool) -> Checked {
+    fn rotate(&mut self, cuts_to_size: bool, compression: Compression) -> Checked {
         if let Some(rest) = self.unwritten.take() {
             self.append(&rest)?;
         }
@@ -217,7 +221,51 @@ impl World {
             self.rename(&old, &new, count - index)?;
             self.files[index].path = Some(new);
         }
-        self.begin_file()
+        match self.scheme {
+            Scheme::Logback | Scheme::LogbackMatched | Scheme::CompressedInPlace => {
+                self.compress(&format!("l/app.log.2026-01-01.{count}"), compression)
+            }
+            Scheme::LogbackUnknown => self.compress(&format!("l/app-{count}.log"), compression),
+            _ => self.begin_file(),
+        }
+    }
+
+    /// Compresses the current file to `name` with `.gz`, step by step, and begins the next.
+    fn compress(&mut self, name: &str, Compression { looks, killed_after }: Compression) -> Checked {
+        let index = self.files.len() - 1;
+        let is_renamed = self.scheme != Scheme::CompressedInPlace;
+        let original = if is_renamed { format!("{name}0123456789.tmp") } else { "l/app.log".to_owned() };
+        let mut is_due = (0..u8::BITS).map(|step| looks & (1 << step) != 0);
+        let mut look = |world: &mut Self| if is_due.next() == Some(true) { world.ship() } else { Ok(()) };
+        // The first run on a new host refuses a file that does not exist.
+        if self.has_moved && looks != 0 {
+            self.ship()?;
+        }
+        // If the next file begins with all of its lines, it looks like a copy of that.
+        self.is_in_doubt |= self.files[index].lines.iter().all(|line| line.starts_with("common"));
+        self.shell.must(&format!("{NEXT_TICK}; gzip < l/app.log > whole"))?;
+        if is_renamed {
+            self.shell.must(&format!("mv l/app.log {original}"))?;
+            self.files[index].path = Some(original.clone());
+            look(self)?;
+            self.begin_file()?;
+            look(self)?;
+        }
+        let lengths = ["0", "10", "$(($(wc -c < whole) * 3 / 4))", "1G"];
+        for (step, length) in lengths.into_iter().enumerate() {
+            if is_renamed && killed_after == Some(step) {
+                return Ok(());
+            }
+            self.shell.must(&format!("head -c {length} whole > {name}.gz"))?;
+            look(self)?;
+        }
+        if is_renamed && killed_after.is_some() {
+            return Ok(());
+        }
+        self.shell.must(&format!("rm {original}"))?;
+        self.files[index].path = Some(format!("{name}.gz"));
+        look(self)?;
+        if is_renamed { Ok(()) } else { self.begin_file() }
     }
 
     /// The name of the file at `index` after it has been rotated so many `times`; `None` if it keeps its name.
@@ -233,6 +281,9 @@ impl World {
             Scheme::Svlogd => format!("l/@4000000{}.s", 10 + index),
             Scheme::DateFirst => format!("l/2026-01-{}-app.log", 10 + index),
             Scheme::Jobs | Scheme::Link | Scheme::Release | Scheme::SecondProgram => return None,
+            Scheme::Logback | Scheme::LogbackMatched | Scheme::LogbackUnknown | Scheme::CompressedInPlace => {
+                return None;
+            }
         })
     }
 
