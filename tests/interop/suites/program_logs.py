@@ -1,4 +1,4 @@
-"""The logs of real programs: Python, Node and Java while they shut down, and nginx and PostgreSQL in other zones."""
+"""The logs of real programs: Python, Node and Java while they shut down, nginx and PostgreSQL in other zones, and Logback."""
 
 import http.client
 import os
@@ -8,6 +8,7 @@ import sys
 import time
 from pathlib import Path
 
+import logback
 from harness import Book, World, expect, expect_in, free_ports, klamm, klamm_out, run_klamm, wait_until
 from suites.shell import peer
 from suites.transactions import read_settled
@@ -139,6 +140,10 @@ def cases(world: World, book: Book) -> None:
     for zone in world.some(ZONES, 1):
         book.case(f"nginx in {zone}: each line has its time", reads_nginx, world.folder / f"nginx-{ZONES.index(zone)}", zone)
         book.case(f"PostgreSQL in {zone}: each line has its time", reads_postgresql, world.folder / f"pg-{ZONES.index(zone)}", zone)
+    others = [(setup, follows) for setup in logback.OTHER_SETUPS for follows in (True, False)] + [(logback.SPRING_BOOT, False)]
+    for number, (setup, follows) in enumerate([(logback.SPRING_BOOT, True), *world.some(others, 1)]):
+        book.case(f"Logback's {setup.pattern}, {'--follow' if follows else '--resume'} {setup.argument}: each line once",
+                  logback.ships_each_line_once, world.folder / f"logback-{number}", setup, follows)
     kafka = world.broker("kafka")
     for name in ("piped", "shipped"):
         book.case(f"kafka, {name}: a rejected line costs no other", loses_only_rejected_lines, world.folder / name,
