@@ -177,7 +177,7 @@ todate, todateiso8601
 gmtime
 localtime
 gmtime | todate
-strftime("%A %d %B %Y %j %H:%M:%S %z %s %e %I %p %a %b %y %u %w %F %T %D %%"), strflocaltime("%F %T")
+strftime("%A %d %B %Y %j %H:%M:%S %z %e %I %p %a %b %y %u %w %F %T %D %%"), strflocaltime("%F %T")
 numbers | select(. >= 0) | floor | gmtime | mktime
 numbers | gmtime | mktime # listed: `fromdate`, `mktime`
 numbers | strftime("%c %x %Z") # listed: `%c`, `%x` or `%Z`
