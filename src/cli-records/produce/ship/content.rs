@@ -94,6 +94,18 @@ impl Found {
         self.held.as_ref().is_some_and(|held| held.metadata().is_ok_and(|it| it.nlink() == 0))
     }
 
+    /// Whether it was deleted, and `other` was written between its last line and its deletion.
+    pub(super) fn was_deleted_after(&self, other: &Self) -> bool {
+        let Some(metadata) = self.held.as_ref().and_then(|held| held.metadata().ok()) else { return false };
+        let deleted_ns = i128::from(metadata.ctime()) * 1_000_000_000 + i128::from(metadata.ctime_nsec());
+        let is_later =
+            other.stamp.created_ns.is_some_and(|it| i128::from(it) >= self.stamp.modified_ns.into());
+        metadata.nlink() == 0
+            && is_later
+            && !other.stamp.has_kept_time()
+            && deleted_ns >= other.stamp.modified_ns.into()
+    }
+
     pub(super) fn open_file(&self) -> Result<File, FileError> {
         let file = match self.held.as_ref().map_or_else(|| File::open(&self.path), |held| held.try_clone()) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Err(FileError::Changed),

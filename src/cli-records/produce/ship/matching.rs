@@ -76,9 +76,14 @@ impl Candidate {
     }
 
     pub(super) fn has(&mut self, position: &Position) -> bool {
+        // The position of a copy may be within a line, so it fits only that copy.
+        let stamp = self.file.stamp;
+        if position.is_copy && !stamp.is_same_file(position.stamp) && stamp.size != position.stamp.size {
+            return false;
+        }
         // Its original keeps its own position, and a log that was written after it only begins alike.
         let is_of_other =
-            names::is_set_aside(&position.name) || self.file.stamp.modified_ns < position.stamp.modified_ns;
+            names::is_set_aside(&position.name) || stamp.modified_ns < position.stamp.modified_ns;
         if self.is_beside_original && is_of_other {
             return false;
         }

@@ -90,17 +90,24 @@ impl Surroundings<'_> {
         self.duplicate(file)
     }
 
-    /// Decides about a compression that cannot be read, if a follower has read a deleted file of its family to the end.
+    /// Decides about a compression that cannot be read, if a follower reads its deleted original to the end.
     fn beside_deleted(&self, file: &Found) -> Result<Option<Decision>, FileError> {
-        let mut deleted = self.known.iter().map(|(known, _)| *known).filter(|it| it.is_deleted()).peekable();
-        if deleted.peek().is_none() || !file.head()?.is_empty() {
+        let deleted: Vec<&Found> =
+            self.known.iter().map(|(known, _)| *known).filter(|it| it.is_deleted()).collect();
+        if deleted.is_empty() || !file.head()?.is_empty() {
             return Ok(None);
         }
         let Err(FileError::Undecodable(error)) = file.open(1) else { return Ok(None) };
         let Some(unsupported) = Unsupported::of(&error) else { return Ok(None) };
-        let is_certain = deleted
-            .any(|it| file.stamp.has_time_of(it.stamp) || names::is_set_aside_for(it.name(), file.name()));
-        Ok(Some(Decision::Copy((!is_certain).then(|| cannot_be_compared(file, unsupported)))))
+        if deleted
+            .iter()
+            .any(|it| file.stamp.has_time_of(it.stamp) || names::is_set_aside_for(it.name(), file.name()))
+        {
+            return Ok(Some(Decision::Copy(None)));
+        }
+        // Otherwise it may be a log that came and went between two looks, which is a loss.
+        let is_likely = deleted.iter().any(|it| it.was_deleted_after(file));
+        Ok(is_likely.then(|| Decision::Copy(Some(cannot_be_compared(file, unsupported)))))
     }
 
     /// Whether `copytruncate` may be between its two steps: `file` was copied from `current`, which still has those lines.

@@ -348,7 +348,9 @@ pub(super) fn give_up(
     let text = match error {
         FileError::Undecodable(cause) => match Unsupported::of(cause) {
             // A follower looks again when the compression has ended, and may then know the original.
-            Some(_) if is_fresh && ending.follows => return None,
+            Some(unsupported) if is_fresh && ending.follows => {
+                return Some(Notice::Warning(cannot_be_compared(file, unsupported)));
+            }
             Some(unsupported) => cannot_be_compared(file, unsupported),
             None if !is_fresh => format!("{path}: {error}; {extent}"),
             None if cause.kind() != ErrorKind::UnexpectedEof => {

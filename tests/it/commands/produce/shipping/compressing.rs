@@ -58,7 +58,7 @@ fn no_pipeline_is_advised_for_a_rotated_file_that_cannot_be_compared() {
 }
 
 #[test]
-fn a_follower_that_has_read_the_original_reports_no_loss_for_an_unreadable_copy() {
+fn a_follower_reports_an_unreadable_copy_as_a_loss_only_if_it_has_not_read_the_original() {
     let site = Site::new();
     site.append("m", "1\n");
     let mut follower = Process::start(&mut site.command("produce t --follow m"));
@@ -67,8 +67,11 @@ fn a_follower_that_has_read_the_original_reports_no_loss_for_an_unreadable_copy(
         r"echo 2 >> m; printf '\3757zXZ\0...' > xz; {AGE} m; touch -r m xz; rm m; mv xz m.1.xz; echo 3 > m"
     ));
     site.wait_for("1\n2\n3\n");
-    let output = follower.stop_with(Signal::SIGTERM);
-    assert!(output.code == Some(0) && !output.err.contains("xz"), "{output:?}");
+    assert!(!follower.log().contains("xz"), "{}", follower.log());
+    // The original of this one was never seen.
+    site.shell(r"printf '\3757zXZ\0...' > xz; touch -d '-1 minute' xz; mv xz m.2.xz");
+    follower.wait_for_log("m.2.xz");
+    assert_eq!(follower.stop_with(Signal::SIGTERM).code, Some(3));
 }
 
 #[test]
