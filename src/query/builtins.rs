@@ -161,7 +161,7 @@ fn split(text: Val, separator: Val) -> ValR {
 }
 
 fn join(items: Val, separator: &Val) -> ValR {
-    let mut joined = Vec::new();
+    let mut joined = Vec::with_capacity(print::TEXT_BYTES_EXPECTED);
     for (index, item) in items.values().enumerate() {
         match separator {
             _ if index == 0 => {}

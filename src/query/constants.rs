@@ -144,7 +144,7 @@ fn object(mut context: Ctx<'_, Limited>) -> Val {
 fn interpolate(mut context: Ctx<'_, Limited>) -> Val {
     let texts = pop_texts(&mut context);
     let mut values = pop_values(&mut context, texts.len().saturating_sub(1));
-    let mut joined = Vec::with_capacity(128);
+    let mut joined = Vec::with_capacity(print::TEXT_BYTES_EXPECTED);
     for text in texts {
         joined.extend_from_slice(text.as_bytes());
         if let Some(value) = values.next() {

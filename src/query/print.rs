@@ -9,6 +9,9 @@ use klamm_json::{scan, write_bytes, write_string};
 
 use crate::{Limited, numbers};
 
+/// The first size of a buffer for text, which saves growing it several times.
+pub(crate) const TEXT_BYTES_EXPECTED: usize = 256;
+
 /// One result.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Printed<'a> {
@@ -71,7 +74,17 @@ pub(crate) fn exact_json(value: &Val, out: &mut Vec<u8>) {
         Val::Num(Num::Dec(text)) => out.extend_from_slice(text.as_bytes()),
         Val::Num(Num::Int(integer)) => out.extend_from_slice(itoa::Buffer::new().format(*integer).as_bytes()),
         Val::BStr(bytes) => write_bytes(bytes, out),
-        Val::TStr(bytes) if !has_own_escapes(bytes) || str::from_utf8(bytes).is_err() => {
+        Val::TStr(bytes) if !has_byte(bytes, |byte| matches!(byte, ..b' ' | b'"' | b'\\' | 0x7f)) => {
+            out.reserve(bytes.len() + 2);
+            out.push(b'"');
+            out.extend_from_slice(bytes);
+            out.push(b'"');
+        }
+        // jq escapes these three in another way than `write_bytes`.
+        Val::TStr(bytes)
+            if !has_byte(bytes, |byte| matches!(byte, 0x08 | 0x0c | 0x7f))
+                || str::from_utf8(bytes).is_err() =>
+        {
             write_bytes(bytes, out);
         }
         Val::Arr(items) => {
@@ -99,10 +112,9 @@ pub(crate) fn exact_json(value: &Val, out: &mut Vec<u8>) {
     }
 }
 
-/// Whether jq escapes a character of `text` in another way than [`write_bytes`].
-fn has_own_escapes(text: &[u8]) -> bool {
-    // Without an early exit, the loop is vectorized.
-    text.iter().fold(false, |found, byte| found | matches!(byte, 0x08 | 0x0c | 0x7f))
+/// Without an early exit, the loop is vectorized.
+fn has_byte(text: &[u8], is_sought: impl Fn(u8) -> bool) -> bool {
+    text.iter().fold(false, |found, byte| found | is_sought(*byte))
 }
 
 /// Appends a cell of tab-separated values.
@@ -128,7 +140,7 @@ fn csv_cell(text: &[u8], out: &mut Vec<u8>) {
 }
 
 pub(crate) fn to_json(value: &Val) -> Val {
-    let mut text = Vec::new();
+    let mut text = Vec::with_capacity(TEXT_BYTES_EXPECTED);
     json(value, &mut text);
     Val::utf8_str(text)
 }
@@ -162,7 +174,7 @@ fn html(value: &Val) -> Val {
 
 fn row(cells: Val, separator: u8, write_text: fn(&[u8], &mut Vec<u8>)) -> ValR {
     let Val::Arr(cells) = cells else { return Err(Error::typ(cells, "array")) };
-    let mut row = Vec::new();
+    let mut row = Vec::with_capacity(TEXT_BYTES_EXPECTED);
     for (index, cell) in cells.iter().enumerate() {
         row.extend((index > 0).then_some(separator));
         match cell {

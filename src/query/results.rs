@@ -53,6 +53,7 @@ struct Collected {
 fn collect<const KEEPS_BYTES: bool>(results: Results<'_>) -> Collected {
     let mut collected = Collected::default();
     for result in results {
+        collected.bytes.reserve(print::TEXT_BYTES_EXPECTED);
         match &result {
             Ok(Val::TStr(text) | Val::BStr(text)) => collected.bytes.extend_from_slice(text),
             Ok(other) if KEEPS_BYTES => print::exact_json(other, &mut collected.bytes),

@@ -3,7 +3,7 @@
 use jaq_core::load::parse::BinaryOp;
 use jaq_core::path::{Part, Path};
 
-use crate::syntax::{Term, Within, children, constant_string, named_members};
+use crate::syntax::{Term, Within, children, constant_string, named_paths};
 
 /// The first stage of `term`, and the rest.
 pub(crate) fn split<'t, 's>(term: &'t Term<'s>) -> (&'t Term<'s>, &'t Term<'s>) {
@@ -34,14 +34,14 @@ pub(crate) fn without_leading_identity(mut term: Term<'_>) -> Term<'_> {
 pub(crate) fn leading_condition<'s>(term: &Term<'s>) -> Option<Term<'s>> {
     let (stage, rest) = split(term);
     let mut condition = with_plain_paths(without_leading_identity(condition_of(stage)?.clone()));
-    named_members(&mut condition, Within::OperatorsAndFunctions)?;
+    named_paths(&mut condition, Within::OperatorsAndFunctions)?;
     Some(match leading_condition(rest) {
         Some(next) => Term::BinOp(Box::new(condition), BinaryOp::And, Box::new(next)),
         None => condition,
     })
 }
 
-/// An equivalent term, in which [`named_members`] can follow what a leading `select` passes on and what `{a}` reads.
+/// An equivalent term, in which [`named_paths`] can follow what a leading `select` passes on and what `{a}` reads.
 pub(crate) fn with_plain_paths(term: Term<'_>) -> Term<'_> {
     let mut term = with_selections_as_branches(term);
     let mut open = vec![&mut term];

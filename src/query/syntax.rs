@@ -6,22 +6,25 @@ use jaq_core::path::Part;
 
 pub(crate) type Term<'s> = parse::Term<&'s str>;
 
-/// The terms in which [`named_members`] looks for names.
+/// The terms in which [`named_paths`] looks for names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Within {
     Operators,
     OperatorsAndFunctions,
 }
 
-/// The names of the input's members that `term` can see; `None` if it may see the input as a whole.
-pub(crate) fn named_members(term: &mut Term<'_>, within: Within) -> Option<Vec<String>> {
-    let mut names = Vec::new();
+/// The paths of names, sorted, to all parts of the input that `term` can see; `None` if it may see the input as a whole.
+pub(crate) fn named_paths(term: &mut Term<'_>, within: Within) -> Option<Vec<Vec<String>>> {
+    let mut paths = Vec::new();
     let mut open = vec![term];
     while let Some(term) = open.pop() {
         match term {
             Term::Path(start, path) if matches!(**start, Term::Id) => {
-                let Some((Part::Index(name), _)) = path.0.first() else { return None };
-                names.push(constant_string(name)?);
+                let names = Vec::from_iter(path.0.iter().map_while(|(part, _)| constant_name(part)));
+                if names.is_empty() {
+                    return None;
+                }
+                paths.push(names);
                 // The first child is the `.` before the name.
                 open.extend(children(term).into_iter().skip(1));
             }
@@ -32,7 +35,7 @@ pub(crate) fn named_members(term: &mut Term<'_>, within: Within) -> Option<Vec<S
             _ if only_passes_input_on(term) => open.extend(children(term)),
             _ if within == Within::Operators => return None,
             Term::Call("has", arguments) if arguments.len() == 1 => {
-                names.push(constant_string(&arguments[0])?);
+                paths.push(vec![constant_string(&arguments[0])?]);
             }
             _ => {
                 let count = children_with_input(term)?;
@@ -40,9 +43,8 @@ pub(crate) fn named_members(term: &mut Term<'_>, within: Within) -> Option<Vec<S
             }
         }
     }
-    names.sort();
-    names.dedup();
-    Some(names)
+    paths.sort();
+    Some(paths)
 }
 
 /// Whether `term` does nothing with its input except to give it to its children.
@@ -90,6 +92,14 @@ pub(crate) fn first_stage(mut term: Term<'_>) -> Term<'_> {
             Term::Call("first", mut arguments) if arguments.len() == 1 => arguments.remove(0),
             stage => return stage,
         };
+    }
+}
+
+/// The `a` of `.a`.
+pub(crate) fn constant_name(part: &Part<Term<'_>>) -> Option<String> {
+    match part {
+        Part::Index(name) => constant_string(name),
+        Part::Range(..) => None,
     }
 }
 

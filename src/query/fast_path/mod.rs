@@ -6,6 +6,7 @@
 //! errors are always jaq's.
 
 mod program;
+mod projection;
 mod search;
 
 use std::cmp::Ordering;
@@ -13,15 +14,15 @@ use std::sync::atomic::AtomicBool;
 
 use jaq_core::load::parse::BinaryOp;
 use jaq_core::ops::Cmp;
-use jaq_core::path::Part;
-use jaq_json::{Map, Val};
+use jaq_json::Val;
 use klamm_json::scan;
 
 pub(crate) use self::program::Program;
+use self::projection::Projection;
 use self::search::Search;
 use crate::limits::SMALL_DEPTH_MAX;
-use crate::syntax::{Term, Within, constant_string, named_members};
-use crate::{Printed, numbers, operators, raise, read};
+use crate::syntax::{Term, Within, constant_name, constant_string, named_paths};
+use crate::{Printed, numbers, operators, raise};
 
 const MEMBERS_MAX: usize = 8;
 /// Expressions are evaluated by recursion, on the caller's stack.
@@ -31,7 +32,7 @@ const EXPRESSION_DEPTH_MAX: usize = 100;
 pub(crate) type Members<'a> = [Option<&'a [u8]>; MEMBERS_MAX];
 
 pub(crate) struct FastPath {
-    names: Vec<String>,
+    projection: Projection,
     expression: Option<Expression>,
     /// Whether it has ordered a string against a number.
     pub(crate) has_ordered_text: AtomicBool,
@@ -91,31 +92,32 @@ fn unescape(json: &[u8]) -> Option<String> {
 
 impl FastPath {
     pub(crate) fn of(term: &mut Term<'_>, within: Within) -> Option<Self> {
-        let mut names = named_members(term, within).filter(|names| names.len() <= MEMBERS_MAX)?;
-        let expression = Expression::of(term, &mut names, EXPRESSION_DEPTH_MAX);
-        Some(Self { expression, names, has_ordered_text: AtomicBool::new(false) })
+        let paths = named_paths(term, within)?;
+        let projection = Projection::of(&Vec::from_iter(paths.iter().map(Vec::as_slice)), SMALL_DEPTH_MAX)?;
+        let expression = Expression::of(term, &mut projection.names.clone(), EXPRESSION_DEPTH_MAX);
+        Some(Self { projection, expression, has_ordered_text: AtomicBool::new(false) })
     }
 
     pub(crate) fn names(&self) -> &[String] {
-        &self.names
+        &self.projection.names
     }
 
     pub(crate) fn into_names(self) -> Vec<String> {
-        self.names
+        self.projection.names
     }
 
     /// The member that is the whole query.
     #[inline]
     pub(crate) fn only_member(&self) -> Option<&str> {
         match &self.expression {
-            Some(Expression::Path(index, keys)) if keys.is_empty() => Some(&self.names[*index]),
+            Some(Expression::Path(index, keys)) if keys.is_empty() => Some(&self.names()[*index]),
             _ => None,
         }
     }
 
     /// Checks all of `object`, and finds the named members.
     pub(crate) fn scan<'a>(&self, object: &'a [u8]) -> Option<Members<'a>> {
-        find_members(object, &self.names)
+        find_members(object, self.names())
     }
 
     pub(crate) fn evaluate<'a>(&'a self, members: &Members<'a>, key: Option<&'a [u8]>) -> Option<Scalar<'a>> {
@@ -128,10 +130,7 @@ impl FastPath {
 
     /// An object that the query cannot tell from the scanned one.
     pub(crate) fn parse(&self, members: &Members<'_>) -> Option<Val> {
-        let present = self.names.iter().zip(members).filter_map(|(name, text)| Some((name, (*text)?)));
-        let parsed = present
-            .map(|(name, text)| Some((Val::utf8_str(name.clone()), read::strict(text, SMALL_DEPTH_MAX)?)));
-        parsed.collect::<Option<Map>>().map(Val::obj)
+        self.projection.object(members)
     }
 }
 
@@ -156,11 +155,8 @@ impl Expression {
         Some(match term {
             Term::Var("$key") => Self::Key,
             Term::Path(start, path) if matches!(**start, Term::Id) => {
-                let key = |(part, _): &(Part<Term<'_>>, _)| match part {
-                    Part::Index(key) => constant_string(key),
-                    Part::Range(..) => None,
-                };
-                Self::path(&path.0.iter().map(key).collect::<Option<Vec<_>>>()?, names)?
+                let keys: Option<Vec<_>> = path.0.iter().map(|(part, _)| constant_name(part)).collect();
+                Self::path(&keys?, names)?
             }
             Term::BinOp(left, BinaryOp::Pipe(None), right) => inner(left)?.piped(right, depth_max)?,
             Term::BinOp(left, operator, right) => {

@@ -44,7 +44,7 @@ const SCALARS: &[&str] = &[
 /// jaq accepts some of these.
 const NOT_JSON: &[&str] = &["NaN", "+1", "007", "1.", "-", "tru", r#"b"x""#, r#""\q""#, "\"\t\"", "1 # c\n"];
 const KEYS: &[&str] = &[r#""a""#, r#""a""#, r#""b""#, r#""b""#, r#""c""#, r#""c""#, r#""ä""#, r#""\u0061""#];
-const PATHS: &[&str] = &[".a", ".b", ".c", ".a.b", ".b.a?", r#"."ä""#, r#".["c"].a.b"#];
+const PATHS: &[&str] = &[".a", ".b", ".c", ".a.b", ".b.a?", ".a.c[]?", r#"."ä""#, r#".["c"].a.b"#];
 const OTHER_TERMS: &[&str] = &[
     ".",
     ".a[0]",
