@@ -41,7 +41,7 @@ pub(super) fn reject_tar(
     };
     anyhow::bail!(
         "{name} is a tar archive and was not sent; if its files have not been sent before, unpack it and name them, or \
-         use: {unpack} | klamm produce …"
+         if none of them is compressed, use: {unpack} | klamm produce …"
     )
 }
 

@@ -15,6 +15,13 @@ use super::content::Found;
 use super::names;
 use super::position::{Family, Stamp};
 
+/// As in a shell, `*` leaves out hidden files.
+const GLOB_OPTIONS: glob::MatchOptions = glob::MatchOptions {
+    case_sensitive: true,
+    require_literal_separator: false,
+    require_literal_leading_dot: true,
+};
+
 /// One FILE argument.
 #[derive(Debug, Clone)]
 pub(super) struct Pattern {
@@ -79,20 +86,19 @@ impl Pattern {
         if !self.is_glob() {
             return Ok(vec![PathBuf::from(&self.absolute)]);
         }
-        let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
         let last = self.text.rsplit('/').next().unwrap_or_default();
         let matcher = glob::Pattern::new(last)?;
         // A file may exist only under its rotated names.
         let with_rotated = if last.ends_with('*') { self.text.clone() } else { format!("{}*", self.text) };
-        let mut paths = Vec::new();
-        for path in glob::glob_with(&with_rotated, options)? {
+        let mut paths = self.set_aside()?;
+        for path in glob::glob_with(&with_rotated, GLOB_OPTIONS)? {
             let path = match path {
                 Ok(path) => path,
                 Err(error) if error.error().kind() == io::ErrorKind::NotFound => continue,
                 Err(error) => error.path().join(last),
             };
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let matches = |name: &String| name == last || matcher.matches_with(name, options);
+            let matches = |name: &String| name == last || matcher.matches_with(name, GLOB_OPTIONS);
             let name = Some(name.to_string())
                 .filter(matches)
                 .or_else(|| names::originals(&name).into_iter().find(matches));
@@ -103,6 +109,21 @@ impl Pattern {
             }
         }
         Ok(paths)
+    }
+
+    /// For a pattern of compressed files, the logs that have been set aside to become such files.
+    fn set_aside(&self) -> anyhow::Result<Vec<PathBuf>> {
+        let plain = names::uncompressed(&self.text);
+        if plain == self.text {
+            return Ok(Vec::new());
+        }
+        let matcher = glob::Pattern::new(plain.rsplit('/').next().unwrap_or_default())?;
+        let is_meant = |path: &PathBuf| {
+            let name = path.file_name().unwrap_or_default().to_string_lossy();
+            names::set_aside_targets(&name).any(|target| matcher.matches_with(target, GLOB_OPTIONS))
+        };
+        let temporary = glob::glob_with(&format!("{}*.tmp", plain.trim_end_matches('*')), GLOB_OPTIONS)?;
+        Ok(temporary.flatten().filter(is_meant).map(std::path::absolute).collect::<Result<_, _>>()?)
     }
 }
 

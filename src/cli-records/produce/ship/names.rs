@@ -39,6 +39,12 @@ fn without_serial(name: &str) -> Option<&str> {
     (numbered.len() - start.len() > COUNTER_DIGITS_MAX).then_some(start)
 }
 
+/// Each rotated name that a log may have been [set aside](is_set_aside) for. Its last digits run into the long number.
+pub(super) fn set_aside_targets(name: &str) -> impl Iterator<Item = &str> {
+    let ends = without_serial(name).map(|start| start.len()..name.len() - ".tmp".len() - COUNTER_DIGITS_MAX);
+    ends.into_iter().flatten().map(|end| &name[..end])
+}
+
 /// Whether this is a name that Logback gives a log while it compresses that: the rotated name, a long number, and `.tmp`.
 pub(super) fn is_set_aside(name: &str) -> bool {
     without_serial(name).is_some()
@@ -123,7 +129,11 @@ pub(super) fn originals(name: &str) -> Vec<String> {
         }
     }
     originals.extend(plain.strip_suffix(".old").map(self::originals).unwrap_or_default());
-    originals.extend(without_serial(name).map(self::originals).unwrap_or_default());
+    // A date without separators, as in `app.log.20260101`, is part of the same digits.
+    let with_date = set_aside_targets(name)
+        .nth(DATE_DIGITS_MIN)
+        .filter(|it| it[it.len() - DATE_DIGITS_MIN..].starts_with("20"));
+    originals.extend(without_serial(name).into_iter().chain(with_date).flat_map(self::originals));
     originals.extend((plain != name).then(|| plain.to_owned()));
     originals.order_by_key(String::len);
     originals.dedup();
@@ -212,6 +222,7 @@ mod tests {
             "app.log.2.old.gz",
             "app.1.log",
             "app.log.2026-01-01.0123456789.tmp",
+            "app.log.20260101123456789.tmp",
             "app-2026-01-01.0.log123456789.tmp",
             "app-20260101.log",
             "app-2026-01-01T09-30-00.000.log.gz",

@@ -28,6 +28,19 @@ fn a_log_that_is_compressed_under_another_name_is_sent_once() {
 }
 
 #[test]
+fn a_log_that_is_set_aside_is_found_wherever_its_compression_would_be() {
+    for (arguments, rotated) in [("a.log", "a.log.20260101"), ("a.log old/*.gz", "old/a-2026-01-01.0.log")] {
+        let site = Site::new();
+        let original = format!("{rotated}123456789.tmp");
+        site.ship_after("mkdir old; seq 9000 > a.log", arguments, 0);
+        site.ship_after(&format!("echo 9001 >> a.log; cp a.log {original}; : > a.log"), arguments, 0);
+        assert_eq!(site.run("count t").succeeded(), "9001\n", "{original}");
+        site.ship_after(&format!("gzip < {original} > {rotated}.gz; rm {original}"), arguments, 0);
+        assert_eq!(site.run("count t").succeeded(), "9001\n", "{original}");
+    }
+}
+
+#[test]
 fn an_abandoned_compression_is_named_once_and_not_sent() {
     let site = Site::new();
     site.ship_after("seq 9000 > a.log.1; : > a.log", "a.log*", 0);
