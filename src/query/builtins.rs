@@ -2,6 +2,8 @@
 
 use std::iter;
 
+use base64::engine::general_purpose::{GeneralPurpose, NO_PAD};
+use base64::{Engine as _, alphabet};
 use jaq_core::box_iter::box_once;
 use jaq_core::native::{self, Fun, bome};
 use jaq_core::{Bind, Cv, Native, ValT as _, ValX, ValXs};
@@ -33,11 +35,14 @@ macro_rules! type_filter {
 pub(crate) fn functions() -> Vec<Fun<Limited>> {
     vec![
         of_input!("null", |_| Ok(Val::Null)),
+        // For rewritten terms, in which a user's own `null` must not count.
+        of_input!("_null", |_| Ok(Val::Null)),
         of_input!("true", |_| Ok(Val::Bool(true))),
         of_input!("false", |_| Ok(Val::Bool(false))),
         of_input!("type", |input| Ok(Val::utf8_str(type_name(&input)))),
         of_input!("tostring", |input| Ok(to_string(input))),
         of_input!("@text", |input| Ok(to_string(input))),
+        of_input!("@base64d", |input| decode_base64(&input)),
         of_input!("to_entries", to_entries),
         of_input!("from_entries", from_entries),
         type_test!("not", Val::Null | Val::Bool(false)),
@@ -151,6 +156,19 @@ fn to_string(value: Val) -> Val {
         Val::TStr(text) | Val::BStr(text) => Val::TStr(text),
         other => print::to_json(&other),
     }
+}
+
+/// Like jq, it ends at the first `=`, and needs none.
+fn decode_base64(value: &Val) -> ValR {
+    const DECODER: GeneralPurpose =
+        GeneralPurpose::new(&alphabet::STANDARD, NO_PAD.with_decode_allow_trailing_bits(true));
+    let mut text = Vec::new();
+    print::text(value, &mut text);
+    let digits = text.split(|byte| *byte == b'=').next().unwrap_or_default();
+    DECODER
+        .decode(digits)
+        .map(Val::utf8_str)
+        .map_err(|_| Error::str(format_args!("{value} is not valid base64")))
 }
 
 fn split(text: Val, separator: Val) -> ValR {

@@ -59,8 +59,9 @@ def pick(paths): reduce path_value(paths) as [$path, $found] (null; setpath($pat
 def _key: if isstring then . else error("cannot use \(tojson) as the key of an object") end;
 def _sliceable: if isobject then error("cannot slice \(tojson)") end;
 
-def todateiso8601: strftime("%Y-%m-%dT%H:%M:%SZ");
+def todateiso8601:
+  if isnumber and . > 253402300799 then error("\(.) seconds are after the year 9999; divide milliseconds by 1000") end
+  | strftime("%Y-%m-%dT%H:%M:%SZ");
 def todate: todateiso8601;
 
 def @sh: [if isarray then .[] end | if . >= "" then "'\(escape_sh)'" else tostring end] | join(" ");
-def @base64d: tostring | . + ["", "", "==", "="][utf8bytelength % 4] | decode_base64;

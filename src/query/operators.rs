@@ -76,7 +76,7 @@ fn replace_last_slice(term: &mut Term<'_>) {
     }
     **start = Term::BinOp(Box::new(before), BinaryOp::Pipe(None), Box::new(check));
     if let Part::Range(from, to) = part {
-        let ends = [from, to].map(|end| end.take().unwrap_or(Term::Call("null", Vec::new())));
+        let ends = [from, to].map(|end| end.take().unwrap_or(Term::Call("_null", Vec::new())));
         *part = Part::Index(Term::Call("_slice", ends.into()));
     }
 }

@@ -131,7 +131,7 @@ debug, debug("note"), stderr
 > [1,"a\"b,c\t\\\n'<&>",null,true,2.50]
 @csv, @tsv, @sh, @html, @uri, @sh "echo \(.[1])"
 
-> "eyJzdWIiOiIxIn0" "YQ" "YQ=" "YQ==" "YWI" "YWJj" "" "Y" "%%%%"
+> "eyJzdWIiOiIxIn0" "YQ" "YQ=" "YQ==" "YQ====" "YQ==\n" "YR==" "YWI" "YWJj" "" "Y" "%%%%"
 @base64d
 
 > "a%20b%C3%B6" "a+b"
@@ -170,6 +170,10 @@ sub("(?<n>\\d+)"; "<\(.n)>"), sub("T"; "_"; "i"), gsub("\\s"; ""), gsub("T"; "_"
 gsub(""; "-") # listed: An empty match
 strings | gsub("[ab]"; "1", "2") # listed: Several results
 
+> 1772323200500 253402300799
+todate # listed: A time after 30 December 9999
+> [2026,2,0,0,0,0,0,0] [2026,2,1]
+mktime # listed: A broken-down time
 > -0.5
 todate, gmtime # listed: A fraction of a second before 1970
 > 1772323200 1772323200.5 0 -2 "x"
@@ -196,6 +200,8 @@ env.PATH | type
 nan, infinite, -infinite, (nan | isnan), (infinite | isinfinite), (nan | tostring), ([nan] | sort), nan < nan
 [1.5, 2.5] | add | "total \(.)", tostring, @text, @html, @uri, @sh, @base64, ([.] | join(","))
 4 | sqrt | tostring
+[1, 2, 3][4 | sqrt] # listed: An array index
+def null: 3; "abcdef"[1:]
 1234567890123.4567 | IN(1234567890123.4568)
 [1234567890123.4567, 1234567890123.4568] | unique # listed: `sort`, `unique`
 0 * -1 # listed: `-0`
