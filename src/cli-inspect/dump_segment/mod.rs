@@ -312,14 +312,6 @@ impl KafkaOptions {
         }
     }
 
-    /// For `--where`, which selects nothing among batches and index entries.
-    fn show_records(&mut self, has_format: bool, output: &mut Output) {
-        self.print_data_log |= !self.deep_iteration && !has_format;
-        if self.verify_index_only || self.index_sanity_check {
-            output.warn("'--where' selects the records of logs; indexes are checked whole");
-        }
-    }
-
     fn records(&self, escapes: bool) -> RecordOptions {
         let decoder = self.decoder();
         let any_class = self.key_decoder_class.is_some() || self.value_decoder_class.is_some();
@@ -339,9 +331,8 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     // Like Kafka's decoders, a schema file implies that keys and values are shown.
     args.kafka.print_data_log |= args.decoding.has_files();
-    if !args.conditions.is_empty() {
-        args.kafka.show_records(args.format.is_some(), output);
-    }
+    let has_conditions = !args.conditions.is_empty();
+    args.kafka.print_data_log |= has_conditions && !args.kafka.deep_iteration && args.format.is_none();
     let now_ms = SystemClock::new().now_ms();
     let range = args.range(now_ms, output)?;
     let offset_flag = args.offset_flag(now_ms)?;
@@ -349,6 +340,10 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (disk, paths) = paths::resolve(args.dir.as_slice(), &names, false, output)?;
     if paths.is_empty() {
         return Err(usage("nothing to dump: give files or directories, or a log directory with '-d DIR'"));
+    }
+    let checks_indexes = args.kafka.verify_index_only || args.kafka.index_sanity_check;
+    if has_conditions && (checks_indexes || paths.iter().all(|path| is_index(path))) {
+        output.warn("'--where' selects the records of logs, and does not apply to indexes");
     }
     if args.summary {
         return summary::run(disk, &paths, args.json, output);
@@ -383,6 +378,12 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     dump.selection.conditions = conditions;
     dump.schemas = schemas;
     dump.run(&paths)
+}
+
+fn is_index(path: &Path) -> bool {
+    path.extension().is_some_and(|it| {
+        ["index", "timeindex", "txnindex", "timerange", "snapshot"].iter().any(|known| it == *known)
+    })
 }
 
 /// Dumps a file or directory on `disk` with all record contents, choosing the decoder by the topic in the path.

@@ -180,7 +180,10 @@ fn a_condition_that_cannot_hold_is_corrected() {
 
 #[test]
 fn a_condition_makes_a_dump_show_records_and_the_options_of_jq_get_advice() {
-    let (_dir, target) = filled(&[], "{\"a\":1}\n{\"a\":2}\n");
+    let (dir, target) = filled(&[], "{\"a\":1}\n{\"a\":2}\n");
+    let index = dir.path().join("t-0/00000000000000000000.index");
+    let of_index = target.run(&["dump-segment", index.to_str().unwrap(), "--where", ".a"]);
+    assert!(of_index.err.contains("does not apply to indexes"), "{of_index:?}");
     let dump = target.run(&words("dump-segment t --where .a==2")).succeeded();
     assert!(dump.contains("payload: {\"a\":2}") && !dump.contains("{\"a\":1}"), "{dump}");
 
