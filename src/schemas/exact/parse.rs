@@ -258,7 +258,8 @@ mod tests {
             ("[nul]", "a value is expected at line 1 column 2"),
             (r#" "é\"#, "a string without an end at line 1 column 2"),
             ("\"\t\"", "a string with an unescaped control character at line 1 column 1"),
-            (r#"["\ud83d"]"#, "a string with an invalid escape at line 1 column 2"),
+            (r#"["\q"]"#, "a string with an invalid escape at line 1 column 2"),
+            (r#"["\ud83d"]"#, "a string with half a surrogate pair at line 1 column 2"),
         ] {
             assert_eq!(Json::parse(text.as_bytes(), 1).unwrap_err(), message);
         }

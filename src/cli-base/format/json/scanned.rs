@@ -138,7 +138,7 @@ fn unsigned(text: &[u8]) -> Option<i64> {
 fn is_simple(text: &[u8]) -> bool {
     let is_integer =
         text.len() <= INTEGER_BYTES_MAX && text.iter().all(|byte| matches!(byte, b'-' | b'0'..=b'9'));
-    is_integer || matches!(text.first(), Some(b'"' | b't' | b'f' | b'n'))
+    is_integer || (matches!(text.first(), Some(b'"' | b't' | b'f' | b'n')) && scan::is_portable(text, 0))
 }
 
 #[cfg(test)]
