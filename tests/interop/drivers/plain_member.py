@@ -42,6 +42,8 @@ def kafka_python():
     consumer = kafka.KafkaConsumer(
         topic, bootstrap_servers=bootstrap, group_id=group, auto_offset_reset="earliest", session_timeout_ms=6000,
         heartbeat_interval_ms=1000, auto_commit_interval_ms=300, partition_assignment_strategy=[RangePartitionAssignor])
+    # Without the topic's metadata it joins twice, and drops the second assignment if that arrives between two polls.
+    consumer.partitions_for_topic(topic)
     while not ended:
         for records in consumer.poll(timeout_ms=200).values():
             for record in records:

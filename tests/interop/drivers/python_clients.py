@@ -218,6 +218,8 @@ class KafkaPython(KafkaPythonTransactions):
     def join(self, topic, group, count):
         consumer = self.library.KafkaConsumer(
             topic, bootstrap_servers=self.bootstrap, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False)
+        # Without the topic's metadata it joins twice, and drops the second assignment if that arrives between two polls.
+        consumer.partitions_for_topic(topic)
         places = []
         for _ in range(200):
             for batch in consumer.poll(100).values():

@@ -142,9 +142,12 @@ class KafkaPythonTransactions(Transactions):
         producer.close(timeout=1)
 
     def member(self, group: str, topic: str) -> Any:
-        return self.library.KafkaConsumer(
+        member = self.library.KafkaConsumer(
             topic, bootstrap_servers=self.bootstrap, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False,
             isolation_level="read_committed")
+        # Without the topic's metadata it joins twice, and drops the second assignment if that arrives between two polls.
+        member.partitions_for_topic(topic)
+        return member
 
     def read(self, member: Any) -> list[str]:
         return [record.value.decode() for batch in member.poll(100).values() for record in batch]

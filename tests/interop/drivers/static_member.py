@@ -45,6 +45,8 @@ def kafka_python():
 
     consumer = kafka.KafkaConsumer(bootstrap_servers=bootstrap, group_id=group, group_instance_id=instance, auto_offset_reset="earliest")
     consumer.subscribe([topic], listener=Listener())
+    # Without the topic's metadata it joins twice, and drops the second assignment if that arrives between two polls.
+    consumer.partitions_for_topic(topic)
     try:
         while True:
             consumer.poll(timeout_ms=200)
