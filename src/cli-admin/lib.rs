@@ -4,6 +4,7 @@ pub mod acls;
 pub mod check;
 pub mod cluster;
 pub mod configs;
+mod disks;
 mod due_records;
 pub mod groups;
 pub mod log_dirs;

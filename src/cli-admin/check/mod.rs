@@ -26,8 +26,9 @@ use self::report::Report;
 ///
 /// The steps are those of a client: name resolution, TCP connection, TLS handshake and SASL authentication, then a
 /// connection to each broker's advertised address. Exit 4 if a step fails; its line gives the reason, and the next line
-/// a remedy. A fenced broker, an offline partition, an internal topic that can lose its state, a coordinator that cannot
-/// load, or a certificate that expires within 30 days gets a warning, which does not change the exit code.
+/// a remedy. A fenced broker, a full or failed disk, an offline partition, an internal topic that can lose its state, a
+/// coordinator that cannot load, or a certificate that expires within 30 days gets a warning, which does not change the
+/// exit code.
 ///
 /// With --replace, it lists every obstacle to stopping a node now and starting klamm on its directories: in its
 /// settings, key stores and logs, and in the running cluster. Run it on the node's machine, as the broker's user and with
@@ -119,7 +120,7 @@ pub fn run(
         }
         match &all {
             Ok(all) => {
-                let mut warnings = outages::warnings(&home.connection, all).await;
+                let mut warnings = outages::warnings(&home.connection, &reached, all).await;
                 let address = home.connection.address().cloned().context("the broker has no address")?;
                 let brokers = Vec::from_iter(reached.keys().copied());
                 match internal_topics::warnings(address, &brokers, all, &options).await {

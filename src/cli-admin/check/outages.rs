@@ -1,16 +1,25 @@
-//! Finds brokers that are down and partitions that are offline. Clients can still connect then, so neither is a failed step.
+//! Finds brokers that are down, disks that are full or have failed, and partitions that are offline. Clients can still connect
+//! then, so none of these is a failed step.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_client::{ClusterMetadata, Connection};
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
+use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm_types::{BrokerId, abbreviated_to, plural, suggest};
+
+use super::connect::ReachableBrokers;
+use crate::disks::{self, Disk};
 
 /// Further partitions are only counted.
 const NAMED_MAX: usize = 10;
 
 /// `metadata` has all topics.
-pub(super) async fn warnings(home: &Connection, metadata: &ClusterMetadata) -> Vec<String> {
+pub(super) async fn warnings(
+    home: &Connection,
+    reached: &ReachableBrokers,
+    metadata: &ClusterMetadata,
+) -> Vec<String> {
     let mut down = fenced_brokers(home).await;
     let mut offline = Vec::new();
     for topic in metadata.topics.values() {
@@ -24,6 +33,8 @@ pub(super) async fn warnings(home: &Connection, metadata: &ClusterMetadata) -> V
     let of_broker =
         |id| format!("broker {id} is fenced or down; {} lists the brokers", suggest!("cluster nodes"));
     let mut warnings: Vec<String> = down.iter().map(of_broker).collect();
+    let troubles = disks::troubles(metadata, &disks_by_broker(reached, metadata).await);
+    warnings.extend(troubles.iter().map(ToString::to_string));
     if !offline.is_empty() {
         let count = plural(offline.len(), "offline partition");
         let names = abbreviated_to(NAMED_MAX, offline.iter());
@@ -31,6 +42,21 @@ pub(super) async fn warnings(home: &Connection, metadata: &ClusterMetadata) -> V
         warnings.push(format!("{count}: {names}; {describe} shows the replicas"));
     }
     warnings
+}
+
+/// A broker that was not reached, or does not tell its log directories to this user, has none.
+async fn disks_by_broker(
+    reached: &ReachableBrokers,
+    metadata: &ClusterMetadata,
+) -> BTreeMap<BrokerId, Vec<Disk>> {
+    let request = DescribeLogDirsRequest { topics: Some(Vec::new()), ..Default::default() };
+    let mut disks: BTreeMap<_, _> = metadata.brokers.keys().map(|&broker| (broker, Vec::new())).collect();
+    for (&broker, connection) in reached {
+        if let Ok(response) = connection.call(&request).await {
+            disks.insert(broker, response.results.iter().map(Disk::from).collect());
+        }
+    }
+    disks
 }
 
 /// Empty for a cluster before Kafka 4.0, where only its replicas tell of such a broker.

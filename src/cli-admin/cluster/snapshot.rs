@@ -17,6 +17,7 @@ use klamm_types::{BrokerId, abbreviated_to, suggest};
 use tokio::task::JoinSet;
 
 use super::coordinators;
+use crate::disks::{self, DiskTrouble};
 
 /// How long a voter may take to fetch again. An idle one fetches every 500 ms.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -39,6 +40,16 @@ impl Blocker {
     pub(super) fn new(subject: impl Display, found: impl Display, remedy: impl Display) -> Self {
         Self { subject: subject.to_string(), found: found.to_string(), remedy: remedy.to_string() }
     }
+
+    /// The remedy, given the brokers that are running but [held up by their disks](Snapshot::held_up_by_disks). A stopped
+    /// broker has a blocker of its own.
+    pub(super) fn remedy_beside(&self, held_up: &BTreeSet<i32>) -> String {
+        if self.remedy == START_REPLICAS && !held_up.is_empty() {
+            format!("see to the disk of broker {}, and let the replicas catch up", some_of(held_up))
+        } else {
+            self.remedy.clone()
+        }
+    }
 }
 
 /// The first few of `names`, and how many more there are.
@@ -59,6 +70,8 @@ pub(crate) struct Snapshot {
     lagging_voters: BTreeSet<i32>,
     /// What passes once every node runs and has caught up.
     pub blockers: Vec<Blocker>,
+    /// These are no blockers: a restart can be their remedy.
+    pub disk_troubles: Vec<DiskTrouble>,
 }
 
 impl Snapshot {
@@ -73,9 +86,12 @@ impl Snapshot {
             responding: BTreeSet::new(),
             lagging_voters: BTreeSet::new(),
             blockers: Vec::new(),
+            disk_troubles: Vec::new(),
         };
         snapshot.watch_voters(cluster).await?;
         snapshot.query_brokers(cluster).await?;
+        let responding = Vec::from_iter(snapshot.responding.iter().copied().map(BrokerId));
+        snapshot.disk_troubles = disks::query(cluster, &snapshot.metadata, responding).await;
         match cluster.list_reassignments().await {
             Ok(ongoing) if ongoing.is_empty() => {}
             Ok(ongoing) => snapshot.blockers.push(Blocker::new(
@@ -92,6 +108,15 @@ impl Snapshot {
 
     pub(crate) fn is_responding(&self, broker: BrokerId) -> bool {
         self.responding.contains(&broker.0)
+    }
+
+    /// The brokers with a full or failed disk that have a replica out of sync, or without a leader.
+    pub(crate) fn held_up_by_disks(&self) -> BTreeSet<i32> {
+        let is_held_up = |id: &i32| {
+            let mut own = partitions(&self.metadata).filter(|(_, it)| it.replicas.contains(&BrokerId(*id)));
+            own.any(|(_, it)| it.leader.is_none() || !it.in_sync.contains(&BrokerId(*id)))
+        };
+        self.disk_troubles.iter().map(|trouble| trouble.broker).filter(is_held_up).collect()
     }
 
     pub(crate) fn has_other_node_than(&self, id: i32) -> bool {

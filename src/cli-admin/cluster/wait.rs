@@ -13,6 +13,7 @@ use klamm_types::print_duration;
 use serde_json::json;
 
 use super::snapshot::{Blocker, Snapshot};
+use crate::disks::DiskTrouble;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The bounds of the timeout for one request, so that a node that does not answer cannot use up the whole wait.
@@ -25,7 +26,8 @@ const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 ///
 /// That is when every broker is unfenced and answers, every replica is in sync, every voter has caught up with the
 /// quorum's leader, the coordinators are loaded, and no partition is being reassigned. If a partition or the quorum is
-/// then too small to lose a node, it exits with 4 at once, unless --allow-downtime is given.
+/// then too small to lose a node, it exits with 4 at once, unless --allow-downtime is given. A broker whose disk is full or
+/// has failed gets a warning.
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("timeout", |timeout| timeout.default_value("10m").help("Exit with 4 if it is not safe after this time")),
@@ -42,7 +44,7 @@ pub(super) struct Args {
     #[arg(long)]
     allow_downtime: bool,
 
-    /// Print one JSON object at the end: safe, waited_ms, waiting_for, obstacles, warnings
+    /// Print one JSON object at the end: safe, waited_ms, waiting_for, obstacles, warnings, disks
     #[arg(long)]
     json: bool,
 
@@ -67,6 +69,8 @@ struct State {
     blockers: Vec<Blocker>,
     /// What waiting does not cure; known only once there are no blockers.
     interruptions: Vec<Blocker>,
+    disk_troubles: Vec<DiskTrouble>,
+    held_up_by_disks: BTreeSet<i32>,
 }
 
 impl Poller {
@@ -81,8 +85,15 @@ impl Poller {
                 being_replaced(quorum, &mut self.voters, self.awaits_third_voter, cluster.clock().elapsed());
             snapshot.blockers.extend(replaced);
         }
+        let disk_troubles = snapshot.disk_troubles.clone();
         if !snapshot.blockers.is_empty() {
-            return Ok(State { blockers: snapshot.blockers, ..State::default() });
+            let held_up_by_disks = snapshot.held_up_by_disks();
+            return Ok(State {
+                blockers: snapshot.blockers,
+                disk_troubles,
+                held_up_by_disks,
+                ..State::default()
+            });
         }
         snapshot.check_complete(cluster).await?;
         let interruptions = match snapshot.min_in_sync(cluster).await {
@@ -96,7 +107,7 @@ impl Poller {
                 known
             }
         };
-        Ok(State { interruptions, ..State::default() })
+        Ok(State { interruptions, disk_troubles, ..State::default() })
     }
 }
 
@@ -148,6 +159,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let bar = output.progress_lines().add(Output::bar_of("{spinner} {elapsed} {wide_msg}", ""));
         bar.enable_steady_tick(POLL_INTERVAL);
         let mut reported_subjects = Vec::new();
+        let mut reported_disks = BTreeSet::new();
         let state = loop {
             let polled = poller.poll().await;
             let is_over = clock.elapsed() - start >= timeout;
@@ -162,6 +174,12 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                     return Err(error.into());
                 }
             };
+            // The wait may last for as long as the disk stays so.
+            for trouble in &state.disk_troubles {
+                if reported_disks.insert(trouble.clone()) {
+                    bar.suspend(|| output.warn(trouble));
+                }
+            }
             if state.blockers.is_empty() || is_over {
                 break state;
             }
@@ -193,16 +211,20 @@ fn report(state: &State, waited: Duration, args: &Args, output: &mut Output) -> 
                 |it: &Blocker| json!({ "subject": it.subject, "found": it.found, "remedy": it.remedy });
             blockers.iter().map(object).collect()
         };
+        let of_disk =
+            |it: &DiskTrouble| Blocker::new(format_args!("broker {}", it.broker), it.found(), it.remedy());
         output.json(&json!({
             "safe": is_safe,
             "waited_ms": waited_ms,
             "waiting_for": objects(&state.blockers),
             "obstacles": objects(lasting),
             "warnings": objects(warnings),
+            "disks": objects(&Vec::from_iter(state.disk_troubles.iter().map(of_disk))),
         }))?;
     } else {
-        for Blocker { subject, found, remedy } in state.blockers.iter().chain(&state.interruptions) {
-            output.warn(format_args!("{subject}: {found}; {remedy}"));
+        for blocker in state.blockers.iter().chain(&state.interruptions) {
+            let remedy = blocker.remedy_beside(&state.held_up_by_disks);
+            output.warn(format_args!("{}: {}; {remedy}", blocker.subject, blocker.found));
         }
         let waited = print_duration(Duration::from_millis(waited_ms));
         match (is_safe, state.interruptions.is_empty()) {

@@ -1,5 +1,6 @@
 //! `topics list` and `topics describe`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use klamm_cli_base::args::{Connection, Target};
@@ -8,10 +9,11 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::topics::{self as view, PartitionView, TopicView};
 use klamm_client::Topics;
-use klamm_types::{ByteSize, TopicName, TopicPartition, duration_of_ms, print_duration};
+use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition, duration_of_ms, print_duration};
 
 use super::overview::{self, Overview};
 use super::{Selected, Selection, keep_for_reading};
+use crate::disks;
 
 const TOPICS_HELP: &str =
     "Topics and partitions: orders, orders:0,2-4, ^pattern [default: all except internal topics]";
@@ -174,15 +176,22 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
             for topic in &topics {
                 directory.report_partitions_elsewhere(&topic.topic);
             }
-            print_descriptions(args, topics, &selected, &errors, output)
+            args.filter(&mut topics);
+            print_descriptions(args, &topics, &selected, &errors, output)
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.current_cluster(args.fail_if_any, output).await?;
-            let topics = view::outline(&*cluster.metadata(Topics::All).await?);
-            let (mut topics, mut selected) = keep_for_reading(&args.selection, topics, output)?;
+            let metadata = cluster.metadata(Topics::All).await?;
+            let (mut topics, mut selected) =
+                keep_for_reading(&args.selection, view::outline(&metadata), output)?;
             selected.find_unauthorized(&cluster).await?;
             let errors = view::complete(&cluster, &mut topics).await;
-            print_descriptions(args, topics, &selected, &errors, output)
+            args.filter(&mut topics);
+            let exit = print_descriptions(args, &topics, &selected, &errors, output)?;
+            let replicas = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|one| &one.replicas);
+            let brokers: BTreeSet<BrokerId> = replicas.copied().map(BrokerId).collect();
+            disks::query(&cluster, &metadata, brokers).await.iter().for_each(|trouble| output.warn(trouble));
+            Ok(exit)
         }),
     }
 }
@@ -210,23 +219,26 @@ impl DescribeArgs {
     fn filters(&self) -> bool {
         self.under_replicated || self.offline || self.at_min_isr || self.under_min_isr
     }
+
+    fn filter(&self, topics: &mut Vec<TopicView>) {
+        for topic in topics.iter_mut() {
+            let mut partitions = std::mem::take(&mut topic.partitions);
+            partitions.retain(|partition| self.shows(topic, partition));
+            topic.partitions = partitions;
+        }
+        if self.filters() {
+            topics.retain(|topic| !topic.partitions.is_empty());
+        }
+    }
 }
 
 fn print_descriptions<E: std::fmt::Display>(
     args: &DescribeArgs,
-    mut topics: Vec<TopicView>,
+    topics: &[TopicView],
     selected: &Selected,
     errors: &[E],
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    for topic in &mut topics {
-        let mut partitions = std::mem::take(&mut topic.partitions);
-        partitions.retain(|partition| args.shows(topic, partition));
-        topic.partitions = partitions;
-    }
-    if args.filters() {
-        topics.retain(|topic| !topic.partitions.is_empty());
-    }
     for (index, topic) in topics.iter().enumerate() {
         if args.json {
             output.json(topic)?;
@@ -234,7 +246,7 @@ fn print_descriptions<E: std::fmt::Display>(
             if index > 0 {
                 output.line("")?;
             }
-            print_description(topic, output)?;
+            print_description(topic, output.is_terminal(), output)?;
         }
     }
     let exit = report(selected, errors, output);
@@ -243,7 +255,7 @@ fn print_descriptions<E: std::fmt::Display>(
     Ok(if exit == Exit::Done && args.fail_if_any && is_any_shown { Exit::Condition } else { exit })
 }
 
-fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<()> {
+fn print_description(topic: &TopicView, is_terminal: bool, output: &mut Output) -> std::io::Result<()> {
     let id = topic.id.as_ref().map(|id| format!("  id {id}")).unwrap_or_default();
     let internal = if topic.internal { "  internal" } else { "" };
     output.line(format_args!("{}{id}{internal}", topic.topic))?;
@@ -254,6 +266,9 @@ fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<
     let has_elr = topic.partitions.iter().any(|partition| !partition.elr.is_empty());
     let mut headings = vec![">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR"];
     headings.extend(has_elr.then_some("ELR"));
+    // Scripts count the columns.
+    let shows_offline = is_terminal && topic.partitions.iter().any(|partition| !partition.offline.is_empty());
+    headings.extend(shows_offline.then_some("OFFLINE"));
     headings.extend([">START", ">END", ">SIZE"]);
     let is_tiered = topic.partitions.iter().any(|partition| partition.tier.is_some());
     headings.extend([">REMOTE", ">TO UPLOAD"].into_iter().filter(|_| is_tiered));
@@ -267,6 +282,7 @@ fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<
             ids(&partition.isr),
         ];
         cells.extend(has_elr.then(|| ids(&partition.elr)));
+        cells.extend(shows_offline.then(|| ids(&partition.offline)));
         cells.extend([text(partition.start_offset), text(partition.end_offset), size(partition.size_bytes)]);
         let tier = partition.tier.as_ref();
         let sizes = [tier.and_then(|it| it.remote_bytes), tier.map(|it| it.upload_lag_bytes)];
@@ -332,7 +348,7 @@ mod tests {
             configs: [("retention.ms".to_owned(), Some("1000".to_owned()))].into(),
             ..Default::default()
         };
-        print_description(&topic, &mut output).unwrap();
+        print_description(&topic, true, &mut output).unwrap();
         let expected = "\
 orders  id AAAAAAAAAAAAAAAAAAAAAQ
   retention.ms=1000
@@ -341,5 +357,18 @@ PARTITION  LEADER  EPOCH  REPLICAS  ISR  START      END    SIZE
        10    none      3  1,2       -        0  1000000  1.5KiB
 ";
         assert_eq!(output.text(), expected);
+    }
+
+    #[test]
+    fn offline_replicas_have_a_column_only_on_a_terminal() {
+        let partitions = vec![PartitionView { offline: vec![2], ..partition(0, Some(1), &[1]) }];
+        let topic = TopicView { partitions, ..Default::default() };
+        let [piped, shown] = [false, true].map(|is_terminal| {
+            let mut output = Output::in_memory();
+            print_description(&topic, is_terminal, &mut output).unwrap();
+            Vec::from_iter(output.text().split_whitespace()).join(" ")
+        });
+        assert!(piped.ends_with("ISR START END SIZE 0 1 3 1,2 1 0 1000000 1.5KiB"), "{piped}");
+        assert!(shown.ends_with("ISR OFFLINE START END SIZE 0 1 3 1,2 1 2 0 1000000 1.5KiB"), "{shown}");
     }
 }

@@ -99,7 +99,7 @@ impl Replacement<'_> {
             let timeout = self.connection.timeout.time.max(REQUEST_TIMEOUT);
             let examined = match self.connection.cluster_with(output, |options| options.limit(timeout)).await
             {
-                Ok(cluster) => self.examine(&cluster, review, &mut findings).await,
+                Ok(cluster) => self.examine(&cluster, review, &mut findings, output).await,
                 Err(error) => Err(error.downcast::<ClientError>()?),
             };
             if let Err(error) = examined {
@@ -124,6 +124,7 @@ impl Replacement<'_> {
         cluster: &Cluster,
         review: &NodeReview,
         findings: &mut Vec<Finding>,
+        output: &mut Output,
     ) -> Result<(), ClientError> {
         let connection = cluster.any_connection().await?;
         let levels = connection.versions().finalized_features().map(|(name, _, max)| (name.to_owned(), max));
@@ -136,6 +137,7 @@ impl Replacement<'_> {
             return Ok(());
         }
         let snapshot = Snapshot::take(cluster).await?;
+        snapshot.disk_troubles.iter().for_each(|trouble| output.warn(trouble));
         let identity = identity::check(review, &snapshot);
         let node = review.id().filter(|_| identity.is_member);
         let broker = node.map(BrokerId).filter(|id| snapshot.is_responding(*id));
