@@ -24,7 +24,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use self::removal::{Removal, rename_as_stray, rename_without_topic_id};
+use self::removal::{Absence, Removal, rename_as_stray, rename_without_topic_id};
 use super::absent_logs::{is_given_up, log_created, log_emptied, may_be_in_offline_dir};
 use super::partition::Partition;
 use super::partition::context::ReplicaContext;
@@ -134,8 +134,10 @@ impl Partitions {
         let topic = self.topic(id.topic.as_str());
         let Some(partition) = topic.as_ref().and_then(|topic| topic.partition(id.partition)) else {
             // If the current log is offline, the future log may be the only usable copy, so keep it.
-            if !topic.is_some_and(|topic| topic.is_offline(id.partition)) {
-                rename_as_stray(planned);
+            if !topic.as_ref().is_some_and(|topic| topic.is_offline(id.partition)) {
+                let has_topic =
+                    topic.is_some_and(|topic| planned.topic_id().is_ok_and(|it| it == Some(topic.id)));
+                rename_as_stray(planned, Absence::of(has_topic));
             }
             return;
         };
@@ -452,7 +454,7 @@ impl Partitions {
                 planned.ignore();
                 return None;
             }
-            rename_as_stray(planned);
+            rename_as_stray(planned, Absence::of(owned.is_some()));
             return None;
         };
         let settings = settings.get(&topic.id).cloned().unwrap_or_default();
@@ -533,7 +535,10 @@ impl Partitions {
         self.put_without(next, &gone);
         // These replicas were reassigned to other brokers.
         if !gone.is_empty() {
-            gone.iter().for_each(|partition| self.discard(partition, removal));
+            for partition in &gone {
+                let absence = Absence::of(topic.partitions.contains_key(&partition.id().partition));
+                self.discard(partition, removal, absence);
+            }
             self.directories.sync_entries();
         }
     }

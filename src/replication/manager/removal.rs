@@ -25,6 +25,20 @@ impl Removal {
     }
 }
 
+/// Why this broker has no replica of a partition.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Absence {
+    /// The metadata has the partition, on other brokers.
+    Moved,
+    NoPartition,
+}
+
+impl Absence {
+    pub(super) fn of(is_in_metadata: bool) -> Self {
+        if is_in_metadata { Self::Moved } else { Self::NoPartition }
+    }
+}
+
 impl Partitions {
     /// Deletes a log that is no longer served: the old log after a move, or the future log of a canceled one.
     pub fn remove_log(&self, log: &mut Log) -> Result<(), StorageError> {
@@ -46,19 +60,21 @@ impl Partitions {
         let Some(removed) = removed else { return };
         // This ends all of their flushes at once.
         removed.online_partitions().for_each(|partition| partition.set_deleted());
-        removed.online_partitions().for_each(|partition| self.discard(partition, removal));
+        removed
+            .online_partitions()
+            .for_each(|partition| self.discard(partition, removal, Absence::NoPartition));
         self.context.removed_traffic().forget(removed.id);
         self.directories.sync_entries();
     }
 
     /// Gives up a replica that was removed from the map.
-    pub(super) fn discard(&self, partition: &Arc<Partition>, removal: Removal) {
+    pub(super) fn discard(&self, partition: &Arc<Partition>, removal: Removal, absence: Absence) {
         partition.set_deleted();
         self.changed.lock().push(Arc::clone(partition));
         let removed = partition.with_log_exclusive(|log| match removal {
             Removal::Delete => self.remove_log(log),
             Removal::RenameAsStray => {
-                log_stray(partition.id(), self.directories.rename_as_stray(log, random::id()));
+                log_stray(partition.id(), absence, self.directories.rename_as_stray(log, random::id()));
                 Ok(())
             }
         });
@@ -70,9 +86,9 @@ impl Partitions {
 }
 
 /// For a log that was found at the start.
-pub(super) fn rename_as_stray(planned: PlannedLog) {
+pub(super) fn rename_as_stray(planned: PlannedLog, absence: Absence) {
     let id = planned.partition().clone();
-    log_stray(&id, planned.rename_as_stray(random::id()));
+    log_stray(&id, absence, planned.rename_as_stray(random::id()));
 }
 
 /// For a log with batches whose `partition.metadata` is missing or damaged.
@@ -89,13 +105,18 @@ pub(super) fn rename_without_topic_id(planned: PlannedLog) {
     }
 }
 
-fn log_stray(id: &TopicPartition, renamed: Result<PathBuf, StorageError>) {
+fn log_stray(id: &TopicPartition, absence: Absence, renamed: Result<PathBuf, StorageError>) {
+    let why = match absence {
+        Absence::Moved => "the partition has moved to other brokers",
+        Absence::NoPartition => "the directory belongs to no topic",
+    };
     match renamed {
-        Ok(path) => {
-            warn!(partition = %id, "the directory belongs to no topic: stray partition renamed to {}", path.display());
-        }
-        Err(error) => {
-            error!(partition = %id, "the directory belongs to no topic: cannot rename the stray partition: {error}");
-        }
+        // The metadata may be an older copy, and this log the only one with some records.
+        Ok(path) => warn!(
+            partition = %id,
+            "{why}: stray partition renamed to {}. Nothing deletes that folder; unless you miss records, remove it to free its space",
+            path.display()
+        ),
+        Err(error) => error!(partition = %id, "{why}: cannot rename the stray partition: {error}"),
     }
 }

@@ -166,7 +166,7 @@ async fn a_running_broker_keeps_the_logs_that_a_snapshot_only_lacks() {
     assert_eq!(nodes.client(leader).await.call(&request).await.unwrap().responses[0].error_code, 0);
     outgrow_metadata_log(&nodes, leader).await;
     nodes.signal(behind, Signal::SIGCONT);
-    nodes.until_logged(behind, "stray partition renamed to").await;
+    nodes.until_logged(behind, "belongs to no topic: stray partition renamed to").await;
     let paths = std::fs::read_dir(nodes.dir(behind)).unwrap().map(|entry| entry.unwrap().path());
     let stray = paths.filter(|path| path.to_string_lossy().ends_with("-stray")).last().unwrap();
     let segment = std::fs::read(stray.join("00000000000000000000.log")).unwrap();
