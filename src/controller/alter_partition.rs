@@ -4,12 +4,13 @@
 //! A replica cannot join the ISR if its broker is fenced, is in controlled shutdown, or has a different broker epoch
 //! than the leader saw (KIP-903): its log may not be the one that the leader replicated to.
 
-use klamm_metadata::{LeaderRecoveryState, MetadataRecord, PartitionRegistration, Topic};
+use klamm_metadata::{LeaderRecoveryState, MetadataRecord, PartitionRegistration};
 use klamm_protocol::messages::alter_partition_request::{AlterPartitionRequest, BrokerState, PartitionData};
 use klamm_protocol::messages::alter_partition_response::{
     AlterPartitionResponse, PartitionData as PartitionResponse, TopicData as TopicResponse,
 };
 use klamm_protocol::{ApiError, ErrorCode};
+use klamm_types::Uuid;
 
 use super::brokers::check_epoch;
 use super::decision::{Context, Decision, DecisionResponse};
@@ -31,13 +32,9 @@ pub(super) fn alter_partition(
     }
     let mut records = Vec::new();
     for topic in &request.topics {
-        let found = context.image().topic_by_id(topic.topic_id).cloned();
         let mut topic_response = TopicResponse { topic_id: topic.topic_id, ..TopicResponse::default() };
         for requested in &topic.partitions {
-            let outcome = match &found {
-                None => Err(ErrorCode::UnknownTopicId),
-                Some(topic) => alter_one(context, request.broker_id, topic, requested, &mut records),
-            };
+            let outcome = alter_one(context, request.broker_id, topic.topic_id, requested, &mut records);
             topic_response.partitions.push(partition_response(requested.partition_index, outcome));
         }
         response.topics.push(topic_response);
@@ -50,14 +47,15 @@ pub(super) fn alter_partition(
 fn alter_one(
     context: &mut Context<'_>,
     sender: i32,
-    topic: &Topic,
+    topic_id: Uuid,
     requested: &PartitionData,
     records: &mut Vec<MetadataRecord>,
 ) -> Result<PartitionRegistration, ErrorCode> {
     let index = requested.partition_index;
     // A request may list a partition twice; the second entry sees the effect of the first.
     let unknown = ErrorCode::UnknownTopicOrPartition;
-    let registered = context.image().partition(topic.name.as_str(), index).ok_or(unknown)?;
+    let topic = context.image().topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
+    let registered = topic.partitions.get(&index).ok_or(unknown)?;
     let in_sync = in_sync(requested);
     check(context, sender, registered, requested, &in_sync)?;
     let mut change = PartitionChange::new(context.cluster(), topic, index, registered);
@@ -67,7 +65,8 @@ fn alter_one(
         context.apply(std::slice::from_ref(&record)).map_err(|rejection| rejection.code)?;
         records.push(record);
     }
-    let now = context.image().partition(topic.name.as_str(), index).ok_or(unknown)?;
+    let now =
+        context.image().topic_by_id(topic_id).and_then(|it| it.partitions.get(&index)).ok_or(unknown)?;
     if now.leader == sender { Ok(now.clone()) } else { Err(ErrorCode::NewLeaderElected) }
 }
 

@@ -112,7 +112,7 @@ impl Context<'_> {
         ClusterState { image, config: self.config, voters_compare_logs }
     }
 
-    /// Applies records to the image, so that later decisions see them.
+    /// Applies records to the image, so that later decisions see them. A topic that the caller still holds is copied whole.
     pub(super) fn apply(&mut self, records: &[MetadataRecord]) -> Result<(), ApiError> {
         self.sessions.leaderless.watch(records, self.elapsed_ms);
         records.iter().try_for_each(|record| self.builder.apply(record.clone())).map_err(ApiError::from)

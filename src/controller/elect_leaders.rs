@@ -94,7 +94,7 @@ fn elect(
             format!("Partition {name}-{partition_id} does not exist."),
         )
     };
-    let topic = context.image().topic(name).cloned().ok_or_else(unknown)?;
+    let topic = context.image().topic(name).ok_or_else(unknown)?;
     let partition = topic.partitions.get(&partition_id).ok_or_else(unknown)?;
     let is_there = match election {
         Election::Preferred => partition.replicas.first() == Some(&partition.leader),
@@ -105,11 +105,11 @@ fn elect(
         return Err(reject(ErrorCode::ElectionNotNeeded));
     }
     let record = if election == Election::Preferred {
-        let mut change = PartitionChange::new(context.cluster(), &topic, partition_id, partition);
+        let mut change = PartitionChange::new(context.cluster(), topic, partition_id, partition);
         change.election = election;
         change.build().ok_or_else(|| reject(ErrorCode::PreferredLeaderNotAvailable))?
     } else {
-        let partition = Leaderless { topic: &topic, index: partition_id, registration: partition };
+        let partition = Leaderless { topic, index: partition_id, registration: partition };
         elect_uncleanly(context, partition).ok_or_else(|| reject(ErrorCode::EligibleLeadersNotAvailable))?
     };
     context.apply(std::slice::from_ref(&record))?;

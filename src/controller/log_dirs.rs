@@ -122,13 +122,13 @@ fn assign_one(
     topic_id: Uuid,
     index: i32,
 ) -> Result<Option<MetadataRecord>, ErrorCode> {
-    let topic = context.image().topic_by_id(topic_id).cloned().ok_or(ErrorCode::UnknownTopicId)?;
+    let topic = context.image().topic_by_id(topic_id).ok_or(ErrorCode::UnknownTopicId)?;
     let partition = topic.partitions.get(&index).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     if !partition.replicas.contains(&broker) {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     let online = context.image().broker(broker).map(|broker| broker.log_dirs.clone()).unwrap_or_default();
-    let mut change = PartitionChange::new(context.cluster(), &topic, index, partition);
+    let mut change = PartitionChange::new(context.cluster(), topic, index, partition);
     change.moved = Some((broker, directory));
     if is_online(directory, &online) {
         change.election = Election::Online;

@@ -7,6 +7,8 @@
 //! ```
 //! A new reassignment replaces one in progress. Replicas that the old one was adding and the new one omits are removed.
 
+use std::collections::BTreeSet;
+
 use klamm_metadata::{Image, MetadataRecord, PartitionRegistration, Topic};
 use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition,
@@ -68,15 +70,15 @@ fn alter_one(
     let unknown = || {
         ApiError::new(ErrorCode::UnknownTopicOrPartition, format!("Partition {name}-{index} does not exist."))
     };
-    let topic = context.image().topic(name).cloned().ok_or_else(unknown)?;
+    let topic = context.image().topic(name).ok_or_else(unknown)?;
     let partition = topic.partitions.get(&index).ok_or_else(unknown)?;
-    let mut change = PartitionChange::new(context.cluster(), &topic, index, partition);
+    let mut change = PartitionChange::new(context.cluster(), topic, index, partition);
     match &requested.replicas {
-        None => cancel(context, &topic, index, partition, &mut change)?,
+        None => cancel(context, topic, index, partition, &mut change)?,
         Some(target) => {
             check_replicas(context.image(), target)?;
             check_factor(partition, target, may_change_factor)?;
-            check_new_replicas(context.image(), &topic, &partition.replicas, target)?;
+            check_new_replicas(context.image(), topic, &partition.replicas, target)?;
             set_target(partition, target, &mut change);
         }
     }
@@ -165,12 +167,11 @@ pub(super) fn list(
 }
 
 fn listed(image: &Image, request: &ListPartitionReassignmentsRequest) -> ListPartitionReassignmentsResponse {
-    let is_requested = |name: &str, index: i32| match &request.topics {
-        None => true,
-        Some(topics) => {
-            topics.iter().any(|topic| topic.name == name && topic.partition_indexes.contains(&index))
-        }
-    };
+    let mut requested = BTreeSet::new();
+    for topic in request.topics.iter().flatten() {
+        requested.extend(topic.partition_indexes.iter().map(|index| (topic.name.as_str(), *index)));
+    }
+    let is_requested = |name, index| request.topics.is_none() || requested.contains(&(name, index));
     let topics = image.topics().iter().filter_map(|topic| {
         let name = topic.name.as_str();
         let moving =

@@ -12,13 +12,13 @@ use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
 use klamm_protocol::{ApiError, ErrorCode};
-use klamm_types::{LeaderEpoch, Offset, Order as _, TopicName};
+use klamm_types::{LeaderEpoch, Offset, Order as _, TopicName, Uuid};
 use thiserror::Error;
 
 use super::cluster::BrokerRegistration;
 use super::image::{ConfigResource, ConfigResourceType, Image, QuotaEntity};
 use super::record::MetadataRecord;
-use super::topics::PartitionRegistration;
+use super::topics::{PartitionRegistration, Topics};
 
 /// A record that is inconsistent with the records before it: the log is corrupt or was written under other rules.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -38,11 +38,12 @@ impl From<ApplyError> for ApiError {
 #[derive(Debug)]
 pub struct ImageBuilder {
     image: Image,
+    topic_copies: usize,
 }
 
 impl Image {
     pub fn builder(&self) -> ImageBuilder {
-        ImageBuilder { image: self.clone() }
+        ImageBuilder { image: self.clone(), topic_copies: 0 }
     }
 }
 
@@ -66,6 +67,18 @@ impl ImageBuilder {
     /// The image so far, for decisions that depend on earlier ones.
     pub fn image(&self) -> &Image {
         &self.image
+    }
+
+    /// How often a record for one partition has copied a whole topic, because something else still held that. A caller that
+    /// takes a topic from [`Self::image`] before each record makes this grow with the records, and the work with their square.
+    pub fn topic_copies(&self) -> usize {
+        self.topic_copies
+    }
+
+    fn topics_for_change_of(&mut self, id: Uuid) -> &mut Topics {
+        let topics = Arc::make_mut(&mut self.image.topics);
+        self.topic_copies += usize::from(topics.by_id(id).is_some_and(|topic| Arc::strong_count(topic) > 1));
+        topics
     }
 
     fn stage(&mut self, record: MetadataRecord) -> Result<(), String> {
@@ -212,7 +225,7 @@ impl ImageBuilder {
         if let Some(promotion) = partition.mirror.as_ref().and_then(|mirror| mirror.promotions.last()) {
             self.image.producer_id_floor = self.image.producer_id_floor.max(promotion.next_producer_id);
         }
-        if Arc::make_mut(&mut self.image.topics).insert_partition(
+        if self.topics_for_change_of(record.topic_id).insert_partition(
             record.topic_id,
             record.partition_id,
             partition,
@@ -231,8 +244,8 @@ impl ImageBuilder {
     }
 
     fn change_partition(&mut self, change: &PartitionChangeRecord) -> Result<(), String> {
-        let topics = Arc::make_mut(&mut self.image.topics);
-        let partition = topics
+        let partition = self
+            .topics_for_change_of(change.topic_id)
             .partition_mut(change.topic_id, change.partition_id)
             .ok_or_else(|| format!("topic {} has no partition {}", change.topic_id, change.partition_id))?;
         partition.change(change);

@@ -6,6 +6,7 @@ mod broker_lifecycle;
 mod client_quotas;
 mod cordons;
 mod features;
+mod large_topics;
 mod mutation_quotas;
 mod partitions;
 mod placement;
