@@ -2,9 +2,10 @@
 
 use clap::ArgMatches;
 
-/// The commands that need their `--execute` only for some changes. If one of them takes `-d`, it calls
-/// [`klamm_cli_base::preview::begin`] itself.
-const MAY_ACT_WITHOUT_EXECUTE: [&[&str]; 2] = [&["acls", "revoke"], &["mirror", "run"]];
+/// The commands that need their `--execute` only for some changes. Each calls [`klamm_cli_base::preview::begin`] itself if its
+/// arguments alone tell that it is a preview.
+const MAY_ACT_WITHOUT_EXECUTE: [&[&str]; 3] =
+    [&["acls", "revoke"], &["cluster", "elect-leaders"], &["mirror", "run"]];
 
 pub(crate) fn is_requested(mut matches: &ArgMatches) -> bool {
     let mut path = Vec::new();

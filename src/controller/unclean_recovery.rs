@@ -4,8 +4,6 @@
 //! reports. Where Kafka would leave the partition offline, it needs every report, and one from the original disk of a
 //! replica that had all committed records.
 
-use std::collections::BTreeSet;
-
 use klamm_metadata::{Image, MetadataRecord, Topic};
 use klamm_protocol::ApiError;
 use klamm_protocol::log_ends::{LogEnd, ReplicaLog};
@@ -27,8 +25,6 @@ const LIVE_BROKER_WAIT_MS: i64 = 60_000;
 const ABSENT_BROKER_WAIT_MS: i64 = 3_000;
 /// How long a partition needs an operator before the log says so.
 const ADVICE_DELAY_MS: i64 = 3_000;
-/// The most topics in the suggested command.
-const SUGGESTED_TOPICS_MAX: usize = 5;
 
 /// A broker's report, which has no partitions while it is fenced. The broker must have applied `image` to its logs.
 pub fn log_ends_request(
@@ -195,11 +191,7 @@ fn log_way_out(blocked: &[Leaderless<'_>]) {
     if blocked.is_empty() {
         return;
     }
-    let topics: BTreeSet<&str> = blocked.iter().map(|partition| partition.topic.name.as_str()).collect();
-    let command = suggest!("cluster elect-leaders")
-        .with_arguments(topics.into_iter().take(SUGGESTED_TOPICS_MAX))
-        .with_flags(["--unclean", "-b", "HOST:PORT"])
-        .without_target();
+    let command = suggest!("cluster elect-leaders --unclean -b HOST:PORT").without_target();
     warn!(
         "no leader for {}: the running replicas may lack acknowledged records. Start the other replicas' brokers with their \
          disks. If they cannot return, {command} shows which replica would lead",

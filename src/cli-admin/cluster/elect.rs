@@ -1,7 +1,7 @@
 //! `cluster elect-leaders`: preferred and unclean leader election.
 
-use klamm_cli_base::args::{Connection, DryRun};
-use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_client::admin::{Election, ElectionPreview};
@@ -21,7 +21,7 @@ use serde_json::{Value, json};
 Examples:
   klamm cluster elect-leaders
   klamm cluster elect-leaders orders:0,2-4
-  klamm cluster elect-leaders orders:0 --unclean             # shows which replica would lead
+  klamm cluster elect-leaders --unclean    # shows which replicas would lead
   klamm cluster elect-leaders orders:0 --unclean --execute")]
 pub(super) struct Args {
     /// Topics and partitions: orders, orders:0,2-4 [default: all]
@@ -36,11 +36,12 @@ pub(super) struct Args {
     #[arg(long)]
     execute: bool,
 
-    #[command(flatten)]
-    _dry_run: DryRun,
+    /// Only show which leaders would change
+    #[arg(long, conflicts_with = "execute")]
+    dry_run: bool,
 
     /// Print one JSON object per line for each partition whose leader changed: topic, partition, elected. A preview has
-    /// elected=false, candidate and replicas
+    /// elected=false and candidate, and with --unclean also replicas
     #[arg(long)]
     json: bool,
 
@@ -49,8 +50,8 @@ pub(super) struct Args {
 }
 
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    if args.unclean && args.partitions.is_empty() {
-        return Err(usage("'--unclean' can lose records: specify the partitions as 'TOPIC[:PARTITIONS]'"));
+    if args.unclean && !args.execute {
+        klamm_cli_base::preview::begin();
     }
     block_on(0, async {
         let cluster = args.connection.cluster(output).await?;
@@ -66,6 +67,11 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             preview(args, &cluster, &selected, output).await?;
             output.info("nothing was changed; add --execute to apply it");
             return Ok(Exit::failed_if(!complete));
+        }
+        if args.dry_run {
+            let failed = preview_preferred(args, &metadata, &selected, output)?;
+            output.info("nothing was changed (--dry-run)");
+            return Ok(Exit::failed_if(failed || !complete));
         }
         if args.unclean {
             // The election works without it.
@@ -113,6 +119,34 @@ fn needing_election(
         })
     });
     (selected, complete)
+}
+
+/// Prints which preferred leaders would be elected. Returns whether any election would fail.
+fn preview_preferred(
+    args: &Args,
+    metadata: &ClusterMetadata,
+    selected: &[TopicPartition],
+    output: &mut Output,
+) -> anyhow::Result<bool> {
+    let mut failed = false;
+    for selected @ TopicPartition { topic, partition } in selected {
+        let known = metadata.topics.get(topic.as_str()).and_then(|topic| topic.partition(*partition));
+        let candidate = known.and_then(|one| {
+            one.replicas.first().filter(|id| one.in_sync.contains(id) && !one.offline.contains(id))
+        });
+        match candidate {
+            Some(id) if args.json => output.json(
+                &json!({ "topic": topic.as_str(), "partition": partition, "elected": false, "candidate": id.0 }),
+            )?,
+            Some(id) => output.info(format_args!("{selected} would be led by broker {id}")),
+            None => {
+                failed = true;
+                let code = ErrorCode::PreferredLeaderNotAvailable;
+                output.error(BrokerError { code, about: selected.to_string(), message: None });
+            }
+        }
+    }
+    Ok(failed)
 }
 
 /// Prints where each replica ends, and which would lead.

@@ -93,6 +93,11 @@ pub(super) fn expand_script_name(line: Vec<OsString>) -> Vec<OsString> {
     if is_applied && !has_flag(&rest, "--execute") && !has_flag(&rest, "--dry-run") {
         rest.push("--execute".into());
     }
+    // Kafka's script refuses a line that selects nothing, which klamm would take for all partitions.
+    let selects = ["--topic", "--all-topic-partitions", "--path-to-json-file"].map(|it| has_flag(&rest, it));
+    if has_flag(&rest, "--election-type") && !selects.contains(&true) {
+        words.retain(|word| *word != "--execute");
+    }
     for (theirs, ours) in OVERRIDES {
         if rest.iter().any(|word| word == theirs) {
             words.retain(|word| *word != ours);
@@ -190,6 +195,14 @@ mod tests {
                 "klamm reassign --cancel --reassignment-json-file f --execute",
             ),
             ("kafka-reassign-partitions --cancel t", "klamm reassign --cancel t"),
+            (
+                "kafka-leader-election --election-type UNCLEAN --all-topic-partitions",
+                "klamm cluster elect-leaders --execute --election-type UNCLEAN --all-topic-partitions",
+            ),
+            (
+                "kafka-leader-election --election-type UNCLEAN",
+                "klamm cluster elect-leaders --election-type UNCLEAN",
+            ),
             ("kafka-features upgrade --dry-run", "klamm cluster set-feature --dry-run"),
             ("kafka-features version-mapping", "klamm cluster version-mapping"),
             ("kafka-metadata-quorum describe --status", "klamm cluster quorum --status"),

@@ -63,7 +63,7 @@ async fn an_unclean_election_is_suggested_previewed_and_passes_over_a_stale_repl
     cut_power(&mut nodes, &[1, 2]);
     nodes.launch_one(0);
     nodes.start_one(1);
-    let command = "klamm cluster elect-leaders t --unclean -b";
+    let command = "klamm cluster elect-leaders --unclean -b";
     eventually_blocking("the controller names the command", || {
         (nodes.log(0) + &nodes.log(1)).contains(command)
     });
@@ -71,7 +71,7 @@ async fn an_unclean_election_is_suggested_previewed_and_passes_over_a_stale_repl
         nodes.partitions(index, "t", "no partition has a leader", |it| it.leader_id == -1).await;
     }
     eventually_blocking("the wait names it", || {
-        nodes.klamm(&words("cluster wait --timeout 0"), "").err.contains(command)
+        nodes.klamm(&words("cluster wait --timeout 0"), "").err.contains(" --unclean -b")
     });
 
     let text = nodes.klamm(&words("cluster elect-leaders t:0 --unclean"), "").err;
@@ -86,6 +86,7 @@ async fn an_unclean_election_is_suggested_previewed_and_passes_over_a_stale_repl
     let stale = json!({ "broker": 1, "state": "online", "last_epoch": 0, "end_offset": 1 });
     assert!(preview["replicas"].as_array().unwrap().contains(&stale), "{preview}");
 
-    nodes.output_of(&words("cluster elect-leaders t --unclean --execute"), "");
+    assert_eq!(nodes.output_of(&words("cluster elect-leaders --unclean --json"), "").lines().count(), 3);
+    nodes.output_of(&words("cluster elect-leaders --unclean --execute"), "");
     await_records(&nodes, 6);
 }
