@@ -1,6 +1,7 @@
-//! A preview is a process that has given up writing to directories, whatever its command goes on to do.
+//! A preview is a process that has given up changing directories and clusters, whatever its command goes on to do.
 
 use klamm_client::Cluster;
+use klamm_client::preview::forbid_changes;
 use klamm_storage::disk::{are_writes_forbidden, check_write_access, forbid_writes};
 
 use crate::args::{Connection, Target};
@@ -8,9 +9,11 @@ use crate::directory::with_findings;
 use crate::exit::Exit;
 use crate::output::Output;
 
-/// Makes this process a preview, for good. Its disks refuse to write, and the broker of `-d` changes nothing.
+/// Makes this process a preview, for good. Its disks refuse to write, its later connections refuse requests for changes, and
+/// the broker of `-d` changes nothing.
 pub fn begin() {
     forbid_writes();
+    forbid_changes();
 }
 
 pub fn is_preview() -> bool {

@@ -38,6 +38,7 @@ mod options;
 mod outages;
 mod partitioner;
 pub mod planner;
+pub mod preview;
 mod produce_batch;
 mod producer;
 mod retry;

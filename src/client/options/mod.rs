@@ -13,6 +13,7 @@ use klamm_types::{Backoff, Clock, SystemClock, TargetFlags};
 
 use self::waits::WaitReports;
 use crate::error::ClientError;
+use crate::preview;
 
 /// Options for all connections to a cluster.
 #[derive(Clone)]
@@ -146,6 +147,7 @@ impl ClientOptions {
             tls: self.tls.clone(),
             login: self.login.clone(),
             expected: None,
+            filter: preview::request_filter(),
             traffic: None,
             clock: Arc::clone(&self.clock),
         }

@@ -25,7 +25,7 @@ pub enum ConnectionError {
         "{peer} leads to {found}, not to node {expected}; check the name's address, and what the node advertises"
     )]
     WrongNode { peer: Arc<str>, expected: i32, found: Arc<str> },
-    /// A log directory cannot be used, or the process that holds it does not respond.
+    /// A log directory cannot be used, or the process that holds it does not respond. Also a request that a preview must not send.
     #[error("{why}")]
     Directory { why: Arc<str> },
     #[error("the connection to {peer} broke: {why}")]

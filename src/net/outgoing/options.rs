@@ -9,6 +9,7 @@ use klamm_types::{Clock, SystemClock};
 use super::connect_to::ConnectTo;
 use super::expected::ExpectedNode;
 use super::login::Login;
+use super::stream::RequestFilter;
 use super::traffic::Traffic;
 use crate::tls::TlsClient;
 
@@ -30,6 +31,8 @@ pub struct ConnectionOptions {
     pub login: Option<Arc<Login>>,
     /// `None` if any node will do.
     pub expected: Option<ExpectedNode>,
+    /// Set for a preview, whose connections refuse the requests that would change something.
+    pub filter: Option<RequestFilter>,
     pub traffic: Option<Arc<Traffic>>,
     pub clock: Arc<dyn Clock>,
 }
@@ -46,6 +49,7 @@ impl Default for ConnectionOptions {
             tls: None,
             login: None,
             expected: None,
+            filter: None,
             traffic: None,
             clock: SystemClock::new(),
         }

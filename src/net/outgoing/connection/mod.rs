@@ -36,7 +36,7 @@ use super::address::Address;
 use super::error::ConnectionError;
 use super::expected::{RoleErrors, api_versions_request};
 use super::options::ConnectionOptions;
-use super::stream::{self, Dial, Dialed, Endpoint, ReadHalf, RequestFilter, Target, WriteHalf};
+use super::stream::{self, Dial, Dialed, Endpoint, ReadHalf, Target, WriteHalf};
 use super::versions::ApiVersions;
 use crate::tls::ConnectError;
 
@@ -69,7 +69,6 @@ struct Shared {
     client_id: Str,
     options: ConnectionOptions,
     versions: OnceLock<ApiVersions>,
-    filter: OnceLock<RequestFilter>,
     queue: Mutex<Queue>,
     tasks: OnceLock<[AbortHandle; 2]>,
     /// Reauthenticates in time, or closes the connection to an unresponsive embedded broker.
@@ -168,14 +167,12 @@ impl Connection {
             Some(requests) => (Box::new(stream) as ReadHalf, WriteHalf::InProcess(requests)),
             None => stream::split_unix(stream),
         };
-        let options = ConnectionOptions { login: None, expected: None, ..options.clone() };
+        let filter = options.filter.or(dial.request_filter());
+        let options = ConnectionOptions { login: None, expected: None, filter, ..options.clone() };
         let connection = tokio::select! {
             opened = Self::open(Arc::clone(&peer), halves, options) => opened?,
             () = &mut unresponsive => return Err(ConnectionError::Disconnected { peer, why: UNRESPONSIVE.into() }),
         };
-        if let Some(filter) = dial.request_filter() {
-            connection.shared.filter.get_or_init(|| filter);
-        }
         let weak = connection.downgrade();
         connection.keep_by(async move {
             unresponsive.await;
@@ -282,7 +279,6 @@ impl Connection {
             client_id: (&*options.client_id).into(),
             options,
             versions: OnceLock::new(),
-            filter: OnceLock::new(),
             queue: Mutex::new(queue),
             tasks: OnceLock::new(),
             keeper: OnceLock::new(),
@@ -506,7 +502,7 @@ impl Shared {
         let correlation_id = queue.next_correlation_id;
         let pieces = frame::encode_any_request(correlation_id, Some(&self.client_id), api, version, request)
             .map_err(|source| ConnectionError::Encode { api, version, source })?;
-        if let Some(filter) = self.filter.get()
+        if let Some(filter) = self.options.filter
             && !frame::join(&pieces).is_some_and(|frame| matches!(filter(api, &frame), Ok(true)))
         {
             let why = format!("a preview cannot send {}; this is a bug in klamm", api.name());

@@ -1,6 +1,7 @@
 //! How every command behaves in a pipe and at a terminal: closed readers, signals, unreachable brokers.
 
 mod closed_stdout;
+mod cluster_previews;
 mod durations;
 mod previews;
 mod shell;

@@ -37,6 +37,10 @@ fn previews() -> impl Iterator<Item = (i32, &'static str)> {
     lines.map(|line| (line[..1].parse().unwrap(), &line[2..]))
 }
 
+pub(super) fn real_command(preview: &str) -> String {
+    preview.strip_suffix(" --dry-run").map_or(format!("{preview} --execute"), str::to_owned)
+}
+
 fn shell_with(setup: &str) -> Shell {
     let shell = Shell::new();
     shell.out("echo line > app.log; seq 3 | klamm produce other -d source");
@@ -86,7 +90,7 @@ fn check_previews(shell: &Shell) -> Vec<i32> {
         let code = run_without_change(shell, line);
         // 3 is for damage that was read, whatever the verdict.
         if code != 3 && random.one_in(sampled(10, 1)) {
-            let real = line.strip_suffix(" --dry-run").map_or(format!("{line} --execute"), str::to_owned);
+            let real = real_command(line);
             let ended = shell.run(&format!("rm -rf copy; test ! -e d || cp -a d copy; klamm {real} -d copy"));
             assert_eq!(ended.code, Some(code), "{line}: {ended:?}");
         }
