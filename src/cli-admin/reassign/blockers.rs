@@ -1,11 +1,15 @@
 //! Determines what a reassignment is waiting for, as far as a client can observe it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 
 use klamm_types::{BrokerId, ByteSize, TopicPartition, suggest};
 
 use super::snapshot::Snapshot;
 use super::throttle::Throttles;
+
+/// The default size of a follower's fetch. A follower stops at the first one that does not fit.
+const FETCH_BYTES_MAX: u64 = 10 << 20;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Blocker {
@@ -29,6 +33,11 @@ pub(super) enum Blocker {
         broker: i32,
         left_bytes: u64,
         rate: Option<u64>,
+    },
+    /// The next fetch may not fit on the replica's disk.
+    FullDisk {
+        broker: i32,
+        left_bytes: u64,
     },
     /// A replica has all the data but is not yet in the ISR.
     OutOfSync {
@@ -56,6 +65,13 @@ impl fmt::Display for Blocker {
             Self::Copying { broker, left_bytes, rate } => {
                 write!(f, "broker {broker} lacks {}{}", ByteSize(*left_bytes), throttled(*rate))
             }
+            Self::FullDisk { broker, left_bytes } => {
+                write!(
+                    f,
+                    "broker {broker} lacks {}, and its disk is full or nearly so",
+                    ByteSize(*left_bytes)
+                )
+            }
             Self::OutOfSync { broker, rate } => {
                 write!(f, "broker {broker} is not in sync{}", throttled(*rate))
             }
@@ -67,7 +83,18 @@ impl fmt::Display for Blocker {
 impl Blocker {
     /// Whether waiting alone will not resolve it.
     pub(super) fn needs_intervention(&self) -> bool {
-        matches!(self, Self::NoLeader { .. } | Self::Down { .. } | Self::BrokerError { .. })
+        matches!(
+            self,
+            Self::NoLeader { .. } | Self::Down { .. } | Self::BrokerError { .. } | Self::FullDisk { .. }
+        )
+    }
+
+    /// For a replica that has only to catch up: its broker, and its throttle.
+    pub(super) fn catching_up(&self) -> Option<(i32, Option<u64>)> {
+        match *self {
+            Self::Copying { broker, rate, .. } | Self::OutOfSync { broker, rate } => Some((broker, rate)),
+            _ => None,
+        }
     }
 }
 
@@ -77,10 +104,7 @@ pub(super) fn blockers(
     throttles: &Throttles,
 ) -> Vec<Blocker> {
     let Some(ongoing) = snapshot.ongoing.get(partition) else { return Vec::new() };
-    let in_sync: Vec<i32> = snapshot
-        .partition(partition)
-        .map(|one| one.in_sync.iter().map(|id| id.0).collect())
-        .unwrap_or_default();
+    let in_sync = snapshot.in_sync(partition);
     let leader = snapshot.leader(partition);
     let mut blockers = Vec::new();
     if leader.is_none() {
@@ -90,14 +114,18 @@ pub(super) fn blockers(
     let whole = snapshot.sizes.of_partition(partition, leader);
     for broker in awaited(&ongoing.before(), &ongoing.target()).filter(|id| !in_sync.contains(id)) {
         let rate = throttles.rate(partition, leader, broker);
-        let blocker = match (snapshot.is_alive(broker), snapshot.sizes.errors.get(&broker)) {
-            (false, _) => Blocker::Down { broker },
-            (true, Some(why)) => Blocker::BrokerError { broker, why: why.clone() },
-            (true, None) => match snapshot.sizes.of(partition, broker) {
-                None => Blocker::NoReplica { broker },
-                Some(has) if has < whole => Blocker::Copying { broker, left_bytes: whole - has, rate },
-                Some(_) => Blocker::OutOfSync { broker, rate },
-            },
+        let has = snapshot.sizes.of(partition, broker);
+        let left_bytes = whole.saturating_sub(has.unwrap_or(0));
+        let free_bytes = snapshot.sizes.free_bytes_for(partition, broker);
+        let is_full = free_bytes.is_some_and(|free| free < left_bytes.min(FETCH_BYTES_MAX));
+        let blocker = match (has, snapshot.sizes.errors.get(&broker)) {
+            _ if !snapshot.is_alive(broker) => Blocker::Down { broker },
+            // A replica with a size is in a directory that works.
+            (None, Some(why)) => Blocker::BrokerError { broker, why: why.clone() },
+            _ if is_full => Blocker::FullDisk { broker, left_bytes },
+            (None, None) => Blocker::NoReplica { broker },
+            (Some(_), _) if left_bytes > 0 => Blocker::Copying { broker, left_bytes, rate },
+            (Some(_), _) => Blocker::OutOfSync { broker, rate },
         };
         blockers.push(blocker);
     }
@@ -107,14 +135,40 @@ pub(super) fn blockers(
     blockers
 }
 
-/// What to do if copying stands still. A follower rejects a corrupt batch, and tells only its own log.
-pub(super) fn advice(
-    snapshot: &Snapshot,
-    partition: &TopicPartition,
-    blockers: &[Blocker],
-) -> Option<String> {
-    blockers.iter().find(|blocker| matches!(blocker, Blocker::Copying { .. }))?;
+/// What to do about stalled moves: a line for each broker whose disk is the cause, and one for the first copy that has no
+/// visible cause. The caller leaves out the blockers that a throttle explains.
+pub(super) fn advice(snapshot: &Snapshot, stalled: &[(TopicPartition, Vec<Blocker>)]) -> Vec<String> {
+    let all = stalled.iter().flat_map(|(_, blockers)| blockers);
+    let of_disks = BTreeSet::from_iter(all.filter_map(|blocker| disk_advice(snapshot, blocker)));
+    let is_copying = |blocker: &Blocker| matches!(blocker, Blocker::Copying { .. });
+    let mut unexplained = stalled.iter().filter(|(_, blockers)| blockers.iter().any(is_copying));
+    let of_leader = unexplained.find_map(|(partition, _)| corruption_advice(snapshot, partition));
+    of_disks.into_iter().chain(of_leader).collect()
+}
+
+fn disk_advice(snapshot: &Snapshot, blocker: &Blocker) -> Option<String> {
+    let has_failed =
+        |broker| snapshot.sizes.disks.get(broker).is_some_and(|all| all.iter().any(|it| it.has_failed));
+    let cause = match blocker {
+        Blocker::FullDisk { broker, .. } => {
+            format!("broker {broker} has no room for the move: free space on its disk")
+        }
+        // Apache Kafka has no reserve, so that is how its full disk looks.
+        Blocker::BrokerError { broker, .. } if has_failed(broker) => {
+            format!(
+                "a disk of broker {broker} is full or has failed: see its log, mend the disk and restart it"
+            )
+        }
+        _ => return None,
+    };
+    Some(format!("{cause}, or end the move with {}", suggest!("reassign cancel TOPIC --execute")))
+}
+
+/// A follower rejects a corrupt batch, and tells only its own log.
+fn corruption_advice(snapshot: &Snapshot, partition: &TopicPartition) -> Option<String> {
     let leader = snapshot.leader(partition)?;
+    // A leader that does not answer explains the stall.
+    snapshot.sizes.of(partition, leader)?;
     let mut verify = suggest!("verify {}:{}", partition.topic, partition.partition);
     // Unlike other commands, `verify` has no default cluster.
     if !verify.line().contains(" -b ") {

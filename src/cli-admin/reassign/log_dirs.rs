@@ -24,12 +24,13 @@ impl Directories {
         let sizes = Sizes::query(cluster, self.live_brokers(cluster), []).await;
         let mut all_exist = true;
         for (broker, requested) in &self.0 {
-            let Some(existing) = sizes.paths.get(broker) else {
+            let Some(existing) = sizes.disks.get(broker) else {
                 output.warn(format_args!(
                     "broker {broker} does not list its log directories: its log_dirs are not checked"
                 ));
                 continue;
             };
+            let existing = Vec::from_iter(existing.iter().map(|disk| disk.path.as_str()));
             for path in BTreeSet::from_iter(requested.values()) {
                 if !existing.iter().any(|it| Path::new(it) == Path::new(path)) {
                     all_exist = false;

@@ -1,8 +1,9 @@
 //! `klamm reassign`: plans, runs, monitors and cancels partition reassignments.
 //!
 //! `assignment` parses and prints Kafka's JSON. The client's `planner` places replicas, and `summary` explains its plan.
-//! `queue` starts reassignments, `snapshot` queries the progress, `blockers` explains what one is waiting for, and `watch`
-//! waits for it. `throttle` sets the replication throttle. `plan`, `run`, `status` and `cancel` are the commands.
+//! `queue` starts reassignments, `snapshot` queries the progress, `blockers` explains what one is waiting for, `stalls`
+//! decides when to tell that, and `watch` waits for it. `throttle` sets the replication throttle. `space`, `redundancy` and
+//! `retention` warn of a plan's effects. `plan`, `run`, `status` and `cancel` are the commands.
 
 mod assignment;
 mod blockers;
@@ -10,9 +11,12 @@ mod cancel;
 mod log_dirs;
 mod plan;
 mod queue;
+mod redundancy;
 mod retention;
 mod run;
 mod snapshot;
+mod space;
+mod stalls;
 mod status;
 mod summary;
 mod throttle;

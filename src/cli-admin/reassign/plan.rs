@@ -16,8 +16,8 @@ use klamm_types::{BrokerId, TopicPartition, plural};
 
 use super::assignment::{Targets, to_json};
 use super::retention::warn_of_shorter;
-use super::snapshot::Sizes;
-use super::{ids, summary};
+use super::snapshot::{Sizes, Snapshot};
+use super::{ids, redundancy, space, summary};
 
 type Ongoing = BTreeMap<TopicPartition, Reassignment>;
 
@@ -32,6 +32,8 @@ type Ongoing = BTreeMap<TopicPartition, Reassignment>;
 /// To copy little, that plan moves the smallest partitions. To relieve full brokers, use --balance bytes: it evens out the
 /// brokers' bytes instead of their replicas, with the same rules for racks and leaders. It copies nothing for a small gain,
 /// such as between brokers that differ by less than 10% of the mean.
+///
+/// The summary shows each broker's free space, and warns if the broker is to receive more. The plan does not depend on it.
 ///
 /// A partition that is being reassigned counts with its target. If that move serves the same goal, the plan lists it, so
 /// that 'klamm reassign run' waits for it.
@@ -141,8 +143,16 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         output
             .json(&to_json(targets.iter().map(|(partition, replicas)| (partition, replicas.as_slice()))))?;
         if !args.quiet {
-            summary::print(&placed, &brokers, &unmeasured, &changes, options.balance, output);
-            warn_of_shorter(&cluster, &metadata, &targets, output).await;
+            summary::print(&placed, &brokers, &sizes, &unmeasured, &changes, options.balance, output);
+            let snapshot = Snapshot { ongoing, metadata, sizes };
+            space::warnings(&snapshot, &targets).iter().for_each(|warning| output.warn(warning));
+            if !args.ignore_racks
+                && let Some(warning) = redundancy::rack_warning(&brokers, &changes)
+            {
+                output.warn(warning);
+            }
+            redundancy::warn_of_fewer_replicas(&cluster, &changes, !selectors.is_empty(), output).await;
+            warn_of_shorter(&cluster, &snapshot.metadata, &targets, output).await;
             match targets.len() - changes.len() {
                 0 if changes.is_empty() => output.info("no partition has to move"),
                 0 => {}
@@ -306,7 +316,7 @@ async fn placed(
 
 /// The brokers that have not told their sizes, and have a partition whose size no other replica has told.
 fn unmeasured(placed: &[CurrentAssignment], sizes: &Sizes) -> BTreeSet<i32> {
-    let is_silent = |id: &i32| !sizes.paths.contains_key(id);
+    let is_silent = |id: &i32| !sizes.disks.contains_key(id);
     let unknown = placed.iter().filter(|one| one.size_bytes == 0 && one.replicas.iter().all(is_silent));
     unknown.flat_map(|one| one.replicas.iter().copied()).collect()
 }

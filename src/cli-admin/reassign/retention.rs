@@ -9,7 +9,7 @@ use klamm_config::{CLEANUP_POLICY, RETENTION_KEYS, deletes_more};
 use klamm_types::{BrokerId, abbreviated_list, suggest};
 
 use super::assignment::Targets;
-use super::snapshot::RESPONSE_TIMEOUT;
+use crate::disks::RESPONSE_TIMEOUT;
 
 /// A topic, the leader of one of its partitions, and a broker that gets a replica of that partition.
 type Move<'a> = (&'a str, i32, i32);

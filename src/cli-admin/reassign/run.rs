@@ -17,13 +17,13 @@ use klamm_types::{TopicPartition, plural, suggest};
 
 use super::assignment::{self, RequestedAssignments, Source, Targets};
 use super::blockers::awaited;
-use super::ids;
 use super::queue::{Queue, moving};
 use super::retention::warn_of_shorter;
 use super::snapshot::{Sizes, Snapshot, State};
 use super::throttle::Rate;
 use super::throttle_removal::ThrottleRemoval;
 use super::watch::Watch;
+use super::{ids, space};
 
 /// Reassign partitions to other brokers, and wait for completion.
 ///
@@ -36,7 +36,7 @@ use super::watch::Watch;
 ///
 /// On completion the command removes the replication throttle of these partitions, whether klamm or Kafka's tool set
 /// it. The brokers get back the rates that they had before, once no other reassignment needs the throttle. If a
-/// partition makes no progress, the command reports why.
+/// partition makes no progress, or the throttle is too low for the move to end, the command reports why.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Exit code 4: the reassignment did not complete within --give-up-after; it continues in the cluster.
@@ -128,6 +128,7 @@ async fn execute(
         return Ok(Exit::Failed);
     }
     warn_of_shorter(cluster, &snapshot.metadata, &targets, output).await;
+    space::measure_and_warn(cluster, &snapshot, &targets, output).await;
     if let Some(path) = &args.rollback {
         write_rollback(path, &snapshot, &targets, output)?;
     }

@@ -2,24 +2,21 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use klamm_client::admin::{LogDir, Reassignment};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, PartitionMetadata};
 use klamm_types::{BrokerId, TopicPartition};
 
 use super::assignment::Targets;
-
-/// How long to wait for one broker's response.
-pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
+use crate::disks::{Disk, RESPONSE_TIMEOUT};
 
 /// Replica sizes from DescribeLogDirs.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Sizes {
-    /// The bytes, and the index into the broker's `paths`.
+    /// The bytes, and the index into the broker's `disks`.
     by_replica: BTreeMap<(TopicPartition, i32), (u64, usize)>,
     /// The log directories of each broker that has listed them.
-    pub(super) paths: BTreeMap<i32, Vec<String>>,
+    pub(super) disks: BTreeMap<i32, Vec<Disk>>,
     /// Offline log directories and failed requests, by broker.
     pub(super) errors: BTreeMap<i32, String>,
     /// The brokers whose online log directories are all cordoned.
@@ -70,6 +67,7 @@ impl Sizes {
             self.cordoned.insert(broker);
         }
         for (index, dir) in dirs.into_iter().enumerate() {
+            self.disks.entry(broker).or_default().push(Disk::from(&dir));
             if let Some(error) = dir.error {
                 self.errors.insert(broker, format!("log directory {}: {error}", dir.path));
             }
@@ -77,8 +75,12 @@ impl Sizes {
                 let bytes = u64::try_from(replica.size_bytes).unwrap_or(0);
                 self.by_replica.insert((replica.partition, broker), (bytes, index));
             }
-            self.paths.entry(broker).or_default().push(dir.path);
         }
+    }
+
+    /// The brokers that have told their sizes. One that has just died is still in the metadata, and fails any other request.
+    pub(super) fn answering(&self) -> Vec<BrokerId> {
+        self.disks.keys().copied().map(BrokerId).collect()
     }
 
     /// The size of the replica on `broker`.
@@ -88,8 +90,20 @@ impl Sizes {
 
     /// The log directory of the replica on `broker`.
     pub(super) fn path_of(&self, partition: &TopicPartition, broker: i32) -> Option<&String> {
+        self.disk_of(partition, broker).map(|disk| &disk.path)
+    }
+
+    fn disk_of(&self, partition: &TopicPartition, broker: i32) -> Option<&Disk> {
         let (_, index) = self.by_replica.get(&(partition.clone(), broker))?;
-        self.paths.get(&broker)?.get(*index)
+        self.disks.get(&broker)?.get(*index)
+    }
+
+    /// The free space on the disk of the replica on `broker`, or on its emptiest disk if it has no replica yet.
+    pub(super) fn free_bytes_for(&self, partition: &TopicPartition, broker: i32) -> Option<u64> {
+        match self.disk_of(partition, broker) {
+            Some(disk) => disk.free_bytes(),
+            None => self.disks.get(&broker)?.iter().filter_map(Disk::free_bytes).max(),
+        }
     }
 
     /// The size of the leader replica, or else of the largest one.
@@ -157,6 +171,11 @@ impl Snapshot {
         self.partition(partition)?.leader.map(|leader| leader.0)
     }
 
+    pub(super) fn in_sync(&self, partition: &TopicPartition) -> Vec<i32> {
+        let known = self.partition(partition);
+        known.map(|known| known.in_sync.iter().map(|id| id.0).collect()).unwrap_or_default()
+    }
+
     pub(super) fn is_alive(&self, id: i32) -> bool {
         self.metadata.brokers.contains_key(&BrokerId(id))
     }
@@ -192,5 +211,46 @@ impl State {
             None => Self::NotStarted,
         };
         targets.iter().map(|(partition, target)| (partition.clone(), state(partition, target))).collect()
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use klamm_protocol::messages::metadata_response::MetadataResponsePartition;
+
+    use super::*;
+    use crate::disks::tests::{disk, metadata};
+
+    pub(in crate::reassign) fn partition(index: i32) -> TopicPartition {
+        TopicPartition::from_dir_name(&format!("t-{index}")).unwrap()
+    }
+
+    impl Snapshot {
+        /// Partition `i` of `t` is in sync on `moves[i].0`, whose first broker leads, and gains the broker `moves[i].1`. All
+        /// replicas are empty, and every broker has 1,000 MiB free.
+        pub(in crate::reassign) fn of_moves(moves: &[(&[i32], i32)]) -> Self {
+            let (mut partitions, mut ongoing, mut sizes) = (Vec::new(), BTreeMap::new(), Sizes::default());
+            for (index, &(sources, target)) in (0..).zip(moves) {
+                let replicas = [sources, &[target]].concat();
+                sizes.by_replica.extend(replicas.iter().map(|&id| ((partition(index), id), (0, 0))));
+                partitions.push(MetadataResponsePartition {
+                    partition_index: index,
+                    leader_id: sources[0],
+                    replica_nodes: replicas.clone(),
+                    isr_nodes: sources.to_vec(),
+                    ..Default::default()
+                });
+                ongoing.insert(
+                    partition(index),
+                    Reassignment { replicas, adding: vec![target], removing: vec![] },
+                );
+            }
+            sizes.disks.extend((1..=4).map(|broker| (broker, vec![disk(1_000)])));
+            Self { ongoing, metadata: Arc::new(metadata(partitions)), sizes }
+        }
+
+        pub(in crate::reassign) fn grow(&mut self, index: i32, broker: i32, bytes: u64) {
+            self.sizes.by_replica.get_mut(&(partition(index), broker)).unwrap().0 += bytes;
+        }
     }
 }

@@ -8,7 +8,7 @@ use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::expand_in_cluster;
 use klamm_cli_base::selector::{self, TopicSelector};
-use klamm_types::{BrokerId, ByteSize, TopicPartition};
+use klamm_types::{ByteSize, TopicPartition};
 use serde_json::json;
 
 use super::assignment::{RequestedAssignments, Source, Targets};
@@ -51,6 +51,15 @@ struct Row {
     blockers: Vec<Blocker>,
 }
 
+impl Row {
+    /// One look cannot tell a stall from the pauses of a throttle.
+    fn without_throttled(&self) -> (TopicPartition, Vec<Blocker>) {
+        let mut blockers = self.blockers.clone();
+        blockers.retain(|it| !matches!(it.catching_up(), Some((_, Some(_)))));
+        (self.partition.clone(), blockers)
+    }
+}
+
 /// `None` for a plan. An existing file wins over a topic, and so does a missing one that is named like a plan.
 fn selector_of(source: &Source) -> Option<TopicSelector> {
     let Source::File(text) = source else { return None };
@@ -86,25 +95,14 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         {
             anyhow::bail!("{deleted} no longer exists");
         }
-        let alive: Vec<BrokerId> = if snapshot.ongoing.is_empty() {
-            Vec::new()
-        } else {
-            snapshot.metadata.brokers.keys().copied().collect()
-        };
-        let throttles = Throttles::read(&cluster, alive, &topics).await?;
+        let throttles = Throttles::read(&cluster, snapshot.sizes.answering(), &topics).await?;
         let misplaced =
             if complete { directories.report_misplaced(&cluster, output).await } else { BTreeSet::new() };
         let rows = rows(&snapshot, &targets, &throttles, &misplaced);
         print(args, &rows, output)?;
-        // A throttle explains a slow copy.
-        let is_unthrottled =
-            |row: &&Row| row.blockers.iter().any(|it| matches!(it, Blocker::Copying { rate: None, .. }));
-        let advice = rows
-            .iter()
-            .filter(is_unthrottled)
-            .find_map(|row| blockers::advice(&snapshot, &row.partition, &row.blockers));
-        if let Some(advice) = advice.filter(|_| !args.json) {
-            output.info(advice);
+        if !args.json {
+            let stalled = Vec::from_iter(rows.iter().map(Row::without_throttled));
+            blockers::advice(&snapshot, &stalled).iter().for_each(|advice| output.info(advice));
         }
         if snapshot.ongoing.is_empty() && selectors.is_empty() {
             report_remaining(&cluster, output).await;

@@ -7,6 +7,8 @@ use klamm_client::planner::{Balance, Broker, Change, CurrentAssignment, Role, ar
 use klamm_types::{ByteSize, Order as _, TopicPartition};
 
 use super::ids;
+use super::snapshot::Sizes;
+use super::space::Room;
 
 /// Further rows of the summary are only counted.
 const ROWS_MAX: usize = 100;
@@ -15,6 +17,7 @@ const ROWS_MAX: usize = 100;
 pub(super) fn print(
     placed: &[CurrentAssignment],
     brokers: &[Broker],
+    sizes: &Sizes,
     unmeasured: &BTreeSet<i32>,
     changes: &[Change],
     balance: Option<Balance>,
@@ -24,7 +27,7 @@ pub(super) fn print(
     if !changes.is_empty() {
         print_changes(changes, output);
     }
-    output.info_table(&by_broker(&loads, brokers, unmeasured));
+    output.info_table(&by_broker(&loads, brokers, sizes, unmeasured));
     if !changes.is_empty() {
         let copies: usize = changes.iter().map(|change| change.adding().count()).sum();
         let bytes = ByteSize(changes.iter().map(Change::copied_bytes).sum());
@@ -102,7 +105,12 @@ fn loads(placed: &[CurrentAssignment], brokers: &[Broker], changes: &[Change]) -
     shares
 }
 
-fn by_broker(loads: &BTreeMap<i32, BrokerLoad>, brokers: &[Broker], unmeasured: &BTreeSet<i32>) -> Table {
+fn by_broker(
+    loads: &BTreeMap<i32, BrokerLoad>,
+    brokers: &[Broker],
+    sizes: &Sizes,
+    unmeasured: &BTreeSet<i32>,
+) -> Table {
     let mut table = Table::new([
         ">BROKER",
         "RACK",
@@ -113,6 +121,7 @@ fn by_broker(loads: &BTreeMap<i32, BrokerLoad>, brokers: &[Broker], unmeasured: 
         ">BYTES",
         ">AFTER",
         ">INCOMING",
+        ">FREE",
     ]);
     for (&id, share) in loads {
         let size =
@@ -128,6 +137,7 @@ fn by_broker(loads: &BTreeMap<i32, BrokerLoad>, brokers: &[Broker], unmeasured: 
             size(share.bytes_before),
             size(share.bytes_after),
             ByteSize(share.incoming_bytes).to_string(),
+            Room::of(sizes, id).map_or_else(|| "?".to_owned(), |room| ByteSize(room.free_bytes).to_string()),
         ]);
     }
     table

@@ -12,7 +12,10 @@ use klamm_config::ConfigSource;
 use klamm_protocol::ApiKey;
 use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition};
 
-/// Indexed by side: 0 is the leader, 1 the follower.
+/// The sides of a throttle.
+pub(super) const LEADER: usize = 0;
+pub(super) const FOLLOWER: usize = 1;
+/// Indexed by side.
 pub(super) const RATES: [&str; 2] =
     ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 pub(super) const REPLICAS: [&str; 2] =
@@ -149,11 +152,14 @@ impl Throttles {
 
     /// The effective rate at which `broker` may fetch from `leader`.
     pub(super) fn rate(&self, partition: &TopicPartition, leader: Option<i32>, broker: i32) -> Option<u64> {
-        let of = |id: i32, side: usize| {
-            let rate = (*self.rates.get(&id)?)[side]?;
-            self.counts(partition, side, id).then_some(rate)
-        };
-        [leader.and_then(|leader| of(leader, 0)), of(broker, 1)].into_iter().flatten().min()
+        let of_leader = leader.and_then(|leader| self.rate_of(partition, LEADER, leader));
+        [of_leader, self.rate_of(partition, FOLLOWER, broker)].into_iter().flatten().min()
+    }
+
+    /// The rate of one side of `broker`, if it applies to `partition`.
+    pub(super) fn rate_of(&self, partition: &TopicPartition, side: usize, broker: i32) -> Option<u64> {
+        let rate = (*self.rates.get(&broker)?)[side]?;
+        self.counts(partition, side, broker).then_some(rate)
     }
 
     /// Whether any of these partitions has an entry of its own.
@@ -254,6 +260,16 @@ pub(super) fn without(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Throttles {
+        /// Limits both sides of the topic `t` on brokers 1 to 4.
+        pub(in crate::reassign) fn everywhere(rate: u64) -> Self {
+            Self {
+                replicas: [("t".to_owned(), [entries(ALL), entries(ALL)])].into(),
+                rates: (1..=4).map(|broker| (broker, [Some(rate); 2])).collect(),
+            }
+        }
+    }
 
     fn partition(name: &str) -> TopicPartition {
         TopicPartition::from_dir_name(name).unwrap()

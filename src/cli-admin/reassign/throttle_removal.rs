@@ -187,7 +187,11 @@ async fn restore_rates(cluster: &Cluster, wanted: &Rates, output: &mut Output) -
     }
     let (_, registered) = cluster.registered_brokers().await?;
     for broker in registered.values().filter(|broker| broker.is_fenced) {
-        output.warn(format_args!("broker {} is down: its throttle rate could not be removed", broker.id));
+        output.warn(format_args!(
+            "broker {} is down: its throttle rate could not be removed; if it has one, run {} when it is back",
+            broker.id,
+            suggest!("configs unset broker:{}", broker.id).with_arguments(RATES)
+        ));
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use indicatif::{MultiProgress, ProgressBar};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_client::{ClientError, Cluster};
-use klamm_types::{BrokerId, ByteSize, Clock, TopicPartition, plural, suggest};
+use klamm_types::{ByteSize, Clock, TopicPartition, plural, suggest};
 use serde_json::json;
 
 use super::assignment::Targets;
@@ -16,14 +16,13 @@ use super::blockers;
 use super::ids;
 use super::queue::Queue;
 use super::snapshot::{Copied, Snapshot};
+use super::stalls::{Findings, STALL_THRESHOLD, Stalls};
 use super::throttle::Throttles;
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);
 /// The command fails if no broker has responded for this long.
 const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(300);
-/// A partition that has copied nothing for this long is reported as stalled.
-const STALL_THRESHOLD: Duration = Duration::from_secs(5);
 /// How many polls may show a partition neither moving nor at its target before it is considered canceled. Brokers'
 /// metadata can be stale.
 const LOST_MAX: u32 = 10;
@@ -36,17 +35,13 @@ const REASONS_MAX: usize = 5;
 struct Waiting {
     target: Vec<i32>,
     copied: Copied,
-    /// When it last made progress.
-    moved: Duration,
     lost: u32,
-    /// The reason reported for the current stall; empty if none was.
-    last_reason: String,
     bar: Option<ProgressBar>,
 }
 
 impl Waiting {
-    fn new(target: Vec<i32>, moved: Duration) -> Self {
-        Self { target, copied: Copied::default(), moved, lost: 0, last_reason: String::new(), bar: None }
+    fn new(target: Vec<i32>) -> Self {
+        Self { target, copied: Copied::default(), lost: 0, bar: None }
     }
 }
 
@@ -59,7 +54,10 @@ pub(super) struct Watch<'a> {
     all: usize,
     poll_interval: Duration,
     done_bytes: u64,
-    /// A throttled move stalls again and again, and gets its advice once.
+    stalls: Stalls,
+    throttles: Throttles,
+    throttles_read: Duration,
+    /// A move that stalls again and again gets its advice once.
     advised: BTreeSet<String>,
     failed: bool,
     json: bool,
@@ -76,7 +74,7 @@ impl<'a> Watch<'a> {
         output: &Output,
     ) -> Self {
         let clock = Arc::clone(&cluster.options().clock);
-        let moved = clock.elapsed();
+        let throttles_read = clock.elapsed();
         let bars = output.progress_lines();
         let total = bars.add(output.progress_bytes(0, "moving"));
         Self {
@@ -92,9 +90,12 @@ impl<'a> Watch<'a> {
             poll_interval: POLL_INTERVAL_MIN,
             waiting: targets
                 .into_iter()
-                .map(|(partition, target)| (partition, Waiting::new(target, moved)))
+                .map(|(partition, target)| (partition, Waiting::new(target)))
                 .collect(),
             done_bytes: 0,
+            stalls: Stalls::default(),
+            throttles: Throttles::default(),
+            throttles_read,
             advised: BTreeSet::new(),
             failed: false,
             json,
@@ -165,7 +166,7 @@ impl<'a> Watch<'a> {
         self.bars.suspend(|| batch.report(output));
         self.failed |= !batch.rejected.is_empty();
         for (partition, target) in batch.started {
-            self.waiting.insert(partition, Waiting::new(target, self.clock.elapsed()));
+            self.waiting.insert(partition, Waiting::new(target));
             self.poll_interval = POLL_INTERVAL_MIN;
         }
         Ok(())
@@ -184,18 +185,12 @@ impl<'a> Watch<'a> {
 
     /// Updates each partition's progress from a snapshot.
     fn take(&mut self, snapshot: &Snapshot, output: &mut Output) -> anyhow::Result<()> {
-        let now = self.clock.elapsed();
         let partitions: Vec<TopicPartition> = self.waiting.keys().cloned().collect();
         for partition in partitions {
             let Some(waiting) = self.waiting.get_mut(&partition) else { continue };
             match snapshot.ongoing.get(&partition) {
                 Some(ongoing) if ongoing.target() == waiting.target => {
-                    let copied = snapshot.copied(&partition);
-                    if copied.bytes != waiting.copied.bytes {
-                        waiting.moved = now;
-                        waiting.last_reason.clear();
-                    }
-                    waiting.copied = copied;
+                    waiting.copied = snapshot.copied(&partition);
                     waiting.lost = 0;
                 }
                 Some(ongoing) => {
@@ -243,6 +238,7 @@ impl<'a> Watch<'a> {
 
     fn fail(&mut self, partition: &TopicPartition, why: &str, output: &mut Output) -> anyhow::Result<()> {
         let Some(waiting) = self.remove(partition) else { return Ok(()) };
+        self.stalls.forget(partition);
         self.failed = true;
         self.bars.suspend(|| {
             output.error(format_args!("{partition} will not move to {}: {why}", ids(&waiting.target)));
@@ -269,40 +265,31 @@ impl<'a> Watch<'a> {
         Ok(())
     }
 
-    async fn report_stalls(&mut self, snapshot: &Snapshot, output: &mut Output) {
-        let now = self.clock.elapsed();
-        let is_stalled = |waiting: &Waiting| {
-            now.saturating_sub(waiting.moved) >= STALL_THRESHOLD && waiting.last_reason.is_empty()
-        };
-        let stalled: Vec<TopicPartition> = self
-            .waiting
-            .iter()
-            .filter(|(partition, waiting)| is_stalled(waiting) && snapshot.ongoing.contains_key(*partition))
-            .map(|(partition, _)| partition.clone())
-            .collect();
-        if stalled.is_empty() {
+    /// Keeps the throttles younger than any stall, so that they include those of the stalled move.
+    async fn read_throttles(&mut self, snapshot: &Snapshot, now: Duration) {
+        if now.saturating_sub(self.throttles_read) < STALL_THRESHOLD || self.waiting.is_empty() {
             return;
         }
-        let alive: Vec<BrokerId> = stalled
-            .iter()
-            .flat_map(|partition| snapshot.ongoing[partition].replicas.iter().map(|&id| BrokerId(id)))
-            .filter(|id| snapshot.is_alive(id.0))
-            .collect::<BTreeSet<_>>()
-            .into_iter()
-            .collect();
-        let topics: BTreeSet<String> = stalled.iter().map(|partition| partition.topic.to_string()).collect();
-        let throttles = Throttles::read(self.cluster, alive, &topics).await.unwrap_or_default();
-        let mut advice = None;
-        for (position, partition) in stalled.iter().enumerate() {
-            let blockers = blockers::blockers(snapshot, partition, &throttles);
-            advice = advice.or_else(|| blockers::advice(snapshot, partition, &blockers));
-            let reason = blockers::summarize(&blockers);
-            let Some(waiting) = self.waiting.get_mut(partition) else { continue };
-            if position < REASONS_MAX {
-                self.bars
-                    .suspend(|| output.warn(format_args!("{partition} is making no progress: {reason}")));
-            }
-            waiting.last_reason = reason;
+        let topics: BTreeSet<String> = self.waiting.keys().map(|it| it.topic.to_string()).collect();
+        if let Ok(throttles) =
+            Throttles::read(&self.cluster.briefly(), snapshot.sizes.answering(), &topics).await
+        {
+            self.throttles = throttles;
+        }
+        self.throttles_read = now;
+    }
+
+    async fn report_stalls(&mut self, snapshot: &Snapshot, output: &mut Output) {
+        let now = self.clock.elapsed();
+        self.read_throttles(snapshot, now).await;
+        let Findings { stalled, low_throttle } =
+            self.stalls.observe(now, snapshot, self.waiting.keys(), &self.throttles);
+        if let Some(low_throttle) = low_throttle {
+            self.bars.suspend(|| output.warn(low_throttle));
+        }
+        for (partition, blockers) in stalled.iter().take(REASONS_MAX) {
+            let reason = blockers::summarize(blockers);
+            self.bars.suspend(|| output.warn(format_args!("{partition} is making no progress: {reason}")));
         }
         if stalled.len() > REASONS_MAX {
             let more = stalled.len() - REASONS_MAX;
@@ -310,8 +297,10 @@ impl<'a> Watch<'a> {
                 format!("{more} more are making no progress; {} shows them", suggest!("reassign status"));
             self.bars.suspend(|| output.warn(words));
         }
-        if let Some(advice) = advice.filter(|advice| self.advised.insert(advice.clone())) {
-            self.bars.suspend(|| output.info(advice));
+        for advice in blockers::advice(snapshot, &stalled) {
+            if self.advised.insert(advice.clone()) {
+                self.bars.suspend(|| output.info(advice));
+            }
         }
     }
 

@@ -107,9 +107,12 @@ async fn a_dead_replica_blocks_no_new_one_and_is_the_one_that_is_dropped() {
     let mut nodes = Nodes::start();
     klamm(&nodes, "topics create t --replica-assignment 3:2", "").succeeded();
     nodes.all_in_sync("t", 2).await;
+    klamm(&nodes, "produce t", "record\n").succeeded();
     nodes.stop(2);
     nodes.nodes.retain(|node| node.id != 3);
-    klamm(&nodes, "reassign run t:0=3,2,1", "").succeeded();
+    let output = klamm(&nodes, "reassign run t:0=3,2,1 --throttle 1GiB", "");
+    assert!(output.err.contains("'klamm configs unset broker:3 leader.replication"), "{}", output.err);
+    output.succeeded();
     let plan = klamm(&nodes, "reassign plan t -r 2", "").succeeded();
     klamm(&nodes, "reassign run -", &plan).succeeded();
     nodes.partitions(0, "t", "the move is known", |it| it.replica_nodes == [2, 1]).await;
@@ -123,6 +126,7 @@ fn a_plan_by_bytes_fills_a_broker_one_move_at_a_time_across_interruptions() {
         klamm(&nodes, &format!("produce t -p {partition}"), &format!("{:999}\n", "").repeat(100)).succeeded();
     }
     let summary = klamm(&nodes, "reassign plan --balance t", "").err;
+    assert!(summary.contains("FREE") && !summary.contains("warning"), "{summary}");
     assert!(summary.contains("BYTES") && summary.contains("'--balance bytes'"), "{summary}");
     let plan = klamm(&nodes, "reassign plan --balance bytes", "").succeeded();
     nodes.stop(2);
@@ -185,4 +189,23 @@ fn paths_in_log_dirs_place_new_replicas_and_are_checked_for_existing_ones() {
     let (command, _) = errors.split_once("'klamm ").unwrap().1.split_once(" -b ").unwrap();
     klamm(&nodes, command, "").succeeded();
     klamm(&nodes, "reassign status -", &plan(1)).succeeded();
+}
+
+#[tokio::test]
+async fn a_plan_warns_of_too_few_replicas_and_a_stopped_broker_learns_that_its_replica_has_moved() {
+    let mut nodes = Nodes::start_with(&["--set", "offsets.topic.num.partitions=1"]);
+    klamm(&nodes, "topics create t --replica-assignment 1:2:3 --config min.insync.replicas=2", "")
+        .succeeded();
+    klamm(&nodes, "produce t", "record\n").succeeded();
+    klamm(&nodes, "consume t -e -g readers", "").succeeded();
+    let warnings = |arguments: &str| {
+        let summary = klamm(&nodes, &format!("reassign plan {arguments}"), "").err;
+        ["than min.insync.replicas=2", "factor of __consumer_offsets"].map(|words| summary.contains(words))
+    };
+    eventually_blocking("both warnings", || warnings("-r 1") == [true, true]);
+    assert_eq!([warnings("t -r 1"), warnings("t -r 2")], [[true, false], [false, false]]);
+    nodes.stop(2);
+    klamm(&nodes, "reassign run t:0=1,2", "").succeeded();
+    nodes.start_one(2);
+    nodes.until_logged(2, "the partition has moved to other brokers: stray partition renamed to").await;
 }
