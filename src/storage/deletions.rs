@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use klamm_types::Offset;
 use klamm_workers::DiskMutex;
 
+use super::copy_space::NoSpace;
 use super::disk::Disk;
 use super::error::StorageError;
 use super::guard::is_refusal;
@@ -94,6 +95,24 @@ impl DeletionQueue {
 
     pub fn next_due_ms(&self) -> Option<i64> {
         self.pending.lock().iter().map(|pending| pending.due_ms).min()
+    }
+
+    /// Runs the `check` of a copy's space. If that is short, the deleted files go first, without their delay.
+    pub(crate) fn make_room(
+        &self,
+        disk: &dyn Disk,
+        check: impl Fn() -> Result<(), NoSpace>,
+    ) -> Result<(), NoSpace> {
+        match check() {
+            Err(_) if self.remove_all(disk) => check(),
+            checked => checked,
+        }
+    }
+
+    /// Removes the entries without their delay, and returns whether there were any. Readers can still use their open files.
+    pub fn remove_all(&self, disk: &dyn Disk) -> bool {
+        // The guarded disk has already recorded and logged a failure.
+        self.remove_due(disk, i64::MAX).is_ok_and(|count| count > 0)
     }
 
     /// Removes the entries that are due and returns their number. Blocks on the disk.

@@ -3,7 +3,7 @@
 //! The new file is renamed over the old one. Every batch keeps its offsets and its max timestamp, so only the offset index
 //! tells the two apart, and that is empty meanwhile. The directory is thus valid after a crash at any point, without recovery.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,8 +11,10 @@ use klamm_record::{BatchEraser, BatchError, BatchRef};
 use klamm_types::Offset;
 
 use crate::cleaner::Conversion;
+use crate::copy_file::CopyFile;
+use crate::copy_space::Reserve;
 use crate::damage::{Damage, DamageKind};
-use crate::disk::{Access, Disk, DiskFile, Permissions, replace_file};
+use crate::disk::{Access, Disk, Permissions, replace_file};
 use crate::error::StorageError;
 use crate::index_builder::IndexBuilder;
 use crate::kept::suffixed;
@@ -131,10 +133,7 @@ impl StoredSegment {
     ) -> Result<(), E> {
         let path = self.path(Suffix::Log);
         let draft = suffixed(&path, DRAFT_SUFFIX);
-        let indexes = self.write_draft(&draft, choose).inspect_err(|_| {
-            // The disk may be full. The next start removes the file too.
-            let _ = self.disk.remove_file(&draft);
-        })?;
+        let indexes = self.write_draft(&draft, choose)?;
         self.swap(&draft, indexes).map_err(StorageError::io("replace", &path))?;
         // A stale index is not used, and 'verify --repair' rebuilds it.
         let _ = self.rebuild_time_ranges();
@@ -161,8 +160,7 @@ impl StoredSegment {
     ) -> Result<[Vec<u8>; 2], E> {
         let failed = |error| StorageError::io("write", path)(error);
         let mut draft = Draft {
-            file: self.create_draft(Suffix::Log).map_err(failed)?,
-            written: 0,
+            file: self.create_draft(Suffix::Log, self.bytes).map_err(failed)?,
             pending: Vec::new(),
             indexes: IndexBuilder::new(self.base, LogOptions::default().index_interval_bytes),
         };
@@ -193,19 +191,21 @@ impl StoredSegment {
     }
 
     /// The users who can read a file must stay the same.
-    fn create_draft(&self, suffix: Suffix) -> io::Result<Arc<dyn DiskFile>> {
+    fn create_draft(&self, suffix: Suffix, bytes_max: u64) -> io::Result<CopyFile<'_>> {
         let path = suffixed(&self.path(suffix), DRAFT_SUFFIX);
         // Another user's draft could not be given the mode.
         self.disk.remove_file(&path)?;
-        let draft = self.disk.open(&path, Access::Replace)?;
-        self.permissions(suffix)?.map_or(Ok(()), |original| draft.take_permissions(&original))?;
+        // The small indexes must fit wherever their log has.
+        let reserve = if suffix == Suffix::Log { Reserve::Most } else { Reserve::NearlyAll };
+        let draft = CopyFile::create(&*self.disk, &path, bytes_max, reserve)?;
+        self.permissions(suffix)?.map_or(Ok(()), |original| draft.file().take_permissions(&original))?;
         Ok(draft)
     }
 
     fn write_draft_index(&self, suffix: Suffix, bytes: &[u8]) -> io::Result<PathBuf> {
-        let file = self.create_draft(suffix)?;
-        file.write_at(&mut [IoSlice::new(bytes)], 0)?;
-        file.sync()?;
+        let mut file = self.create_draft(suffix, bytes.len() as u64)?;
+        file.append(bytes)?;
+        file.finish()?;
         Ok(suffixed(&self.path(suffix), DRAFT_SUFFIX))
     }
 
@@ -226,14 +226,13 @@ impl StoredSegment {
 }
 
 /// The `.log` file that is being written.
-struct Draft {
-    file: Arc<dyn DiskFile>,
-    written: u64,
+struct Draft<'a> {
+    file: CopyFile<'a>,
     pending: Vec<u8>,
     indexes: IndexBuilder,
 }
 
-impl Draft {
+impl Draft<'_> {
     /// Takes note of the last batch in `pending`.
     fn add(&mut self, batch: &ScannedBatch) -> io::Result<()> {
         self.indexes.add(batch)?;
@@ -241,16 +240,15 @@ impl Draft {
     }
 
     fn write_pending(&mut self) -> io::Result<()> {
-        self.file.write_at(&mut [IoSlice::new(&self.pending)], self.written)?;
-        self.written += self.pending.len() as u64;
+        self.file.append(&self.pending)?;
         self.pending.clear();
         Ok(())
     }
 
     fn finish(mut self, modified_ms: Option<i64>) -> io::Result<[Vec<u8>; 2]> {
         self.write_pending()?;
-        modified_ms.map_or(Ok(()), |time_ms| self.file.set_modified_ms(time_ms))?;
-        self.file.sync()?;
+        modified_ms.map_or(Ok(()), |time_ms| self.file.file().set_modified_ms(time_ms))?;
+        self.file.finish()?;
         self.indexes.finish()
     }
 }

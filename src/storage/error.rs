@@ -7,6 +7,7 @@ use klamm_record::BatchError;
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 use thiserror::Error;
 
+use crate::copy_space::NoSpace;
 use crate::damage::Damage;
 
 /// The log directory is offline: a write or sync failed, so the state on disk is unknown.
@@ -69,6 +70,14 @@ impl StorageError {
         move |source| match source.get_ref().and_then(|inner| inner.downcast_ref::<DirectoryOffline>()) {
             Some(offline) => Self::Offline(offline.clone()),
             None => Self::Io { action, path, source },
+        }
+    }
+
+    /// What a copy lacked, if it has given up for that reason.
+    pub fn no_space(&self) -> Option<NoSpace> {
+        match self {
+            Self::Io { source, .. } => NoSpace::in_error(source),
+            _ => None,
         }
     }
 

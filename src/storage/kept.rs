@@ -1,14 +1,14 @@
 //! `.kept` files: bytes removed from a log are saved next to it, under a name that no broker reads or deletes.
 
 use std::io;
-use std::io::IoSlice;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use super::copy_file::CopyFile;
+use super::copy_space::Reserve;
 use super::disk::{Access, Disk, DiskFile};
 
 pub const KEPT_SUFFIX: &str = ".kept";
-const PIECE_BYTES: u64 = 1 << 20;
 
 /// Appends `suffix` to the file name.
 pub fn suffixed(path: &Path, suffix: &str) -> PathBuf {
@@ -25,9 +25,7 @@ pub fn save_range(
     range: Range<u64>,
 ) -> io::Result<PathBuf> {
     let kept = unused_name(disk, &suffixed(path, &format!(".{}", range.start)))?;
-    let target = disk.open(&kept, Access::Replace)?;
-    copy(file, range, &*target, 0)?;
-    target.sync()?;
+    copy_range(file, range, disk, &kept)?;
     path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))?;
     Ok(kept)
 }
@@ -47,9 +45,7 @@ pub fn rename_to_kept(disk: &dyn Disk, path: &Path) -> io::Result<Option<PathBuf
 pub(crate) fn copy_all(from_disk: &dyn Disk, from: &Path, to_disk: &dyn Disk, to: &Path) -> io::Result<()> {
     for name in names_in(from_disk, from)? {
         let file = from_disk.open(&from.join(&name), Access::Read)?;
-        let target = to_disk.open(&to.join(&name), Access::Replace)?;
-        copy(&*file, 0..file.len()?, &*target, 0)?;
-        target.sync()?;
+        copy_range(&*file, 0..file.len()?, to_disk, &to.join(&name))?;
         to_disk.sync_dir(to)?;
     }
     Ok(())
@@ -79,19 +75,9 @@ fn unused_name(disk: &dyn Disk, path: &Path) -> io::Result<PathBuf> {
     Ok(kept)
 }
 
-/// Copies a range of one file to position `at` of another, and returns the position after the copy.
-pub fn copy(from: &dyn DiskFile, range: Range<u64>, to: &dyn DiskFile, mut at: u64) -> io::Result<u64> {
-    let mut position = range.start;
-    let mut piece = Vec::new();
-    while position < range.end {
-        piece.resize((range.end - position).min(PIECE_BYTES) as usize, 0);
-        let filled = from.read_at(&mut piece, position)?;
-        if filled == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
-        to.write_at(&mut [IoSlice::new(&piece[..filled])], at)?;
-        position += filled as u64;
-        at += filled as u64;
-    }
-    Ok(at)
+/// Copies a range of a file into a new one, and syncs that.
+pub fn copy_range(from: &dyn DiskFile, range: Range<u64>, disk: &dyn Disk, to: &Path) -> io::Result<()> {
+    let mut copy = CopyFile::create(disk, to, range.end - range.start, Reserve::Most)?;
+    copy.append_range(from, range)?;
+    copy.finish()
 }

@@ -14,6 +14,8 @@ pub mod backup;
 mod bursts;
 pub mod checkpoint;
 pub mod cleaner;
+mod copy_file;
+mod copy_space;
 mod damage;
 mod deletions;
 mod directories;
@@ -54,6 +56,8 @@ pub mod transaction_index;
 mod unfinished_round;
 mod verifications;
 
+pub use copy_file::CopyFile;
+pub use copy_space::{Demand, NoSpace, Reserve};
 pub use damage::{Damage, DamageKind, describe_offsets};
 pub use deletions::DeletionQueue;
 pub use directories::LogDirectories;

@@ -29,35 +29,34 @@ const PAGE_BYTES: u64 = 4_096;
 
 const LOG_TARGET: &str = "klamm_storage::room";
 
-fn reserved_bytes(space: DiskSpace) -> u64 {
-    (space.total_bytes / RESERVED_DIVISOR).min(RESERVED_BYTES_MAX)
-}
-
 impl DiskSpace {
+    pub(crate) fn reserved_bytes(self) -> u64 {
+        (self.total_bytes / RESERVED_DIVISOR).min(RESERVED_BYTES_MAX)
+    }
+
     /// Whether only the reserve is left, so that records are rejected.
     pub fn is_full(self) -> bool {
         // Less than a page would fit one small record at best.
-        self.usable_bytes < reserved_bytes(self) + PAGE_BYTES
+        self.usable_bytes < self.reserved_bytes() + PAGE_BYTES
     }
 
     /// Whether less than `eighths` of the reserve, and at least as many MiB, are left for records.
     pub fn is_nearly_full(self, eighths: u64) -> bool {
-        self.usable_bytes < reserved_bytes(self) + eighths * (reserved_bytes(self) / 8).max(1 << 20)
+        self.usable_bytes < self.nearly_full_bytes(eighths)
     }
 
-    /// Followers may use half of the reserve, so that they can store what a leader with a disk as full has accepted.
-    pub(crate) fn fits_replicated(self, bytes: u64) -> bool {
-        self.usable_bytes >= reserved_bytes(self) / 2 + bytes
+    pub(crate) fn nearly_full_bytes(self, eighths: u64) -> u64 {
+        self.reserved_bytes() + eighths * (self.reserved_bytes() / 8).max(1 << 20)
     }
 
     /// Whether next to nothing is left of the reserve.
     pub(crate) fn lacks_reserve(self) -> bool {
-        self.usable_bytes < reserved_bytes(self) / 64
+        self.usable_bytes < self.reserved_bytes() / 64
     }
 }
 
 fn preallocated_bytes(space: DiskSpace) -> u64 {
-    (reserved_bytes(space) / 2).min(PREALLOCATED_BYTES_MAX)
+    (space.reserved_bytes() / 2).min(PREALLOCATED_BYTES_MAX)
 }
 
 /// The part of the reserve that is held by the lock file.
@@ -167,7 +166,7 @@ impl SpaceBudget {
         }
         // If statvfs fails, let the write report the error.
         let Some(space) = query_space() else { return true };
-        let free = space.usable_bytes.saturating_sub(reserved_bytes(space));
+        let free = space.usable_bytes.saturating_sub(space.reserved_bytes());
         let free = i64::try_from(free).unwrap_or(i64::MAX);
         let is_exhausted =
             free <= bytes || !self.preallocation.lock().as_mut().is_none_or(Preallocation::refill);
@@ -182,7 +181,8 @@ impl SpaceBudget {
                     target: LOG_TARGET,
                     usable_bytes,
                     "the disk is full: records are rejected until space is freed; delete topics (klamm topics delete), \
-                     trim records (klamm offsets trim), or enlarge the disk; 'df -i' shows whether it lacks inodes"
+                     trim records (klamm offsets trim), enlarge the disk or, in a cluster, move partitions to other brokers \
+                     (klamm reassign); 'df -i' shows whether it lacks inodes"
                 );
             } else {
                 tracing::info!(target: LOG_TARGET, usable_bytes, "the disk has free space again: records are accepted");

@@ -1,7 +1,6 @@
 //! `klamm restore BUCKET -d DIR`: copies a log directory out of a bucket, file by file.
 
 use std::collections::HashSet;
-use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, bail};
@@ -14,7 +13,7 @@ use klamm_directory::{Directory, Finding, Severity, check_log_directory, require
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, is_entry_of_empty_directory};
 use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably};
-use klamm_storage::{Disk, PartitionDir, RealDisk};
+use klamm_storage::{CopyFile, Demand, Disk, PartitionDir, RealDisk, Reserve};
 use klamm_types::{ByteSize, Clock as _, SystemClock, plural};
 use serde_json::json;
 
@@ -169,6 +168,8 @@ fn copy_all(
         if leftover.is_dir { disk.remove_dir(&path) } else { disk.remove_file(&path) }
             .with_context(cannot_write)?;
     }
+    let bytes = entries.iter().filter_map(|entry| entry.bytes).sum();
+    Demand::of(bytes, Reserve::Most).check(&*disk, dir).with_context(cannot_write)?;
     create_dir_durably(&*disk, &dir.join(UNFINISHED_RESTORE)).with_context(cannot_write)?;
     let clock = SystemClock::new();
     let began = clock.elapsed();
@@ -197,16 +198,15 @@ fn copy_file(
     pace: &dyn Fn(u64),
 ) -> std::io::Result<()> {
     let source = from.disk().open(from.path(), Access::Read)?;
-    let target = disk.open(to, Access::Replace)?;
-    let mut chunk = vec![0; CHUNK_BYTES.min(source.len()? as usize)];
-    let mut position = 0;
-    while let count @ 1.. = source.read_at(&mut chunk, position)? {
-        target.write_at(&mut [IoSlice::new(&chunk[..count])], position)?;
-        position += count as u64;
+    let len = source.len()?;
+    let mut target = CopyFile::create(disk, to, len, Reserve::Most)?;
+    let mut chunk = vec![0; CHUNK_BYTES.min(len as usize)];
+    while let count @ 1.. = source.read_at(&mut chunk, target.size_bytes())? {
+        target.append(&chunk[..count])?;
         pace(count as u64);
     }
-    target.set_modified_ms(modified_ms)?;
-    target.sync()
+    target.file().set_modified_ms(modified_ms)?;
+    target.finish()
 }
 
 fn finish(disk: &dyn Disk, entries: &[Entry], dir: &Path) -> std::io::Result<()> {

@@ -8,8 +8,8 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_log_reader::State;
 use klamm_log_reader::verify::{
-    DirectoryInfo, Finding, LogOutcome, Remedy, RepairAction, repair_checkpoints, repair_directory_files,
-    repair_partition, repair_time_ranges,
+    DirectoryInfo, Finding, LogOutcome, Remedy, RepairAction, check_repair_space, repair_checkpoints,
+    repair_directory_files, repair_partition, repair_time_ranges,
 };
 use klamm_storage::Disk;
 use klamm_storage::backup::Marker;
@@ -160,6 +160,9 @@ impl Repair<'_> {
     fn run(&mut self, pass: &mut Pass, found: &Checked, output: &Output) -> anyhow::Result<()> {
         if !found.findings.iter().any(|finding| finding.remedy.is_repairable()) {
             return Ok(());
+        }
+        for finding in repairable_logs(found).flat_map(|(_, findings)| findings) {
+            check_repair_space(&*self.disk, finding)?;
         }
         let known = pass.known(&self.directory);
         let facts = match self.state {

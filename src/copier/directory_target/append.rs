@@ -7,6 +7,7 @@ use klamm_record::{BatchHeader, batches};
 use klamm_storage::backup::gap_batches;
 use klamm_storage::fillers::stands_for_loss;
 use klamm_storage::gaps::is_filler;
+use klamm_storage::{Demand, Reserve};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
 use super::logs::Slot;
@@ -205,6 +206,8 @@ impl Slot {
 
     /// Appends batches with their offsets and leader epochs.
     pub(super) fn append(&mut self, batches: &[u8], now_ms: i64) -> Result<(), CopyError> {
+        let demand = Demand::of(batches.len() as u64, Reserve::Most);
+        self.log.make_room(Demand { written_bytes: self.log.active_segment_bytes(), ..demand })?;
         let segments = self.log.segment_count();
         self.log.append_as_follower(batches, LeaderEpoch(i32::MAX), now_ms)?;
         // Completed transactions take memory until the high watermark has passed them.

@@ -35,7 +35,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_bucket::BucketDirectory;
-use klamm_storage::{Disk, disk_full_hint};
+use klamm_storage::{Disk, NoSpace, disk_full_hint};
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use store::Store;
 pub use timing::is_in_future;
@@ -220,10 +220,14 @@ impl DirectoryTarget {
 
 /// The storage layer advises a broker's operator to delete topics, which would end the backup.
 fn explain_full_disk(error: CopyError, path: &Path) -> CopyError {
-    match error.io_cause().filter(|cause| !disk_full_hint(cause).is_empty()) {
-        Some(cause) => CopyError::DiskFull { path: path.to_owned(), cause: cause.to_string() },
-        None => error,
-    }
+    let cause = match error.io_cause() {
+        Some(cause) if NoSpace::in_error(cause).is_some() => {
+            "the disk is full, except for its reserve".to_owned()
+        }
+        Some(cause) if !disk_full_hint(cause).is_empty() => cause.to_string(),
+        _ => return error,
+    };
+    CopyError::DiskFull { path: path.to_owned(), cause }
 }
 
 fn permanent(error: &CopyError) -> PartitionError {

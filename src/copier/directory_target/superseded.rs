@@ -9,6 +9,7 @@ use klamm_record::batches;
 use klamm_storage::backup::CATALOG_FILE;
 use klamm_storage::dir_name_for_delete;
 use klamm_storage::disk::Access;
+use klamm_storage::kept::copy_range;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{Offset, TopicName, TopicPartition, random};
 
@@ -292,9 +293,7 @@ impl Store {
         let mut draft = path.as_os_str().to_owned();
         draft.push(".tmp");
         let from = disk.open(path, Access::Read)?;
-        let to = disk.open(draft.as_ref(), Access::Replace)?;
-        klamm_storage::backup::copy_range(&*from, 0..from.len()?, &*to, 0)?;
-        to.sync()?;
+        copy_range(&*from, 0..from.len()?, disk, draft.as_ref())?;
         disk.rename(draft.as_ref(), path)?;
         disk.sync_dir(path.parent().unwrap_or(path))
     }

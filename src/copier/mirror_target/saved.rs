@@ -12,6 +12,7 @@ use klamm_client::{
 use klamm_record::{BatchHeader, BatchRef, batches};
 use klamm_storage::backup::gap_batches;
 use klamm_storage::disk::{Access, Disk, DiskFile, RealDisk, create_dir_durably, replace_file};
+use klamm_storage::{Demand, Reserve};
 
 use crate::{Context as _, CopyError, Group};
 
@@ -197,6 +198,7 @@ impl SaveDirectory {
                 open.insert(Segment { file, base_offset, bytes: 0 })
             }
         };
+        Demand::of(bytes.len() as u64, Reserve::Most).check(self.disk.as_ref(), partition_dir)?;
         segment.file.write_at(&mut [IoSlice::new(bytes)], segment.bytes)?;
         segment.bytes += bytes.len() as u64;
         Ok(())

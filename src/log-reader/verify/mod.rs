@@ -46,7 +46,7 @@ pub use losses::Losses;
 pub use producers::read_marker;
 pub use regular::RegularFiles;
 pub use repair::{
-    Lack, LogCopy, MatchedCopy, RepairAction, RepairTarget, Taken, repair_checkpoints,
+    Lack, LogCopy, MatchedCopy, RepairAction, RepairTarget, Taken, check_repair_space, repair_checkpoints,
     repair_directory_files, repair_partition,
 };
 pub use time_ranges::repair_time_ranges;

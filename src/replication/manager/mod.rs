@@ -78,6 +78,9 @@ impl std::fmt::Debug for Partitions {
 impl Partitions {
     /// Opens the logs on disk on `threads` threads, and creates the others that `image` assigns. A directory that
     /// belongs to no topic in the image is renamed to `…-stray`.
+    ///
+    /// # Errors
+    /// Recovery has no space for the bytes that it must save. A log that fails otherwise is offline.
     pub fn open(
         node: BrokerId,
         directories: Arc<LogDirectories>,
@@ -117,7 +120,7 @@ impl Partitions {
             .map(|topic| (topic.id, Arc::new(partitions.settings_of(&image, &config, &topic.name))))
             .collect();
         image.topics().iter().for_each(|topic| warn_of_ignored_configs(None, &image, &topic.name));
-        let found = partitions.open_all(&image, &config, &settings, planned, threads);
+        let found = partitions.open_all(&image, &config, &settings, planned, threads)?;
         for topic in image.topics().iter() {
             partitions.put(partitions.load_topic(&config, &settings, topic, &found));
         }
@@ -401,8 +404,9 @@ impl Partitions {
         settings: &Settings,
         planned: Vec<PlannedLog>,
         threads: usize,
-    ) -> BTreeMap<TopicPartition, Slot> {
+    ) -> Result<BTreeMap<TopicPartition, Slot>, StorageError> {
         let found = Mutex::new(BTreeMap::new());
+        let refusal = Mutex::new(None::<StorageError>);
         let recoveries = Mutex::new(Recoveries::default());
         let begun = self.clock.elapsed();
         for_each_parallel(planned, threads, 8, |planned| {
@@ -413,16 +417,25 @@ impl Partitions {
                     recoveries.lock().note(directory.path(), recovered);
                 }
             };
-            if let Some(slot) = self.open_one(image, config, settings, planned, note) {
-                found.lock().insert(id, slot);
+            match self.open_one(image, config, settings, planned, note) {
+                Some(Ok(partition)) => drop(found.lock().insert(id, Slot::Online(partition))),
+                Some(Err(error)) if error.no_space().is_some() => *refusal.lock() = Some(error),
+                Some(Err(error)) => {
+                    error!(partition = %id, "cannot open the log: {error}");
+                    found.lock().insert(id, Slot::Offline);
+                }
+                None => {}
             }
         });
+        if let Some(error) = refusal.into_inner() {
+            return Err(error);
+        }
         let took_ms = (self.clock.elapsed() - begun).as_millis();
         for (directory, recovery) in recoveries.into_inner().by_directory() {
             let directory = directory.display();
             info!(%directory, "recovered after an unclean shutdown: {recovery} in {took_ms} ms");
         }
-        found.into_inner()
+        Ok(found.into_inner())
     }
 
     /// Opens a log on disk; `None` if it is not assigned to this broker.
@@ -433,7 +446,7 @@ impl Partitions {
         settings: &Settings,
         planned: PlannedLog,
         note: impl FnOnce(&Recovered),
-    ) -> Option<Slot> {
+    ) -> Option<Result<Arc<Partition>, StorageError>> {
         let id = planned.partition().clone();
         let owner = match planned.topic_id() {
             Ok(Some(topic_id)) => image.topic_by_id(topic_id).filter(|topic| topic.name == id.topic),
@@ -443,10 +456,7 @@ impl Partitions {
                 rename_without_topic_id(planned);
                 return None;
             }
-            Err(error) => {
-                error!(partition = %id, "cannot open the log: {error}");
-                return Some(Slot::Offline);
-            }
+            Err(error) => return Some(Err(error)),
         };
         let owned = owner.and_then(|topic| Some((topic, topic.partitions.get(&id.partition)?)));
         let Some((topic, registration)) = owned.filter(|(_, it)| it.replicas.contains(&self.node.0)) else {
@@ -470,13 +480,7 @@ impl Partitions {
             self.note_directory(topic, id.partition, registration, &log);
             Ok(self.add_partition(&id, topic, registration, settings, log))
         });
-        Some(match opened {
-            Ok(partition) => Slot::Online(partition),
-            Err(error) => {
-                error!(partition = %id, "cannot open the log: {error}");
-                Slot::Offline
-            }
-        })
+        Some(opened)
     }
 
     /// Builds a topic at startup from the opened logs. A missing log is created unless it may exist in an offline

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use klamm_coordinator::{LogError, Token, TopicChanges};
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Accepted, Acks, Durability, Partition, PartitionError, Writer};
-use klamm_storage::AppendError;
+use klamm_storage::{AppendError, Demand, Reserve};
 use klamm_types::{LeaderEpoch, Offset, duration_of_ms, task};
 use klamm_workers::DiskMutex;
 use parking_lot::Mutex;
@@ -320,7 +320,7 @@ impl<S: Shard> Slot<S> {
 
     /// Removes expired state before that is due, unless the disk has no space for the tombstones.
     pub fn expire_now(self: &Arc<Self>) {
-        if self.partition.peek_log(|log| log.disk().has_space(log.size_bytes(), None)) {
+        if self.partition.peek_log(|log| log.fits(Demand::of(log.size_bytes(), Reserve::Untouched))) {
             self.act(Step::Expire);
         }
     }

@@ -17,7 +17,6 @@ use serde_json::{Value, json};
 use crate::disk::{Disk, read_small, replace_file};
 use crate::error::StorageError;
 use crate::fillers::fillers;
-pub use crate::kept::copy as copy_range;
 use crate::options::LogOptions;
 
 pub const MARKER_FILE: &str = "backup.json";

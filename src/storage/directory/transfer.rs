@@ -3,7 +3,7 @@
 //! A crash at any point leaves the complete log in at least one of the two directories. A copy in progress is named
 //! like a deleted log, so that the next startup removes it.
 
-use std::io::{self, ErrorKind, IoSlice};
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -11,6 +11,8 @@ use std::sync::atomic::Ordering;
 use klamm_types::Uuid;
 
 use super::{LogDirectory, PlannedLog};
+use crate::copy_file::CopyFile;
+use crate::copy_space::Reserve;
 use crate::disk::{Access, Disk};
 use crate::error::StorageError;
 use crate::log::dir_name_for_delete;
@@ -101,24 +103,19 @@ fn copy_dir(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
 
 fn copy_file(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     let original = disk.open(from, Access::Read)?;
-    let copy = disk.open(to, Access::Replace)?;
+    let mut copy = CopyFile::create(disk, to, original.len()?, Reserve::Most)?;
     let mut buffer = vec![0; COPY_BYTES];
-    let mut position = 0;
-    loop {
-        let count = original.read_at(&mut buffer, position)?;
-        if count == 0 {
-            break;
-        }
+    while let count @ 1.. = original.read_at(&mut buffer, copy.size_bytes())? {
         // Keep preallocated files sparse.
-        if buffer[..count].iter().any(|byte| *byte != 0) {
-            copy.write_at(&mut [IoSlice::new(&buffer[..count])], position)?;
+        if buffer[..count].iter().all(|byte| *byte == 0) {
+            copy.append_hole(count as u64)?;
+        } else {
+            copy.append(&buffer[..count])?;
         }
-        position += count as u64;
     }
-    copy.set_len(position)?;
     if let Some(stat) = disk.stat(from)? {
         // Retention uses the modification time if batches have no timestamps.
-        copy.set_modified_ms(stat.modified_ms)?;
+        copy.file().set_modified_ms(stat.modified_ms)?;
     }
-    copy.sync()
+    copy.finish()
 }

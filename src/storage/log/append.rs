@@ -11,6 +11,7 @@ use klamm_record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_seq
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 
 use super::{FlushKind, Log};
+use crate::copy_space::{Demand, Reserve};
 use crate::error::{AppendError, StorageError};
 use crate::producer_state::{AppendOrigin, Marker};
 use crate::segment::{BatchIndexInfo, RollParams};
@@ -107,14 +108,24 @@ impl Log {
 
     /// Whether a follower may append `bytes`.
     pub fn has_space_to_follow(&self, bytes: u64, now_ms: i64) -> bool {
-        let disk = &self.location.disk;
-        disk.has_space(bytes, Some(now_ms))
-            || disk.space(&self.location.dir).is_ok_and(|it| it.fits_replicated(bytes))
+        self.location.disk.has_space(bytes, Some(now_ms)) || self.has_space_for_replica(bytes)
     }
 
-    /// Whether a follower may write `bytes` beside its segments. If the free space is unknown, the write decides.
+    /// Whether a follower may write `bytes` beside its segments.
     pub(super) fn has_space_for_replica(&self, bytes: u64) -> bool {
-        self.location.disk.space(&self.location.dir).ok().is_none_or(|space| space.fits_replicated(bytes))
+        self.fits(Demand::of(bytes, Reserve::Half))
+    }
+
+    pub fn fits(&self, demand: Demand) -> bool {
+        demand.check(&*self.location.disk, self.dir()).is_ok()
+    }
+
+    /// Fails unless a copy into this log's folder fits, if need be after the removal of deleted files.
+    pub fn make_room(&self, demand: Demand) -> Result<(), StorageError> {
+        let disk = &*self.location.disk;
+        let active = self.segments[self.segments.len() - 1].log_file(&self.location)?;
+        let made = self.deletions.make_room(disk, || demand.check_growing(disk, self.dir(), &**active));
+        made.map_err(|lack| StorageError::io("write to", self.dir())(lack.into()))
     }
 
     /// Appends validated, non-transactional batches of one producer with a single write. The result equals that of

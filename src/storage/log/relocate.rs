@@ -13,6 +13,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
 use super::lifecycle::{capped_dir_name, dir_name_for_stray};
 use super::{Log, MirrorCheckpoint, RemotePart};
+use crate::copy_space::{Demand, Reserve};
 use crate::error::{AppendError, ReadError, StorageError};
 use crate::kept;
 
@@ -36,6 +37,8 @@ pub struct CopyChunk {
     start: Offset,
     /// The current log's end offset.
     end: Offset,
+    /// The size of the current log from this chunk on.
+    remaining_bytes: u64,
     mirror: MirrorCheckpoint,
     /// Set if the chunk is the first local one of a tiered log.
     remote: Option<RemotePart>,
@@ -58,13 +61,17 @@ impl Log {
             }
         };
         if slice.region.is_empty() {
-            return Ok(CopyChunk { bytes: bytes::Bytes::new(), from: end, start, end, mirror, remote });
+            let bytes = bytes::Bytes::new();
+            return Ok(CopyChunk { bytes, from: end, start, end, remaining_bytes: 0, mirror, remote });
         }
         let bytes = slice.region.read().map_err(StorageError::io("read a segment of", &self.location.dir))?;
-        Ok(CopyChunk { bytes, from: slice.first_batch_offset.unwrap_or(from), start, end, mirror, remote })
+        let remaining_bytes = self.bytes_from(from)?;
+        let from = slice.first_batch_offset.unwrap_or(from);
+        Ok(CopyChunk { bytes, from, start, end, remaining_bytes, mirror, remote })
     }
 
-    /// Returns the bytes appended and the remaining lag in offsets. A corrupt batch is an error and is not copied.
+    /// Returns the bytes appended and the remaining lag in offsets. A corrupt batch is an error and is not copied. It fails too if
+    /// the rest of the current log does not fit.
     pub fn append_copy_chunk(
         &mut self,
         copy_chunk: &CopyChunk,
@@ -74,6 +81,10 @@ impl Log {
             // The current log was cut, perhaps below what is here. The chunk was read for the old end offset.
             self.apply_cut(copy_chunk.mirror.cut, Offset::ZERO, now_ms)?;
             return Ok((0, copy_chunk.end.0.max(1)));
+        }
+        if copy_chunk.remaining_bytes > 0 {
+            let rest = Demand::of(copy_chunk.remaining_bytes, Reserve::Untouched);
+            self.make_room(Demand { written_bytes: self.size_bytes(), ..rest })?;
         }
         self.set_mirror_checkpoint(copy_chunk.mirror)?;
         // Gaps between batches are normal. If records were deleted before they were copied, restart at the new offset.

@@ -5,10 +5,11 @@
 
 use std::slice;
 
-use klamm_types::{ByteSize, Offset};
+use klamm_types::Offset;
 use klamm_workers::SyncException;
 
 use super::Log;
+use crate::copy_space::{Demand, Reserve};
 use crate::error::StorageError;
 use crate::kept::save_range;
 use crate::log_files::Suffix;
@@ -78,25 +79,24 @@ impl Log {
         Ok(true)
     }
 
-    /// Durably copies the batches from `offset` on into `.kept` files. Fails with `Rejected` if the disk has no space for them.
+    /// Durably copies the batches from `offset` on into `.kept` files. Fails if the disk has no space for them.
     pub fn save_from(&self, offset: Offset) -> Result<(), StorageError> {
         let _exception = SyncException::Truncation.allow();
         let segments = &self.segments[self.segment_slot(offset)..];
         let first = segments[0].find(&self.location, offset)?;
         let mut start = first.map_or(segments[0].size, |batch| batch.position);
         let bytes = segments.iter().map(|segment| segment.size).sum::<u64>() - start;
-        if !self.has_space_for_replica(bytes) {
-            return Err(StorageError::Rejected(format!(
-                "{}: the records from offset {offset} on must be saved before they are removed; free {} on this disk",
-                self.location.dir.display(),
-                ByteSize(bytes)
-            )));
-        }
+        let disk = &*self.location.disk;
+        let made =
+            self.deletions.make_room(disk, || Demand::of(bytes, Reserve::Half).check(disk, self.dir()));
+        made.map_err(|lack| {
+            StorageError::io("save the records to be removed from", self.dir())(lack.into())
+        })?;
         for segment in segments {
             if start < segment.size {
                 let path = self.location.file(segment.base, Suffix::Log);
                 let file = segment.log_file(&self.location)?;
-                let kept = save_range(&*self.location.disk, &**file, &path, start..segment.size);
+                let kept = save_range(disk, &**file, &path, start..segment.size);
                 kept.map_err(StorageError::io("copy", &path))?;
             }
             start = 0;

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
 
-use klamm_record::{BatchHeader, BatchRef};
+use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef};
 use klamm_types::Offset;
 
 use super::swaps::{Swaps, complete_swaps};
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
+use crate::copy_space::{Demand, Reserve};
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::gaps::has_time_entries;
@@ -161,7 +162,9 @@ fn first_with_lost_aborts(
 pub(super) fn rebuild_missing_indexes(location: &LogLocation, files: &Files, segments: &[Segment]) {
     let Some((_, sealed)) = segments.split_last() else { return };
     for segment in sealed.iter().filter(|it| it.size > 0 && !files.offset_indexes.contains(&it.base)) {
-        if location.disk.has_space(location.segment_index_bytes, None)
+        // Both indexes take 20 bytes for each interval.
+        let index_bytes = segment.size / location.index_interval_bytes.max(BATCH_HEADER_SIZE as u64) * 20;
+        if Demand::of(index_bytes, Reserve::Half).check(&*location.disk, &location.dir).is_ok()
             && let Err(error) = segment.peek(|it| it.offset_index(location).map(drop))
         {
             tracing::debug!(%error, "cannot rebuild an index");

@@ -380,7 +380,7 @@ impl Segment {
         Ok(!is_intact && !is_short && !has_zeros)
     }
 
-    /// Saves the bytes that are about to be truncated in a `.kept` file, if the disk has space.
+    /// Saves the bytes that are about to be truncated in a `.kept` file. Without space for that, recovery fails.
     fn save_tail(&self, location: &LogLocation, position: u64, offset: Offset) -> Result<(), StorageError> {
         let path = location.file(self.base, Suffix::Log);
         let cut = format!(
@@ -388,12 +388,8 @@ impl Segment {
             path.display(),
             self.size - position
         );
-        if !location.disk.has_space(self.size - position, None) {
-            tracing::error!("{cut}, and the disk has no space for a copy of them");
-            return Ok(());
-        }
         let kept = save_range(&*location.disk, &**self.log_file(location)?, &path, position..self.size);
-        let kept = kept.map_err(StorageError::io("copy the end of", &path))?;
+        let kept = kept.map_err(StorageError::io("recovery cannot save the damaged end of", &path))?;
         let read = suggest!("consume {} --skip-damaged", kept.display()).without_target();
         tracing::error!("{cut}. They are saved in {}, which {read} reads", kept.display());
         Ok(())

@@ -6,8 +6,9 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klamm_storage::disk::{Access, Disk, DiskFile, replace_file};
-use klamm_storage::kept::{copy, save_range, suffixed};
+use klamm_storage::kept::{save_range, suffixed};
 use klamm_storage::log_files::{Suffix, file_name};
+use klamm_storage::{CopyFile, Demand, Reserve, StorageError};
 use klamm_types::{Offset, Order as _};
 
 use super::RepairAction;
@@ -40,6 +41,19 @@ impl Hole {
             _ => None,
         })
     }
+}
+
+/// Fails if the remedy of `finding` does not fit on the disk. A repair asks before its first change.
+pub fn check_repair_space(disk: &dyn Disk, finding: &Finding) -> Result<(), StorageError> {
+    let check = || {
+        let Some(hole) = Hole::of(disk, finding)? else { return Ok(()) };
+        let len = disk.stat(&finding.file)?.map_or(0, |stat| stat.len);
+        // The damaged bytes are saved, and unless they are the end, the others are written again.
+        let is_end = matches!(finding.remedy, Remedy::Truncate);
+        let bytes = if is_end { len.saturating_sub(hole.bytes.start) } else { len };
+        Ok(Demand::of(bytes, Reserve::Most).check(disk, finding.file.parent().unwrap_or(&finding.file))?)
+    };
+    check().map_err(StorageError::io("repair", &finding.file))
 }
 
 /// Corrects the fields of one `.log` that no CRC covers.
@@ -119,18 +133,15 @@ fn rewrite(
     replacements: &Replacements,
 ) -> io::Result<()> {
     let fresh_path = suffixed(path, ".tmp");
-    let fresh = disk.open(&fresh_path, Access::Replace)?;
+    let mut fresh = CopyFile::create(disk, &fresh_path, file.len()?, Reserve::Most)?;
     let mut from = 0;
-    let mut to = 0;
     for hole in holes {
-        to = copy(&**file, from..hole.bytes.start, &*fresh, to)?;
-        let batches = replacements.batches(&hole.offsets);
-        fresh.write_at(&mut [IoSlice::new(&batches)], to)?;
-        to += batches.len() as u64;
+        fresh.append_range(&**file, from..hole.bytes.start)?;
+        fresh.append(&replacements.batches(&hole.offsets))?;
         from = hole.bytes.end;
     }
-    copy(&**file, from..file.len()?, &*fresh, to)?;
-    fresh.sync()?;
+    fresh.append_range(&**file, from..file.len()?)?;
+    fresh.finish()?;
     remove_indexes(disk, path)?;
     disk.rename(&fresh_path, path)?;
     sync_dir(disk, path)

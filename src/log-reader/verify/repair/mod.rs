@@ -40,6 +40,7 @@ use klamm_types::{Offset, TopicPartition};
 pub use self::checkpoints::repair_checkpoints;
 pub use self::copy::{Lack, LogCopy, MatchedCopy, RepairTarget, Taken};
 use self::edits::Hole;
+pub use self::edits::check_repair_space;
 use self::transactions::{Holes, Replacements};
 use super::finding::{Finding, Remedy};
 use super::info::DirectoryInfo;

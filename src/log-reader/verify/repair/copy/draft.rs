@@ -1,13 +1,14 @@
 //! New segments, written under temporary names. They replace one old segment, or stand where segments are missing.
 
-use std::io::{self, IoSlice};
+use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_storage::disk::{Access, Disk, DiskFile, replace_file};
-use klamm_storage::kept::{copy, save_range, suffixed};
+use klamm_storage::kept::{save_range, suffixed};
 use klamm_storage::log_files::{Suffix, UNFINISHED_REPAIR_FILE, file_name};
+use klamm_storage::{CopyFile, Reserve};
 use klamm_types::Offset;
 
 use crate::verify::repair::edits::remove_indexes;
@@ -23,19 +24,27 @@ pub(super) struct Draft<'a> {
     /// The segment that the first new one replaces, and the position up to which it is copied or replaced.
     old: Option<(Arc<dyn DiskFile>, u64)>,
     bases: Vec<Offset>,
-    file: Arc<dyn DiskFile>,
-    written: u64,
+    file: CopyFile<'a>,
+    /// What this segment and the later ones may take together.
+    bytes_max: u64,
     buffer: Vec<u8>,
 }
 
 impl<'a> Draft<'a> {
-    /// Continues the segment with this base offset, if there is one.
-    pub(super) fn begin(disk: &'a dyn Disk, dir: &'a Path, base: Offset) -> io::Result<Self> {
+    /// Continues the segment with this base offset, if there is one. It gains at most `added_bytes_max`.
+    pub(super) fn begin(
+        disk: &'a dyn Disk,
+        dir: &'a Path,
+        base: Offset,
+        added_bytes_max: u64,
+    ) -> io::Result<Self> {
         let path = log_path(dir, base);
-        let old = disk.stat(&path)?.map(|_| disk.open(&path, Access::Read)).transpose()?;
-        let file = disk.open(&draft_path(dir, base), Access::Replace)?;
+        let stat = disk.stat(&path)?;
+        let old = stat.map(|_| disk.open(&path, Access::Read)).transpose()?;
+        let bytes_max = stat.map_or(0, |stat| stat.len) + added_bytes_max;
+        let file = CopyFile::create(disk, &draft_path(dir, base), bytes_max, Reserve::Most)?;
         let old = old.map(|old| (old, 0));
-        Ok(Self { disk, dir, old, bases: vec![base], file, written: 0, buffer: Vec::new() })
+        Ok(Self { disk, dir, old, bases: vec![base], file, bytes_max, buffer: Vec::new() })
     }
 
     /// The base offset of the segment that is being written.
@@ -44,7 +53,7 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn size_bytes(&self) -> u64 {
-        self.written + self.buffer.len() as u64
+        self.file.size_bytes() + self.buffer.len() as u64
     }
 
     /// Copies the old segment up to `bytes`, and passes over those.
@@ -57,7 +66,7 @@ impl<'a> Draft<'a> {
     pub(super) fn append_old(&mut self, bytes: Range<u64>) -> io::Result<()> {
         self.flush()?;
         if let Some((old, _)) = &self.old {
-            self.written = copy(&**old, bytes, &*self.file, self.written)?;
+            self.file.append_range(&**old, bytes)?;
         }
         Ok(())
     }
@@ -79,8 +88,8 @@ impl<'a> Draft<'a> {
     pub(super) fn roll(&mut self, base: Offset) -> io::Result<()> {
         self.close()?;
         self.bases.push(base);
-        self.file = self.disk.open(&draft_path(self.dir, base), Access::Replace)?;
-        self.written = 0;
+        self.bytes_max = self.bytes_max.saturating_sub(self.file.size_bytes());
+        self.file = CopyFile::create(self.disk, &draft_path(self.dir, base), self.bytes_max, Reserve::Most)?;
         Ok(())
     }
 
@@ -112,18 +121,15 @@ impl<'a> Draft<'a> {
 
     fn close(&mut self) -> io::Result<()> {
         self.flush()?;
-        if self.written > SEGMENT_BYTES_MAX {
+        if self.file.size_bytes() > SEGMENT_BYTES_MAX {
             return Err(io::Error::other("with the lost batches, a segment would exceed 2 GiB"));
         }
-        self.file.sync()
+        self.file.finish()
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        if !self.buffer.is_empty() {
-            self.file.write_at(&mut [IoSlice::new(&self.buffer)], self.written)?;
-            self.written += self.buffer.len() as u64;
-            self.buffer.clear();
-        }
+        self.file.append(&self.buffer)?;
+        self.buffer.clear();
         Ok(())
     }
 }

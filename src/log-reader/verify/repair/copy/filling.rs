@@ -12,6 +12,7 @@ use klamm_storage::fillers::fillers;
 use klamm_storage::kept::suffixed;
 use klamm_storage::listing::Listing;
 use klamm_storage::log_files::Suffix;
+use klamm_storage::source::SegmentFile;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::draft::{Draft, log_path};
@@ -63,13 +64,15 @@ fn create_folder(matched: &MatchedCopy) -> io::Result<Taken> {
 fn fill_in(matched: &MatchedCopy, dir: &Path) -> io::Result<Taken> {
     let MatchedCopy { target, holes, copy, agreement } = matched;
     let listing = Listing::read(&*target.disk, dir)?;
+    let copy_segments = copy.log.segments().map_err(io::Error::other)?;
     let mut filling = Filling {
         matched,
         dir,
         ahead: Lookahead::read(matched).map_err(io::Error::other)?,
         parts: agreement.parts(copy, holes.offsets().start).map_err(io::Error::other)?,
         lost_bases: &listing.bases(Suffix::TimeIndex) - &listing.bases(Suffix::Log),
-        copy_bases: copy.log.segments().map_err(io::Error::other)?.iter().map(|it| it.base).collect(),
+        copy_bases: copy_segments.iter().map(|it| it.base).collect(),
+        copy_segments,
         draft: None,
         obsolete_indexes: Vec::new(),
         taken: Taken::default(),
@@ -94,6 +97,7 @@ struct Filling<'a> {
     /// The missing segments whose indexes remain.
     lost_bases: BTreeSet<Offset>,
     copy_bases: BTreeSet<Offset>,
+    copy_segments: Vec<SegmentFile>,
     draft: Option<Draft<'a>>,
     /// Those of `lost_bases` that the draft makes up for.
     obsolete_indexes: Vec<Offset>,
@@ -194,7 +198,9 @@ impl<'a> Filling<'a> {
             remove_indexes(disk, &path)?;
             disk.remove_file(&path)?;
         }
-        Draft::begin(disk, self.dir, base)
+        let slot = self.copy_segments.partition_point(|it| it.base <= hole.offsets.start).saturating_sub(1);
+        let taken = self.copy_segments[slot..].iter().take_while(|it| it.base < hole.offsets.end);
+        Draft::begin(disk, self.dir, base, taken.map(|it| it.bytes).sum())
     }
 
     fn append(&mut self, hole: &Hole, part: &Part, bytes: &[u8], progress: &mut Progress) -> io::Result<()> {

@@ -1,0 +1,101 @@
+//! A new file that takes a copy of stored data.
+
+use std::io::{self, IoSlice};
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::copy_space::{Demand, Reserve};
+use crate::disk::{Access, Disk, DiskFile};
+
+const PIECE_BYTES: u64 = 1 << 20;
+
+/// Checks the space before each write. It is removed unless it is finished, so that a full disk gets its space back.
+#[derive(Debug)]
+pub struct CopyFile<'a> {
+    disk: &'a dyn Disk,
+    path: PathBuf,
+    file: Arc<dyn DiskFile>,
+    /// Its `written_bytes` are the length of the file.
+    demand: Demand,
+    is_finished: bool,
+}
+
+impl<'a> CopyFile<'a> {
+    /// Replaces any file at `path`. If the space runs out, the error names `bytes_max`.
+    pub fn create(disk: &'a dyn Disk, path: &Path, bytes_max: u64, reserve: Reserve) -> io::Result<Self> {
+        let demand = Demand { reserve, written_bytes: 0, next_bytes: 0, total_bytes_max: bytes_max };
+        demand.check(disk, folder_of(path))?;
+        let file = disk.open(path, Access::Replace)?;
+        Ok(Self { disk, path: path.to_owned(), file, demand, is_finished: false })
+    }
+
+    /// For setting its owner and its time.
+    pub fn file(&self) -> &dyn DiskFile {
+        &*self.file
+    }
+
+    pub fn size_bytes(&self) -> u64 {
+        self.demand.written_bytes
+    }
+
+    fn check(&self, next_bytes: u64) -> io::Result<()> {
+        Ok(Demand { next_bytes, ..self.demand }.check_growing(
+            self.disk,
+            folder_of(&self.path),
+            &*self.file,
+        )?)
+    }
+
+    pub fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        self.check(bytes.len() as u64)?;
+        self.file.write_at(&mut [IoSlice::new(bytes)], self.size_bytes())?;
+        self.demand.written_bytes += bytes.len() as u64;
+        Ok(())
+    }
+
+    pub fn append_range(&mut self, from: &dyn DiskFile, range: Range<u64>) -> io::Result<()> {
+        self.check(range.end.saturating_sub(range.start))?;
+        let mut position = range.start;
+        let mut piece = Vec::new();
+        while position < range.end {
+            piece.resize((range.end - position).min(PIECE_BYTES) as usize, 0);
+            let filled = from.read_at(&mut piece, position)?;
+            if filled == 0 {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            }
+            self.append(&piece[..filled])?;
+            position += filled as u64;
+        }
+        Ok(())
+    }
+
+    /// Appends zeros that take no space.
+    pub(crate) fn append_hole(&mut self, bytes: u64) -> io::Result<()> {
+        self.demand.written_bytes += bytes;
+        self.file.set_len(self.size_bytes())
+    }
+
+    /// Syncs the file, and keeps it.
+    pub fn finish(&mut self) -> io::Result<()> {
+        self.file.sync()?;
+        self.is_finished = true;
+        Ok(())
+    }
+}
+
+impl Drop for CopyFile<'_> {
+    fn drop(&mut self) {
+        if !self.is_finished {
+            // The error that has ended the copy is the one to report.
+            let _ = self.disk.remove_file(&self.path);
+        }
+    }
+}
+
+fn folder_of(path: &Path) -> &Path {
+    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
+}
