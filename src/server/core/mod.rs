@@ -41,6 +41,8 @@ pub struct Core {
     pub failures: Failures,
     /// The partitions that have had no space for records since the last check of the disks, by topic id and partition.
     pub(crate) out_of_space: Mutex<BTreeSet<(Uuid, i32)>>,
+    /// The partitions whose compaction waits for space, by topic id and partition.
+    pub(crate) waiting_cleanings: Mutex<BTreeMap<(Uuid, i32), SpaceWait>>,
     /// When each partition whose retention is blocked gets its next warning, by topic id and partition.
     pub(crate) retention_warnings: Mutex<BTreeMap<(Uuid, i32), Duration>>,
     pub(crate) remote: Arc<remote::RemoteLogs>,
@@ -54,6 +56,13 @@ pub struct Core {
     /// Notified after `config` has changed.
     pub(crate) reconfigured: watch::Sender<()>,
     pub(crate) stopping: watch::Sender<bool>,
+}
+
+/// Compaction is tried again as soon as one of the two has come.
+#[derive(Clone, Copy)]
+pub(crate) struct SpaceWait {
+    pub free_bytes: u64,
+    pub until: Duration,
 }
 
 pub(crate) struct LogAtStart {

@@ -54,6 +54,7 @@ pub(super) fn open_core(options: &BrokerOptions, threads: usize) -> Result<Arc<C
         clock: Arc::clone(clock),
         controller: controller.clone(),
         out_of_space: Default::default(),
+        waiting_cleanings: Default::default(),
         retention_warnings: Default::default(),
         failures: Failures::new(
             Arc::clone(&partitions),

@@ -2,7 +2,8 @@
 //!
 //! Up to `log.cleaner.threads` logs are cleaned concurrently, each by a task that works on blocking threads. Without
 //! compacted topics it allocates nothing and scans no logs. A log whose cleaning fails for a reason other than the disk
-//! is logged and skipped until the next restart. Changed settings apply from the next log on, the throttle immediately.
+//! is logged and skipped until the next restart. One that lacks space waits for it. Changed settings apply from the next log on, the
+//! throttle immediately.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,14 +12,14 @@ use std::time::Duration;
 use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
 use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
-use klamm_storage::{Checkpoint, Dirtiness, Log, StorageError};
+use klamm_storage::{Checkpoint, Demand, Dirtiness, Log, NoSpace, Reserve, StorageError};
 use klamm_types::{Order as _, Throttle, Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
 use tokio::task::{JoinSet, spawn_blocking};
 use tracing::{debug, error, info, warn};
 
 use super::housekeeping::{Expiry, apply_retention};
-use crate::core::Core;
+use crate::core::{Core, SpaceWait};
 
 /// Half a thread's share of `log.cleaner.io.buffer.size` is read at a time, within these bounds.
 const BUFFER_BYTES: (u64, u64) = (16 << 10, 16 << 20);
@@ -26,6 +27,9 @@ const BUFFER_BYTES: (u64, u64) = (16 << 10, 16 << 20);
 /// Every command that writes replays the coordinators' logs, whose active segments are not compacted. It therefore rolls them at
 /// this size.
 const COMMAND_ACTIVE_BYTES_MAX: u64 = 128 << 10;
+
+/// A log that lacked space is tried again after this time even without more space, because it may have more replaced records.
+const NO_SPACE_BACKOFF: Duration = Duration::from_secs(300);
 
 struct Cleaner {
     core: Arc<Core>,
@@ -222,7 +226,7 @@ impl Cleaner {
             let config = partition.config();
             let id = (partition.topic_id(), partition.id().partition);
             let is_uncleanable = || self.uncleanable.lock().contains(&id) || partition.is_moving();
-            if !config.cleanup_policy.compact || is_uncleanable() {
+            if !config.cleanup_policy.compact || is_uncleanable() || self.waits_for_space(&partition) {
                 continue;
             }
             let rules = self.rules(&partition);
@@ -232,7 +236,7 @@ impl Cleaner {
                 let active_bytes = log.active_segment_bytes();
                 if is_replayed
                     && active_bytes > COMMAND_ACTIVE_BYTES_MAX
-                    && log.disk().has_space(active_bytes, Some(now_ms))
+                    && log.fits(Demand::of(active_bytes, Reserve::IfSmall))
                 {
                     log.roll(now_ms)?;
                 }
@@ -245,6 +249,23 @@ impl Cleaner {
             }
         }
         due
+    }
+
+    fn waits_for_space(&self, partition: &Partition) -> bool {
+        let id = (partition.topic_id(), partition.id().partition);
+        let Some(wait) = self.core.waiting_cleanings.lock().get(&id).copied() else { return false };
+        self.core.clock.elapsed() < wait.until
+            && !partition.peek_log(|log| log.fits(Demand::of(wait.free_bytes, Reserve::IfSmall)))
+    }
+
+    fn wait_for_space(&self, partition: &Partition, lack: NoSpace) {
+        // The copy is usually smaller than its upper bound.
+        let free_bytes = lack.available_bytes + lack.needed_bytes.saturating_sub(lack.available_bytes) / 8;
+        let wait = SpaceWait { free_bytes, until: self.core.clock.elapsed() + NO_SPACE_BACKOFF };
+        let id = (partition.topic_id(), partition.id().partition);
+        if self.core.waiting_cleanings.lock().insert(id, wait).is_none() {
+            warn!(partition = %partition.id(), directory = %partition.directory().display(), "compaction waits for space: {lack}");
+        }
     }
 
     fn begin(&self, partition: Arc<Partition>) -> Option<Job> {
@@ -304,6 +325,7 @@ impl Cleaner {
             cleaned.segments_after,
             cleaned.segments_before,
         );
+        self.core.waiting_cleanings.lock().remove(&(partition.topic_id(), partition.id().partition));
         if cleaned.records_keyless > 0 {
             warn!(partition = %partition.id(), records = cleaned.records_keyless, "records without a key were dropped");
         }
@@ -330,6 +352,7 @@ impl Cleaner {
     fn note_failed_round(&self, partition: &Partition, why: &CleanError) {
         match why {
             CleanError::Aborted => debug!(partition = %partition.id(), "cleaning aborted"),
+            CleanError::NoSpace(lack) => self.wait_for_space(partition, *lack),
             CleanError::Storage(StorageError::Offline(_)) => self.core.failures.check(),
             why => {
                 warn!(partition = %partition.id(), "cannot clean the log; it is marked uncleanable until the next restart: {why}");

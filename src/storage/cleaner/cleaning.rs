@@ -16,6 +16,8 @@ use super::groups::{SegmentSize, group_segments_by_size};
 use super::offset_map::{ENTRY_BYTES, OffsetMap};
 use super::transactions::CleanedTransactionMetadata;
 use super::{CleanError, CleaningLimits, CompactionRules};
+use crate::copy_space::{Demand, Reserve};
+use crate::deletions::DeletionQueue;
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
 use crate::gaps::shows_compaction;
@@ -104,6 +106,7 @@ struct Output {
 pub struct Cleaning {
     partition: TopicPartition,
     location: LogLocation,
+    deletions: Arc<DeletionQueue>,
     abort: Arc<AtomicBool>,
     now_ms: i64,
     buffer_bytes: usize,
@@ -181,6 +184,7 @@ impl Cleaning {
         Ok(Some(Self {
             partition: log.partition().clone(),
             location: source.location,
+            deletions: source.deletions,
             abort: source.abort,
             now_ms,
             buffer_bytes,
@@ -239,15 +243,20 @@ impl Cleaning {
         let done = match self.phase {
             Phase::BuildOffsetMap(at) => self.build_offset_map(at),
             Phase::Copy(at) => self.clean_segment(at),
+            Phase::Open(_, at) => {
+                self.free_replaced();
+                self.make_room(at)?;
+                return Ok(Progress::NeedsLog);
+            }
+            Phase::Finish => {
+                self.free_replaced();
+                return Ok(Progress::NeedsLog);
+            }
             Phase::Flush { .. }
             | Phase::SyncDirectory(_)
             | Phase::ConfirmAborts(..)
-            | Phase::Open(..)
             | Phase::BeginSwap
-            | Phase::Swap
-            | Phase::Finish => {
-                return Ok(Progress::NeedsLog);
-            }
+            | Phase::Swap => return Ok(Progress::NeedsLog),
         };
         match done {
             // Files disappear when their log is deleted, which is not an I/O error.
@@ -439,7 +448,36 @@ impl Cleaning {
             None if position >= segment.size => Phase::Copy(Cursor { slot: at.slot + 1, position: 0 }),
             None => Phase::Copy(Cursor { position, ..at }),
         };
+        if !self.retained.is_empty() {
+            self.make_room(Cursor { position, ..at })?;
+        }
         Ok(read + self.write_retained()?)
+    }
+
+    /// Checks the space for the retained batches. The group has been read up to `at`.
+    fn make_room(&self, at: Cursor) -> Result<(), CleanError> {
+        let group_end = self.groups.front().map_or(at.slot, |group| group.end);
+        let unread: u64 = self.segments[at.slot..group_end].iter().map(|segment| segment.size).sum();
+        let written_bytes = self.outputs.iter().map(|output| output.segment.size).sum();
+        let next_bytes = self.retained.len() as u64;
+        let total_bytes_max = written_bytes + next_bytes + unread.saturating_sub(at.position);
+        let demand = Demand { reserve: Reserve::IfSmall, written_bytes, next_bytes, total_bytes_max };
+        let (disk, dir) = (&*self.location.disk, &self.location.dir);
+        let output =
+            self.outputs.last().map(|it| it.segment.log_file(&self.location.cleaned())).transpose()?;
+        Ok(self.deletions.make_room(disk, || match output {
+            Some(file) => demand.check_growing(disk, dir, &**file),
+            None => demand.check(disk, dir),
+        })?)
+    }
+
+    /// Removes the replaced segments without their delay, if the disk has no room for another segment. Producers would wait for them.
+    fn free_replaced(&self) {
+        let disk = &*self.location.disk;
+        let segment = Demand::of(self.segment_bytes, Reserve::Untouched);
+        if self.done.segments_before > 0 && segment.check(disk, &self.location.dir).is_err() {
+            self.deletions.remove_all(disk);
+        }
     }
 
     /// Whether a batch fits the output segment: its offset must be within 2^31 of the base offset (KAFKA-6264), and its

@@ -12,7 +12,7 @@
 //! The steps under the log's lock ([`Cleaning::work_locked`]) only create and rename files. All reading and writing
 //! happens in [`Cleaning::work`], in bounded steps that the owner may throttle or abort. The swap is atomic for
 //! readers, which keep their open files, and across crashes: recovery deletes `.cleaned` files, and lets `.swap` files
-//! replace the segments that they cover.
+//! replace the segments that they cover. The space is checked before each write, because a group of segments may shrink to any size.
 //!
 //! The active segment and everything above the last stable offset are never cleaned. The cleaner removes the same
 //! records as Kafka's. Batches of formats v0 and v1 are converted to v2. The offset map is the only large
@@ -29,6 +29,7 @@ pub use cleaning::{CleanerStats, Cleaning, Progress};
 pub(crate) use conversion::Conversion;
 use thiserror::Error;
 
+use super::copy_space::NoSpace;
 use super::error::StorageError;
 pub use super::options::CompactionRules;
 
@@ -57,6 +58,9 @@ pub enum CleanError {
     Aborted,
     #[error("log.cleaner.dedupe.buffer.size is too small for the first dirty batch")]
     MapTooSmall,
+    /// The retained records of a group of segments do not fit beside those.
+    #[error(transparent)]
+    NoSpace(#[from] NoSpace),
     /// An I/O error, or a corrupt log.
     #[error(transparent)]
     Storage(#[from] StorageError),

@@ -8,6 +8,7 @@ use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::{CopyMode, Log};
 use crate::damage::DamageKind;
+use crate::deletions::DeletionQueue;
 use crate::error::StorageError;
 use crate::log_files::LogLocation;
 use crate::options::CompactionRules;
@@ -64,6 +65,7 @@ pub(crate) struct SourceSegment {
 #[derive(Debug)]
 pub(crate) struct CleaningSource {
     pub(crate) location: LogLocation,
+    pub(crate) deletions: Arc<DeletionQueue>,
     pub(crate) segments: Vec<SourceSegment>,
     pub(crate) aborted: Vec<AbortedTransaction>,
     /// Below this offset, `aborted` must be compared with the markers before it is relied on.
@@ -207,6 +209,7 @@ impl Log {
         let abort = Arc::new(AtomicBool::new(false));
         let source = CleaningSource {
             location: self.location.clone(),
+            deletions: Arc::clone(&self.deletions),
             segments: segments.collect(),
             aborted,
             aborts_unconfirmed_to: self.aborts_unconfirmed_to(),
