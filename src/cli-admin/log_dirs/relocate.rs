@@ -13,6 +13,8 @@ use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_client::admin::{LogDir, ReplicaSize};
 use klamm_client::{ClientError, Cluster, ClusterMetadata};
 use klamm_protocol::ErrorCode;
+use klamm_storage::disk::DiskSpace;
+use klamm_storage::{Demand, NoSpace, Reserve};
 use klamm_types::{BrokerId, Clock, SystemClock, TopicPartition};
 use serde_json::json;
 
@@ -86,8 +88,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let (moves, mut failed) = plan(args, &cluster, output).await?;
         let started = begin(&cluster, moves, &mut failed, output).await?;
         if args.no_wait {
+            // The moves have begun, so a failure costs only the warnings.
+            let dirs = poll(&cluster, &started).await.unwrap_or_default();
             for each in &started {
                 report(args, each, false, output)?;
+                if let Some(lack) = lack_of_space(each, &dirs) {
+                    output
+                        .warn(format_args!("the broker will cancel the move of {}: {lack}", each.partition));
+                }
             }
         } else {
             failed |= wait(args, &cluster, started, output).await?;
@@ -224,9 +232,9 @@ async fn wait(
                 MoveState::Abandoned => {
                     failed = true;
                     let Move { partition, broker, directory } = &each;
-                    output.error(format_args!(
-                        "{partition} is no longer moving to {directory}: see the log of broker {broker}"
-                    ));
+                    let cause = lack_of_space(&each, &dirs)
+                        .map_or_else(|| format!("see the log of broker {broker}"), |lack| lack.to_string());
+                    output.error(format_args!("{partition} is no longer moving to {directory}: {cause}"));
                 }
             }
         }
@@ -278,6 +286,20 @@ fn state_of(each: &Move, dirs: &[LogDir]) -> anyhow::Result<MoveState> {
         (None, Some(_)) => MoveState::Abandoned,
         (None, None) => anyhow::bail!("{} is in none of its log directories", each.partition),
     })
+}
+
+/// What the broker's own check says of a move, as far as it reports the sizes.
+fn lack_of_space(each: &Move, dirs: &[LogDir]) -> Option<NoSpace> {
+    let of_broker = || dirs.iter().filter(|dir| dir.broker == Some(each.broker));
+    let bytes_in = |dir: &LogDir| {
+        let replica = dir.replicas.iter().find(|replica| replica.partition == each.partition)?;
+        u64::try_from(replica.size_bytes).ok()
+    };
+    let target = of_broker().find(|dir| dir.path == each.directory)?;
+    let bytes = of_broker().filter(|dir| dir.path != each.directory).find_map(bytes_in)?;
+    let total_bytes = u64::try_from(target.total_bytes?).ok()?;
+    let usable_bytes = u64::try_from(target.usable_bytes?).ok()? + bytes_in(target).unwrap_or(0);
+    Demand::of(bytes, Reserve::Untouched).check_against(DiskSpace { total_bytes, usable_bytes }).err()
 }
 
 fn report(args: &Args, each: &Move, moved: bool, output: &mut Output) -> anyhow::Result<()> {

@@ -67,17 +67,28 @@ async fn carry_out(core: &Arc<Core>, mover: &Mover, partition: &Arc<Partition>) 
         }
         Ok(false) => {}
         Err(error) => {
-            error!(partition = %partition.id(), "cannot move the replica to another log directory: {error}");
+            error!(partition = %partition.id(), "the move to another log directory is canceled: {error}");
             core.failures.check();
-            // If the replica's own disk has failed, the copy may be all that is left of it.
-            if let Some(mut future) = partition.cancel_move()
-                && partition.check_online().is_ok()
-                && let Err(error) = core.partitions.remove_log(&mut future)
-            {
+            let (worker, moved) = (Arc::clone(core), Arc::clone(partition));
+            if let Err(error) = blocking(move || cancel(&worker, &moved)).await {
                 warn!(partition = %partition.id(), "cannot delete the unfinished copy: {error}");
             }
         }
     }
+}
+
+/// Ends a move that has failed. Its copy goes without delay, because its disk may lack space.
+fn cancel(core: &Core, partition: &Partition) -> Result<(), StorageError> {
+    let Some(mut future) = partition.cancel_move() else { return Ok(()) };
+    // If the replica's own disk has failed, the copy may be all that is left of it.
+    if partition.check_online().is_err() {
+        return Ok(());
+    }
+    core.partitions.remove_log(&mut future)?;
+    // Otherwise a power failure could bring back a part of the copy.
+    core.directories.sync_entries();
+    future.deletions().remove_all(&**future.disk());
+    Ok(())
 }
 
 /// Returns `false` if the move was cancelled meanwhile.
