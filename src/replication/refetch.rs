@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use klamm_record::batches;
 use klamm_storage::gaps::{is_filler, lacks_records};
-use klamm_storage::{Log, LogDirectory, StorageError};
+use klamm_storage::{Demand, Log, LogDirectory, Reserve, StorageError};
 use klamm_types::{LeaderEpoch, Offset, random};
 use klamm_workers::SyncException;
 use tracing::{error, info, warn};
@@ -107,6 +107,12 @@ impl Refetch {
         let Some(log) = &mut self.log else { return Ok(false) };
         self.taken_ms = now_ms;
         self.keeps_own_log |= batches(sent.bytes).map_while(Result::ok).any(|batch| is_filler(&batch.header));
+        log.make_room(Demand {
+            reserve: Reserve::IfSmall,
+            written_bytes: log.size_bytes(),
+            next_bytes: sent.bytes.len() as u64,
+            total_bytes_max: partition.peek_log(Log::size_bytes),
+        })?;
         let segments = log.segment_count();
         append_to(log, sent, self.leader_epoch, now_ms)?;
         let has_caught_up = log.log_end_offset() >= sent.high_watermark;

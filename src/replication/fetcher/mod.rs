@@ -122,6 +122,8 @@ pub(super) struct ReplicaFetcher {
     leader_mismatches: HashMap<Key, u32>,
     /// The partitions whose logs are being fetched again. A log is not `Sync` without a lock.
     refetches: HashMap<Key, Mutex<Refetch>>,
+    /// The partitions that have had their warning about a copy that does not fit.
+    short_of_space: HashSet<Key>,
     /// The partitions whose logs had lost segments when they were added, unless the leader lacks those offsets too.
     with_losses: HashSet<Key>,
     /// When the fetcher began to fill the logs that were empty.
@@ -155,6 +157,7 @@ impl ReplicaFetcher {
             delayed: HashMap::new(),
             leader_mismatches: HashMap::new(),
             refetches: HashMap::new(),
+            short_of_space: HashSet::new(),
             with_losses: HashSet::new(),
             begun_ms: HashMap::new(),
             requested_ms: 0,
@@ -241,6 +244,7 @@ impl ReplicaFetcher {
                     self.delayed.remove(&key);
                     self.leader_mismatches.remove(&key);
                     self.refetches.remove(&key);
+                    self.short_of_space.remove(&key);
                     self.with_losses.remove(&key);
                     self.begun_ms.remove(&key);
                     self.log_starts.forget(&key);

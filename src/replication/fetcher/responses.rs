@@ -30,6 +30,8 @@ const EARLIEST: i64 = -2;
 const EARLIEST_LOCAL: i64 = -4;
 /// Records that find no space are fetched in vain.
 const FULL_DISK_BACKOFF: Duration = Duration::from_secs(5);
+/// After a copy that did not fit. The next attempt may write as much again.
+const NO_SPACE_BACKOFF: Duration = Duration::from_secs(30);
 
 impl ReplicaFetcher {
     pub(super) async fn process_partition_data(
@@ -97,6 +99,12 @@ impl ReplicaFetcher {
             Err(error @ PartitionError::Append(AppendError::DiskFull)) => {
                 self.context.note_failure(partition, &error);
                 self.delay_for(key, FULL_DISK_BACKOFF);
+            }
+            Err(PartitionError::Storage(error)) if error.no_space().is_some() => {
+                if self.short_of_space.insert(key) {
+                    warn!(partition = %partition.id(), "the replica stays out of sync until there is space: {error}");
+                }
+                self.delay_for(key, NO_SPACE_BACKOFF);
             }
             Err(error) => {
                 warn!(partition = %partition.id(), leader = %self.leader, "cannot append the fetched records: {error}");
