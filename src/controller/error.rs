@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use klamm_metadata::snapshot::SnapshotWriteError;
-use klamm_storage::{AppendError, StorageError, disk_full_hint};
+use klamm_storage::{AppendError, NoSpace, StorageError, disk_full_hint};
 use klamm_types::abbreviated_to;
 use thiserror::Error;
 
@@ -103,6 +103,16 @@ pub enum ControllerError {
     /// A thread could not be started, or the metadata log failed.
     #[error("{0}")]
     System(String),
+}
+
+impl ControllerError {
+    /// What a snapshot lacked, if it was given up for that reason.
+    pub(crate) fn no_space(&self) -> Option<NoSpace> {
+        match self {
+            Self::Io { source, .. } => NoSpace::in_error(source),
+            _ => None,
+        }
+    }
 }
 
 /// The most topics listed in a message; a cluster may have thousands.

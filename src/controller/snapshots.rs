@@ -6,7 +6,6 @@
 //! snapshot is always kept.
 
 use std::collections::BTreeMap;
-use std::io::IoSlice;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,8 +14,8 @@ use klamm_metadata::Image;
 use klamm_metadata::snapshot::{
     SnapshotHead, SnapshotId, SnapshotName, SnapshotWriter, last_contained_timestamp,
 };
-use klamm_storage::Disk;
 use klamm_storage::disk::Access;
+use klamm_storage::{CopyFile, Demand, Disk, NoSpace, Reserve};
 use klamm_types::Offset;
 
 use super::error::ControllerError;
@@ -67,6 +66,8 @@ pub(super) struct Snapshots {
     known: BTreeMap<SnapshotId, SnapshotInfo>,
     /// Files that are partial, marked as deleted, or end before the log starts.
     leftovers: Vec<PathBuf>,
+    /// The last snapshot did not fit on the disk.
+    lacks_space: bool,
 }
 
 impl Snapshots {
@@ -77,7 +78,8 @@ impl Snapshots {
         log_start: Offset,
         limits: SnapshotLimits,
     ) -> Result<Self, ControllerError> {
-        let mut snapshots = Self { limits, known: BTreeMap::new(), leftovers: Vec::new() };
+        let mut snapshots =
+            Self { limits, known: BTreeMap::new(), leftovers: Vec::new(), lacks_space: false };
         for name in names_in(disk, dir)? {
             match SnapshotName::parse(&name) {
                 Some(SnapshotName::Whole(id)) if id.end_offset >= log_start => {
@@ -118,6 +120,14 @@ impl Snapshots {
 
     pub(super) fn add(&mut self, id: SnapshotId, facts: SnapshotInfo) {
         self.known.insert(id, facts);
+        self.lacks_space = false;
+    }
+
+    /// Warns once. The log keeps all records until a later attempt succeeds.
+    pub(super) fn note_no_space(&mut self, lack: NoSpace) {
+        if !std::mem::replace(&mut self.lacks_space, true) {
+            tracing::warn!("the metadata snapshot waits for space: {lack}");
+        }
     }
 
     /// Removes and returns the snapshots before `id`, oldest first.
@@ -170,27 +180,48 @@ impl SnapshotJob {
         assert!(!self.image.in_transaction(), "no snapshot is taken inside a transaction");
         let unique = u64::try_from(self.head.now_ms).unwrap_or_default();
         let part = self.dir.join(self.head.id.part_name(unique));
-        let file = self.disk.open(&part, Access::Replace).map_err(io(&part))?;
-        let mut bytes = 0;
-        let mut put = |piece: &[u8]| {
-            let written = file.write_at(&mut [IoSlice::new(piece)], bytes).map_err(io(&part));
-            bytes += piece.len() as u64;
-            written
-        };
-        let mut writer = SnapshotWriter::new(&self.head, self.level)?;
-        for record in self.image.to_records() {
-            writer.append(&record)?;
-            let finished = writer.take_bytes();
-            if !finished.is_empty() {
-                put(&finished)?;
+        let bytes = match self.write_part(&part) {
+            // Only a failure is worth encoding the image again, so that the error names its size.
+            Err(error) if error.no_space().is_some() => {
+                let whole = Demand::of(self.size_bytes()?, Reserve::NearlyAll);
+                whole.check(&*self.disk, &self.dir).map_err(|lack| io(&part)(lack.into()))?;
+                Err(error)
             }
-        }
-        put(&writer.finish()?)?;
-        file.sync().map_err(io(&part))?;
+            written => written,
+        }?;
         let path = self.dir.join(self.head.id.file_name());
         self.disk.rename(&part, &path).map_err(io(&path))?;
         self.disk.sync_dir(&self.dir).map_err(io(&self.dir))?;
         Ok(SnapshotInfo { bytes, timestamp_ms: self.head.last_contained_timestamp_ms })
+    }
+
+    /// Returns the size of the file.
+    fn write_part(&self, part: &Path) -> Result<u64, ControllerError> {
+        let mut file = CopyFile::create(&*self.disk, part, 0, Reserve::NearlyAll).map_err(io(part))?;
+        self.encode(&mut |piece| file.append(piece).map_err(io(part)))?;
+        file.finish().map_err(io(part))?;
+        Ok(file.size_bytes())
+    }
+
+    fn size_bytes(&self) -> Result<u64, ControllerError> {
+        let mut bytes = 0;
+        self.encode(&mut |piece| {
+            bytes += piece.len() as u64;
+            Ok(())
+        })?;
+        Ok(bytes)
+    }
+
+    fn encode(
+        &self,
+        put: &mut dyn FnMut(&[u8]) -> Result<(), ControllerError>,
+    ) -> Result<(), ControllerError> {
+        let mut writer = SnapshotWriter::new(&self.head, self.level)?;
+        for record in self.image.to_records() {
+            writer.append(&record)?;
+            put(&writer.take_bytes())?;
+        }
+        put(&writer.finish()?)
     }
 }
 
@@ -211,7 +242,7 @@ mod tests {
         let known = known
             .iter()
             .map(|&(end_offset, bytes, timestamp_ms)| (id(end_offset), SnapshotInfo { bytes, timestamp_ms }));
-        Snapshots { limits, known: known.collect(), leftovers: Vec::new() }
+        Snapshots { limits, known: known.collect(), leftovers: Vec::new(), lacks_space: false }
     }
 
     #[test]

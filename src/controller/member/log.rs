@@ -15,7 +15,7 @@ use klamm_metadata::{Image, Replay};
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_record::batches;
 use klamm_storage::disk::{Access, read_small, replace_file};
-use klamm_storage::{AppendError, Disk, DiskFile};
+use klamm_storage::{AppendError, Demand, Disk, DiskFile, Reserve};
 use klamm_types::{Clock, LeaderEpoch, Offset, Uuid};
 
 use super::super::error::ControllerError;
@@ -383,6 +383,17 @@ impl QuorumLog for ReplicaLog {
         let filled = file.read_at(&mut bytes, position).map_err(|error| failure(&error))?;
         bytes.truncate(filled);
         Ok(Some(SnapshotPart { size, bytes: bytes.into() }))
+    }
+
+    fn has_space_for_snapshot(&mut self, bytes: u64) -> Result<bool, LogFailure> {
+        let Err(lack) = Demand::of(bytes, Reserve::NearlyAll).check(self.disk(), &self.dir) else {
+            return Ok(true);
+        };
+        self.inner.snapshots().note_no_space(lack);
+        if let Some(part) = self.part.take() {
+            self.disk().remove_file(&part.path).map_err(|error| failure(&io(&part.path)(error)))?;
+        }
+        Ok(false)
     }
 
     fn write_snapshot(

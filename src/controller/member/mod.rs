@@ -388,7 +388,10 @@ impl Member {
                 self.shared.snapshot.send_replace(Some(id));
             }
             Ok(_) => {}
-            Err(error) => self.fail(&format!("cannot write the metadata snapshot: {error}")),
+            Err(error) => match error.no_space() {
+                Some(lack) => self.quorum.log_mut().inner.snapshots().note_no_space(lack),
+                None => self.fail(&format!("cannot write the metadata snapshot: {error}")),
+            },
         }
     }
 

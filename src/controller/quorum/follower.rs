@@ -230,6 +230,12 @@ impl<L: QuorumLog> Quorum<L> {
         }
         following.fetch_deadline_ms = now_ms + self.settings.fetch_timeout_ms;
         self.heard_quorum_ms = now_ms;
+        if !self.log.has_space_for_snapshot(part.size.saturating_sub(part.position))? {
+            following.download = None;
+            // A longer pause would look like the loss of the leader.
+            self.calls.back_off(target, now_ms + self.settings.fetch_timeout_ms / 2);
+            return Ok(());
+        }
         let next = part.position + part.bytes.len() as u64;
         following.download =
             (!part.bytes.is_empty() || next >= part.size).then_some((request.snapshot, next));

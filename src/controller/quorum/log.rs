@@ -84,6 +84,11 @@ pub trait QuorumLog {
         bytes_max: usize,
     ) -> Result<Option<SnapshotPart>, LogFailure>;
 
+    /// Whether the `bytes` that are missing of the snapshot being fetched fit on the disk. If not, its chunks are removed.
+    fn has_space_for_snapshot(&mut self, _bytes: u64) -> Result<bool, LogFailure> {
+        Ok(true)
+    }
+
     /// Writes a chunk of the snapshot being fetched. Position 0 starts a new file.
     fn write_snapshot(&mut self, snapshot: SnapshotId, position: u64, bytes: &[u8])
     -> Result<(), LogFailure>;
