@@ -32,6 +32,15 @@ impl UnfinishedRound {
         Self { cleaned, swaps: swaps.map(str::to_owned).collect(), old_segments }
     }
 
+    /// Like [`Self::discard`], for a folder that may only be named like a partition.
+    pub(crate) fn discard_in(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+        // Recovery reports a folder that it cannot list.
+        let entries = disk.list(dir).unwrap_or_default();
+        let round =
+            Self::among(entries.iter().filter(|entry| !entry.is_dir).map(|entry| entry.name.as_str()));
+        if round.old_segments.is_empty() { Ok(()) } else { round.discard(disk, dir) }
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.cleaned.is_empty()
     }

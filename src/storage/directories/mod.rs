@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 
 use super::backup::{Marker, RELEASE_FILE};
 use super::checkpoint::MetaProperties;
+use super::copy_space::{Demand, Reserve};
 use super::directory::{DirectoryError, LogDirectory, PlannedLog};
 use super::disk::{Disk, DiskSpace};
 use super::error::StorageError;
@@ -193,7 +194,7 @@ impl LogDirectories {
         &self,
         cluster_id: &str,
         node_id: i32,
-        mut new_directory_id: impl FnMut() -> Uuid,
+        mut new_id: impl FnMut() -> Uuid,
     ) -> Result<(), DirectoryError> {
         let properties =
             self.directories.iter().filter_map(|directory| Some((directory.path(), directory.meta()?)));
@@ -203,8 +204,11 @@ impl LogDirectories {
                 version: directory.meta().map_or(1, |meta| meta.version),
                 cluster_id: Some(cluster_id.to_owned()),
                 node_id: Some(node_id),
-                directory_id: Some(directory.id().unwrap_or_else(&mut new_directory_id)),
+                directory_id: Some(directory.id().unwrap_or_else(&mut new_id)),
             };
+            if self.directories.len() > 1 && directory.space()?.is_full() {
+                duplicates::remove_unfinished_moves(directory, &self.directories, &mut new_id)?;
+            }
             directory.remove_clean_shutdown_file()?;
             if directory.meta().as_ref() != Some(&complete) {
                 directory.write_meta(complete)?;
@@ -339,8 +343,8 @@ impl LogDirectories {
                 continue;
             }
             let bytes = log.size_bytes()?;
-            let lacks_space =
-                |directory: &LogDirectory| !directory.space().is_ok_and(|space| space.usable_bytes > bytes);
+            let demand = Demand::of(bytes, Reserve::Most);
+            let lacks_space = |it: &LogDirectory| demand.check(&*it.context().disk, it.path()).is_err();
             let target = self
                 .working_log_dirs()
                 .min_by_key(|it| (lacks_space(it), self.is_cordoned(it), it.partition_count()));
@@ -365,10 +369,13 @@ impl LogDirectories {
     }
 
     /// The online directory with the fewest partitions. A cordoned one is chosen only if there is no other: the
-    /// controller may have placed the replica before it learned of the cordon.
+    /// controller may have placed the replica before it learned of the cordon. A full one comes last among the rest.
     pub fn for_new_log(&self) -> Option<&Arc<LogDirectory>> {
-        self.working_log_dirs()
-            .min_by_key(|directory| (self.is_cordoned(directory), directory.partition_count()))
+        // By free space alone, all partitions of a new topic would get the same disk.
+        let is_full = |directory: &LogDirectory| {
+            self.directories.len() > 1 && directory.space().is_ok_and(|space| space.is_nearly_full(1))
+        };
+        self.working_log_dirs().min_by_key(|it| (self.is_cordoned(it), is_full(it), it.partition_count()))
     }
 
     /// Creates a log in the directory that [`LogDirectories::for_new_log`] chooses.

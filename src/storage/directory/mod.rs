@@ -31,6 +31,7 @@ use super::offset_checkpoints::{Checkpoint, LogCheckpoint, OffsetCheckpoints};
 use super::options::LogOptions;
 use super::partition_dir::{DirKind, PartitionDir};
 use super::recovery::{OpenHints, Recovered};
+use super::unfinished_round::UnfinishedRound;
 
 /// Why a log directory cannot be used.
 #[derive(Debug, Error)]
@@ -143,8 +144,9 @@ impl LogDirectory {
     /// Durably removes the clean shutdown file; call it before any other write. Also preallocates reserved space or, on
     /// a full disk, frees what it can.
     pub fn remove_clean_shutdown_file(&self) -> Result<(), StorageError> {
-        if !self.health.budget.preallocate(&self.lock, self.space()?) {
-            self.remove_deleted()?;
+        if !self.preallocate()? {
+            self.remove_leftovers()?;
+            self.preallocate()?;
         }
         self.lock.claim();
         let disk = &self.context.disk;
@@ -159,18 +161,31 @@ impl LogDirectory {
         self.sync_entries()
     }
 
-    /// Removes the `-delete` directories left by the last run, to free their space now.
-    fn remove_deleted(&self) -> Result<(), StorageError> {
-        let list = StorageError::io("list", &self.path);
+    /// Preallocates reserved space, and returns whether the disk has room for that and for a start.
+    fn preallocate(&self) -> Result<bool, StorageError> {
+        Ok(self.health.budget.preallocate(&self.lock, self.space()?))
+    }
+
+    /// The folders that are named like a partition.
+    pub(crate) fn folders(&self) -> Result<Vec<(PathBuf, PartitionDir)>, StorageError> {
+        let entries = self.context.disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
+        let dirs = entries.iter().filter(|entry| entry.is_dir).map(|entry| self.path.join(&entry.name));
+        Ok(dirs.filter_map(|dir| PartitionDir::parse(&dir).map(|found| (dir, found))).collect())
+    }
+
+    /// Removes the `-delete` folders and the cleaner's unfinished files now, because a start writes before it gets to them.
+    fn remove_leftovers(&self) -> Result<(), StorageError> {
+        let disk = &*self.context.disk;
         let deleted = DeletionQueue::default();
-        for entry in self.context.disk.list(&self.path).map_err(list)? {
-            let dir = self.path.join(&entry.name);
-            let found = PartitionDir::parse(&dir).filter(|_| entry.is_dir);
-            if found.is_some_and(|found| found.kind == DirKind::Deleted) {
-                deleted.add_dir(dir, 0);
+        for (dir, found) in self.folders()? {
+            match found.kind {
+                DirKind::Deleted => deleted.add_dir(dir, 0),
+                DirKind::Current => UnfinishedRound::discard_in(disk, &dir)
+                    .map_err(StorageError::io("remove the cleaner's files in", &dir))?,
+                _ => {}
             }
         }
-        deleted.remove_due(&*self.context.disk, 0).map(drop)
+        deleted.remove_due(disk, 0).map(drop)
     }
 
     pub fn write_meta(&self, meta: MetaProperties) -> Result<(), StorageError> {
@@ -431,7 +446,14 @@ impl PlannedLog {
             trusts_recovery_snapshot: has_checkpoint && !self.was_moved,
             ..hints
         };
-        let opened = Log::open(&self.directory.context, &self.dir, self.partition, options, hints, now_ms)?;
+        let context = &self.directory.context;
+        let open = || Log::open(context, &self.dir, self.partition.clone(), options, hints, now_ms);
+        let opened = match open() {
+            Err(error) if error.no_space().is_some() && context.deletions.remove_all(&*context.disk) => {
+                open()
+            }
+            opened => opened,
+        }?;
         self.directory.unopened.fetch_sub(1, Ordering::Relaxed);
         let (mut log, recovered) = opened;
         log.set_cleaner_point(hints.cleaner_point);
