@@ -36,11 +36,6 @@ pub trait Dial: Send + Sync {
     fn check_room(&self) -> io::Result<()> {
         Ok(())
     }
-
-    /// Set for a preview, whose connections refuse the requests that would write.
-    fn request_filter(&self) -> Option<RequestFilter> {
-        None
-    }
 }
 
 /// Whether the request in a frame may be sent.

@@ -27,7 +27,6 @@ pub use holder::LockHolder;
 use holder_client::LockHolderClient;
 use klamm_client::{Bootstrap, Dial, Dialed};
 use klamm_log_reader::DirectoryReader;
-use klamm_net::outgoing::RequestFilter;
 use klamm_storage::disk::{DiskSpace, FailureWatch, OpenDirectory};
 use klamm_storage::{Disk as _, RealDisk};
 use klamm_types::{Boxed, Clock, SystemClock};
@@ -252,10 +251,6 @@ impl Dial for Connector {
 
     fn has_successors(&self) -> bool {
         true
-    }
-
-    fn request_filter(&self) -> Option<RequestFilter> {
-        if self.purpose == Purpose::Preview { Some(preview::only_reads) } else { None }
     }
 
     fn check_room(&self) -> io::Result<()> {

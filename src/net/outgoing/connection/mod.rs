@@ -167,8 +167,7 @@ impl Connection {
             Some(requests) => (Box::new(stream) as ReadHalf, WriteHalf::InProcess(requests)),
             None => stream::split_unix(stream),
         };
-        let filter = options.filter.or(dial.request_filter());
-        let options = ConnectionOptions { login: None, expected: None, filter, ..options.clone() };
+        let options = ConnectionOptions { login: None, expected: None, ..options.clone() };
         let connection = tokio::select! {
             opened = Self::open(Arc::clone(&peer), halves, options) => opened?,
             () = &mut unresponsive => return Err(ConnectionError::Disconnected { peer, why: UNRESPONSIVE.into() }),
