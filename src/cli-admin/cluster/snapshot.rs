@@ -287,17 +287,17 @@ impl Snapshot {
 /// Names the unclean election if a partition without a leader has a replica on a running broker.
 fn remedy_for_leaderless(metadata: &ClusterMetadata) -> String {
     let mut stopped = BTreeSet::new();
-    let mut electable = BTreeSet::new();
-    for (topic, partition) in partitions(metadata).filter(|(_, partition)| partition.leader.is_none()) {
+    let mut is_electable = false;
+    for (_, partition) in partitions(metadata).filter(|(_, partition)| partition.leader.is_none()) {
         for replica in &partition.replicas {
             if metadata.brokers.contains_key(replica) {
-                electable.insert(topic);
+                is_electable = true;
             } else {
                 stopped.insert(replica.0);
             }
         }
     }
-    if electable.is_empty() {
+    if !is_electable {
         return START_REPLICAS.to_owned();
     }
     let first_step = if stopped.is_empty() {
@@ -306,9 +306,7 @@ fn remedy_for_leaderless(metadata: &ClusterMetadata) -> String {
     } else {
         format!("start the brokers of their replicas ({})", some_of(stopped))
     };
-    let command = suggest!("cluster elect-leaders")
-        .with_arguments(electable.into_iter().take(NAMES_MAX))
-        .with_flags(["--unclean"]);
+    let command = suggest!("cluster elect-leaders --unclean");
     format!("{first_step}; otherwise, {command} shows which replica could lead")
 }
 

@@ -71,7 +71,7 @@ async fn an_unclean_election_is_suggested_previewed_and_passes_over_a_stale_repl
         nodes.partitions(index, "t", "no partition has a leader", |it| it.leader_id == -1).await;
     }
     eventually_blocking("the wait names it", || {
-        nodes.klamm(&words("cluster wait --timeout 0"), "").err.contains(" --unclean -b")
+        nodes.klamm(&words("cluster wait --timeout 0"), "").err.contains(command)
     });
 
     let text = nodes.klamm(&words("cluster elect-leaders t:0 --unclean"), "").err;
