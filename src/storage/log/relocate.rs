@@ -89,11 +89,14 @@ impl Log {
         self.set_mirror_checkpoint(copy_chunk.mirror)?;
         // Gaps between batches are normal. If records were deleted before they were copied, restart at the new offset.
         let is_cut_off = self.log_end_offset < copy_chunk.start;
-        let is_unwritten = self.size_bytes() == 0 && self.log_end_offset < copy_chunk.from;
+        // Compaction may have removed the first batches. The log still starts before them, unless no batch is left.
+        let first =
+            if copy_chunk.bytes.is_empty() { copy_chunk.from } else { copy_chunk.from.min(copy_chunk.start) };
+        let is_unwritten = self.size_bytes() == 0 && self.log_end_offset < first;
         if let Some(remote) = &copy_chunk.remote {
             self.restart_after(remote, now_ms)?;
         } else if is_cut_off || is_unwritten {
-            self.truncate_fully_and_start_at(copy_chunk.from, now_ms)?;
+            self.truncate_fully_and_start_at(first, now_ms)?;
         } else if self.log_end_offset > copy_chunk.end {
             self.truncate_to(copy_chunk.end, now_ms)?;
         }
