@@ -27,19 +27,15 @@ pub enum Reserve {
 }
 
 impl Reserve {
-    /// How many of the usable bytes one copy may take.
-    fn available_bytes(self, space: DiskSpace) -> u64 {
+    /// What must stay free beside a copy of this size.
+    fn kept_bytes(self, space: DiskSpace, copy_bytes: u64) -> u64 {
         let reserve = space.reserved_bytes();
-        let above = |kept: u64| space.usable_bytes.saturating_sub(kept);
         match self {
-            Self::Untouched => above(space.nearly_full_bytes(1)),
-            Self::IfSmall => {
-                let small = Self::Most.available_bytes(space).min(reserve / 4 * 3);
-                small.max(Self::Untouched.available_bytes(space))
-            }
-            Self::Half => above(reserve / 2),
-            Self::Most => above(reserve / 4),
-            Self::NearlyAll => above(reserve / 16),
+            Self::IfSmall if copy_bytes <= reserve / 4 * 3 => reserve / 4,
+            Self::Untouched | Self::IfSmall => space.nearly_full_bytes(1),
+            Self::Half => reserve / 2,
+            Self::Most => reserve / 4,
+            Self::NearlyAll => reserve / 16,
         }
     }
 }
@@ -82,35 +78,41 @@ impl Demand {
     }
 
     pub fn check_against(self, space: DiskSpace) -> Result<(), NoSpace> {
-        let usable_bytes = space.usable_bytes.saturating_add(self.written_bytes);
-        let available_bytes = self.reserve.available_bytes(DiskSpace { usable_bytes, ..space });
-        let bytes = self.written_bytes.saturating_add(self.next_bytes);
-        // Even an empty file needs an inode, and a disk without any has no usable bytes.
-        if bytes < available_bytes {
+        let free_bytes = space.usable_bytes.saturating_add(self.written_bytes);
+        let bytes = self.written_bytes + self.next_bytes;
+        if bytes + self.reserve.kept_bytes(space, bytes) <= free_bytes {
             return Ok(());
         }
         let needed_bytes = self.total_bytes_max.max(bytes);
-        Err(NoSpace { needed_bytes, is_exact: needed_bytes == bytes, available_bytes })
+        let kept_bytes = self.reserve.kept_bytes(space, needed_bytes);
+        Err(NoSpace { needed_bytes, is_exact: needed_bytes == bytes, kept_bytes, free_bytes })
     }
 }
 
 /// A copy does not fit. Nothing has failed, so its directory stays online.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
 #[error(
-    "the copy {} {}, but the disk has only {} of free space beyond its reserve; free space there, or enlarge the disk",
+    "the copy {} {}, and {} must stay free, but the disk has only {} of free space; free another {}, or enlarge the disk",
     if *is_exact { "needs" } else { "may need" },
     ByteSize(*needed_bytes),
-    ByteSize(*available_bytes)
+    ByteSize(*kept_bytes),
+    ByteSize(*free_bytes),
+    ByteSize(self.missing_bytes())
 )]
 pub struct NoSpace {
     pub needed_bytes: u64,
     /// Otherwise the copy may turn out smaller.
     is_exact: bool,
+    kept_bytes: u64,
     /// Once the partial copy is removed.
-    pub available_bytes: u64,
+    pub free_bytes: u64,
 }
 
 impl NoSpace {
+    pub fn missing_bytes(&self) -> u64 {
+        self.needed_bytes + self.kept_bytes - self.free_bytes
+    }
+
     pub fn in_error(error: &io::Error) -> Option<Self> {
         error.get_ref()?.downcast_ref().copied()
     }
@@ -136,13 +138,15 @@ mod tests {
     #[test]
     fn each_writer_leaves_its_part_of_the_reserve() {
         use Reserve::*;
-        let available = |usable_mib| {
-            [Untouched, IfSmall, Half, Most, NearlyAll].map(|it| it.available_bytes(space(usable_mib)) / MIB)
+        let largest = |usable_mib| {
+            let fits = |mib, reserve| Demand::of(mib * MIB, reserve).check_against(space(usable_mib)).is_ok();
+            [Untouched, IfSmall, Half, Most, NearlyAll]
+                .map(|it| (1..=usable_mib).filter(|mib| fits(*mib, it)).count())
         };
-        assert_eq!(available(651), [579, 579, 619, 635, 647]);
-        assert_eq!(available(100), [28, 48, 68, 84, 96]);
-        assert_eq!(available(32), [0, 16, 0, 16, 28], "a follower that has used its half can compact");
-        assert_eq!(available(0), [0; 5]);
+        assert_eq!(largest(651), [579, 579, 619, 635, 647]);
+        assert_eq!(largest(100), [28, 48, 68, 84, 96]);
+        assert_eq!(largest(32), [0, 16, 0, 16, 28], "a follower that has used its half can compact");
+        assert!(Demand::of(0, NearlyAll).check_against(space(0)).is_err(), "an empty file needs an inode");
     }
 
     #[test]
@@ -155,6 +159,7 @@ mod tests {
         };
         assert_eq!(demand.check_against(space(74)), Ok(()));
         let message = demand.check_against(space(72)).unwrap_err().to_string();
-        assert!(message.starts_with("the copy may need 1GiB, but the disk has only 579MiB"), "{message}");
+        assert!(message.starts_with("the copy may need 1GiB, and 72MiB must stay free"), "{message}");
+        assert!(message.contains("only 651MiB of free space; free another 445MiB"), "{message}");
     }
 }

@@ -254,13 +254,13 @@ impl Cleaner {
     fn waits_for_space(&self, partition: &Partition) -> bool {
         let id = (partition.topic_id(), partition.id().partition);
         let Some(wait) = self.core.waiting_cleanings.lock().get(&id).copied() else { return false };
-        self.core.clock.elapsed() < wait.until
-            && !partition.peek_log(|log| log.fits(Demand::of(wait.free_bytes, Reserve::IfSmall)))
+        let space = self.core.directories.at(&partition.directory()).and_then(|it| it.space().ok());
+        self.core.clock.elapsed() < wait.until && space.is_some_and(|it| it.usable_bytes < wait.free_bytes)
     }
 
     fn wait_for_space(&self, partition: &Partition, lack: NoSpace) {
         // The copy is usually smaller than its upper bound.
-        let free_bytes = lack.available_bytes + lack.needed_bytes.saturating_sub(lack.available_bytes) / 8;
+        let free_bytes = lack.free_bytes + lack.missing_bytes().div_ceil(8);
         let wait = SpaceWait { free_bytes, until: self.core.clock.elapsed() + NO_SPACE_BACKOFF };
         let id = (partition.topic_id(), partition.id().partition);
         if self.core.waiting_cleanings.lock().insert(id, wait).is_none() {

@@ -78,8 +78,8 @@ pub(super) fn remove_unfinished_moves(
         else {
             warn!(
                 %partition,
-                "the disk is full, but the unfinished copy {} stays, because it may have records that no other log has. \
-                Read them with 'klamm dump-segment', and remove that directory when they are no longer needed",
+                "the disk is full, but the unfinished copy {} may have records that no other log has. If the log \
+                directory fails for lack of space, move that copy to another disk, where 'klamm dump-segment' reads it",
                 dir.display()
             );
             continue;
