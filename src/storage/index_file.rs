@@ -12,6 +12,7 @@
 use std::cell::RefCell;
 use std::io;
 use std::io::IoSlice;
+use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
 use super::disk::{DiskFile, Mapped};
@@ -25,6 +26,8 @@ const BLOCK_ENTRIES: u32 = 512;
 /// At most 1/16 of the entries, and at most 32, are unwritten. All of them are in the tail.
 const UNWRITTEN_PART: u32 = 16;
 const UNWRITTEN_MAX: u32 = 32;
+
+const TRUNCATED: &str = "another program has truncated the index; remove it and restart, and it is rebuilt";
 
 /// A file of entries of `N` bytes.
 #[derive(Debug)]
@@ -120,10 +123,7 @@ impl<const N: usize> IndexFile<N> {
     fn fill_tail(&mut self) -> io::Result<()> {
         let count = self.entries.min(TAIL_ENTRIES_MAX / 2);
         let mut tail = vec![0; count as usize * N];
-        let position = u64::from(self.entries - count) * N as u64;
-        if self.file.read_at(&mut tail, position)? != tail.len() {
-            return Err(io::ErrorKind::UnexpectedEof.into());
-        }
+        self.read_from(self.entries - count, &mut tail)?;
         self.tail = tail;
         Ok(())
     }
@@ -148,15 +148,30 @@ impl<const N: usize> IndexFile<N> {
         if let Some(index) = from_tail {
             let at = index as usize * N;
             entry.copy_from_slice(&self.tail[at..at + N]);
-        } else if self.sealed {
-            let at = slot as usize * N;
-            entry.copy_from_slice(&self.mapped()?[at..at + N]);
+        } else if let Some([mapped]) = self.in_map(slot..slot + 1)? {
+            entry = *mapped;
         } else if let Some(kept) = self.in_block(slot) {
             entry = kept;
-        } else if self.file.read_at(&mut entry, u64::from(slot) * N as u64)? != N {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+        } else {
+            self.read_from(slot, &mut entry)?;
         }
         Ok(entry)
+    }
+
+    fn read_from(&self, slot: u32, bytes: &mut [u8]) -> io::Result<()> {
+        if self.file.read_at(bytes, u64::from(slot) * N as u64)? < bytes.len() {
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, TRUNCATED));
+        }
+        Ok(())
+    }
+
+    /// `None` for an active index, and for entries that only a read can get, or explain.
+    fn in_map(&self, slots: Range<u32>) -> io::Result<Option<&[[u8; N]]>> {
+        if !self.sealed {
+            return Ok(None);
+        }
+        let bytes = self.mapped()?.get(slots.start as usize * N..slots.end as usize * N);
+        Ok(bytes.map(|bytes| bytes.as_chunks().0))
     }
 
     fn in_block(&self, slot: u32) -> Option<[u8; N]> {
@@ -198,6 +213,12 @@ impl<const N: usize> IndexFile<N> {
             return self.last_slot_in_file(high, fits);
         }
         while low < high {
+            // Each access to the map costs a system call, so the last steps share one.
+            if high - low <= BLOCK_ENTRIES
+                && let Some(entries) = self.in_map(low..high)?
+            {
+                return Ok((low + entries.partition_point(fits) as u32).checked_sub(1));
+            }
             let middle = low + (high - low) / 2;
             if fits(&self.get(middle)?) {
                 low = middle + 1;
@@ -218,9 +239,7 @@ impl<const N: usize> IndexFile<N> {
         let mut block = self.block.borrow_mut();
         if (block.0, block.1.len()) != (first, count) {
             let mut entries = vec![[0; N]; count];
-            if self.file.read_at(entries.as_flattened_mut(), u64::from(first) * N as u64)? != count * N {
-                return Err(io::ErrorKind::UnexpectedEof.into());
-            }
+            self.read_from(first, entries.as_flattened_mut())?;
             *block = (first, entries);
         }
         Ok((first + block.1.partition_point(fits) as u32).checked_sub(1))
@@ -389,6 +408,19 @@ mod tests {
         }
         index.truncate(BLOCK_ENTRIES + 1).unwrap();
         assert_eq!(index.last_slot_where(|entry| number(entry) <= 9).unwrap(), Some(3));
+    }
+
+    #[test]
+    fn a_mapped_index_whose_pages_are_gone_is_an_error_and_no_signal() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk::new().open(&dir.path().join("0.index"), Access::Create).unwrap();
+        let mut index = IndexFile::<8>::empty(Arc::clone(&file)).unwrap();
+        (1..=3_000_u64).for_each(|n| index.push(&n.to_be_bytes(), 0).unwrap());
+        index.seal().unwrap();
+        let find = |target| index.last_slot_where(|entry| number(entry) <= target);
+        assert!((0..=3_000).all(|target| find(target).unwrap() == (target as u32).checked_sub(1)));
+        file.set_len(0).unwrap();
+        assert_eq!(find(7).unwrap_err().to_string(), TRUNCATED);
     }
 
     #[test]

@@ -103,13 +103,17 @@ pub(super) struct LogLocation {
     pub(super) segment_index_bytes: u64,
 }
 
+const OVERLAY_INDEX_INTERVAL_BYTES: u64 = 1 << 20;
+
 impl LogLocation {
     pub(super) fn new(disk: Arc<dyn Disk>, dir: &Path, options: &LogOptions) -> Self {
+        // An overlay has to keep every index that recovery rebuilds.
+        let interval_bytes_min = if disk.is_overlay() { OVERLAY_INDEX_INTERVAL_BYTES } else { 0 };
         Self {
             disk,
             dir: dir.to_owned(),
             ending: "",
-            index_interval_bytes: options.index_interval_bytes,
+            index_interval_bytes: options.index_interval_bytes.max(interval_bytes_min),
             segment_index_bytes: options.segment_index_bytes,
         }
     }

@@ -61,6 +61,14 @@ impl Disk for RegularFiles {
         Ok(!self.0.is_special(path)? && self.0.is_locked(path)?)
     }
 
+    fn announce_failure(&self, why: &str) {
+        self.0.announce_failure(why);
+    }
+
+    fn has_recorded_failure(&self) -> bool {
+        self.0.has_recorded_failure()
+    }
+
     fn is_special(&self, path: &Path) -> io::Result<bool> {
         self.0.is_special(path)
     }

@@ -4,6 +4,7 @@
 //! Otherwise a broker starts on an [`OverlayDisk`], without the lock and without a socket.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use klamm_config::BrokerConfig;
@@ -32,17 +33,20 @@ pub(super) async fn start(dir: &Path, config: BrokerConfig) -> Result<Option<Run
     let checksum = || files_checksum(&*RealDisk::new(), dir).ok();
     let before = checksum();
     let lines = HeldLines::begin();
-    let options = NodeOptions { disk: OverlayDisk::new(), listens: false, ..NodeOptions::new(config) };
+    let overlay = OverlayDisk::new();
+    let options =
+        NodeOptions { disk: Arc::<OverlayDisk>::clone(&overlay), listens: false, ..NodeOptions::new(config) };
     let started = RunningNode::start(options).await;
     // Without a limit, a directory that something changes without its lock, such as rsync, would be tried forever.
-    if has_holder(dir)
-        || (checksum() != before && REPETITIONS.fetch_add(1, Ordering::Relaxed) < REPETITIONS_MAX)
-    {
-        if let Ok(outdated) = started {
+    let is_outdated = has_holder(dir)
+        || (checksum() != before && REPETITIONS.fetch_add(1, Ordering::Relaxed) < REPETITIONS_MAX);
+    let failure = overlay.failure().map(|why| StartError::PreviewSpace { why: why.to_owned() });
+    if is_outdated || failure.is_some() {
+        if let Ok(unusable) = started {
             // It has nothing to save.
-            let _ = outdated.shutdown().await;
+            let _ = unusable.shutdown().await;
         }
-        return Ok(None);
+        return failure.map_or(Ok(None), Err);
     }
     lines.print();
     started.map(Some).map_err(|error| error.with_way_out(&[dir.to_owned()]))

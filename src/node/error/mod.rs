@@ -88,6 +88,12 @@ pub enum StartError {
     /// An error that may leave the directories unusable.
     #[error("{error}. {way_out}")]
     WithWayOut { error: Box<Self>, way_out: String },
+    #[error(
+        "the preview needs a temporary file for the damaged bytes that recovery would save, and cannot write it in {}: \
+        {why}; set TMPDIR to a directory with more space",
+        std::env::temp_dir().display()
+    )]
+    PreviewSpace { why: String },
     #[error("no log directory is given")]
     NoDirectory,
     #[error(transparent)]

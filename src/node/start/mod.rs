@@ -137,7 +137,9 @@ impl RunningNode {
         }
         let (opened, controller_listener) = open_metadata(discovery).await?;
         let parts = broker::Parts { listeners, connection_limits, awaits_schemas };
+        let directories = Arc::clone(&opened.directories);
         let (broker, registration) = broker::start(opened, parts).await?;
+        directories.note_recovery();
         if let Some(metrics_listener) = &metrics_listener {
             metrics_listener.show(broker.metrics_subject());
         }
@@ -193,6 +195,7 @@ async fn run_controller(
     let (opened, listener) = open_metadata(discovery).await?;
     let listener =
         listener.ok_or_else(|| StartError::Internal("the controller has no listener".to_owned()))?;
+    opened.directories.note_recovery();
     let registration = metadata::registration(&opened);
     let cluster_id = opened.cluster_id.clone();
     let Opened {

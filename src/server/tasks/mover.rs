@@ -35,6 +35,10 @@ enum Step {
 
 /// Runs until the broker stops. An unfinished move resumes at the next start.
 pub async fn run(core: Arc<Core>, mover: Arc<Mover>) {
+    // A preview would have to keep the copy.
+    if core.directories.all().iter().any(|directory| directory.context().disk.is_overlay()) {
+        return;
+    }
     let resumed = core.partitions.all().into_iter().filter(|it| it.future_directory().is_some());
     resumed.for_each(|partition| mover.enqueue(&partition));
     loop {

@@ -428,6 +428,11 @@ impl LogDirectories {
         }
     }
 
+    /// See [`LogDirectory::note_recovery`].
+    pub fn note_recovery(&self) {
+        self.directories.iter().for_each(|directory| directory.note_recovery());
+    }
+
     /// Whether other programs have taken even the reserved space of every disk.
     pub fn are_out_of_space(&self) -> bool {
         self.working_log_dirs().all(|directory| directory.space().is_ok_and(DiskSpace::lacks_reserve))

@@ -359,12 +359,20 @@ impl LogDirectory {
         self.context.disk.sync_dir(&self.path).map_err(StorageError::io("sync", &self.path))
     }
 
+    /// Notes that an earlier failure concerns no later recovery, provided that all logs are open.
+    pub fn note_recovery(&self) {
+        if self.health.failure().is_none() && self.unopened.load(Ordering::Relaxed) == 0 {
+            self.lock.note_recovery();
+        }
+    }
+
     /// Writes the clean shutdown file, after the logs are closed and the checkpoints written. Returns `false` without
     /// writing it if a log was never opened (KAFKA-15375) or a write has failed.
     pub fn mark_clean(&self, broker_epoch: i64, command: Option<&LastCommand>) -> Result<bool, StorageError> {
         if self.health.check_segments().is_err() || self.unopened.load(Ordering::Relaxed) > 0 {
             return Ok(false);
         }
+        self.note_recovery();
         let path = self.path.join(CLEAN_SHUTDOWN_FILE);
         let bytes = render_clean_shutdown(broker_epoch);
         rename_into_place(&*self.context.disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;

@@ -3,6 +3,8 @@
 //! After a failed sync the kernel marks the pages clean, so a command that takes over and syncs again would succeed
 //! without its records being on disk. A message would miss a command that last spoke to an earlier holder. The signal
 //! is that the file has grown, which needs no working disk; the text is only for the error.
+//!
+//! The next recovery must [replace those pages](super::rewrite). After that, a space takes the place of the file's last byte.
 
 use std::fs;
 use std::io;
@@ -16,6 +18,7 @@ use super::owner::NewEntry;
 use crate::checkpoint::LOCK_FILE;
 
 const PREFIX: &str = "failed: ";
+const RECOVERED: u8 = b' ';
 const TEXT_BYTES_MAX: u64 = 4_096;
 
 /// `held` is the open lock file that was at `path`.
@@ -33,9 +36,24 @@ pub(super) fn record(held: &fs::File, path: &Path, why: &str) -> io::Result<()> 
     Ok(())
 }
 
+/// The length of the lock file, if no recovery has followed its last failure.
+pub(super) fn unrecovered_len(held: &fs::File) -> Option<u64> {
+    let len = held.metadata().ok()?.len();
+    let mut last = [0];
+    // A byte that cannot be read counts as a failure.
+    let _ = held.read_exact_at(&mut last, len.checked_sub(1)?);
+    (last != [RECOVERED]).then_some(len)
+}
+
+/// Notes the recovery from the failures in the first `len` bytes. The file keeps its length, so no command takes it for a failure.
+pub(super) fn note_recovery(held: &fs::File, len: u64) -> io::Result<()> {
+    held.write_all_at(&[RECOVERED], len - 1)
+}
+
 /// Whether the contents of a lock file are recorded failures.
 pub fn is_failure_list(bytes: &[u8]) -> bool {
-    bytes.iter().position(|byte| *byte != 0).is_none_or(|start| bytes[start..].starts_with(PREFIX.as_bytes()))
+    let start = bytes.iter().position(|byte| ![0, RECOVERED].contains(byte));
+    start.is_none_or(|start| bytes[start..].starts_with(PREFIX.as_bytes()))
 }
 
 /// Notices the failures that are recorded after its creation.

@@ -48,6 +48,9 @@ pub trait DiskLock: Send + Sync + fmt::Debug {
     /// untouched.
     fn claim(&self) {}
 
+    /// Called once every log has been recovered from the failures that were recorded before the lock was taken.
+    fn note_recovery(&self) {}
+
     /// Preallocates `bytes` beyond the end of the lock file, without changing its length. 0 releases the space.
     fn reserve_space(&self, _bytes: u64) -> io::Result<()> {
         Ok(())
@@ -106,6 +109,7 @@ impl Locks {
                 let held = Arc::clone(&self.held);
                 let on_claim = self.on_claim.clone();
                 Ok(Box::new(RealLock {
+                    failures_len: failures::unrecovered_len(&file),
                     file,
                     mark,
                     path: path.to_owned(),
@@ -137,6 +141,10 @@ impl Locks {
         }
     }
 
+    pub(super) fn have_recorded_failure(&self) -> bool {
+        self.held.lock().iter().any(|(_, file)| failures::unrecovered_len(file).is_some())
+    }
+
     /// A command watches only the directory that it was given, so the failure is recorded in all of them.
     pub(super) fn record_failure(&self, why: &str) {
         for (path, file) in &*self.held.lock() {
@@ -149,6 +157,8 @@ impl Locks {
 
 struct RealLock {
     file: Arc<fs::File>,
+    /// The file's length when it was locked, if that ended with a failure.
+    failures_len: Option<u64>,
     mark: Option<Mark>,
     path: PathBuf,
     held: HeldLocks,
@@ -177,6 +187,13 @@ impl Drop for RealLock {
 impl DiskLock for RealLock {
     fn claim(&self) {
         self.companion.get_or_init(|| self.on_claim.as_ref()?(self.path.parent()?));
+    }
+
+    fn note_recovery(&self) {
+        if let Some(len) = self.failures_len {
+            // Without the note, the next recovery is only slower.
+            let _ = failures::note_recovery(&self.file, len);
+        }
     }
 
     fn reserve_space(&self, bytes: u64) -> io::Result<()> {

@@ -22,6 +22,7 @@ mod overlay;
 mod owner;
 mod read_only;
 mod region;
+mod rewrite;
 mod stats;
 mod templates;
 mod whole_file;
@@ -30,7 +31,8 @@ use std::fmt;
 use std::fs;
 use std::io;
 use std::io::{IoSlice, IoSliceMut};
-use std::ops::Deref;
+use std::num::NonZero;
+use std::ops::Range;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{FileExt, MetadataExt as _};
 use std::os::unix::process::CommandExt as _;
@@ -62,7 +64,8 @@ use owner::NewEntry;
 pub use owner::{copy_acl, copy_permissions, is_shared_mode};
 pub use read_only::{are_writes_forbidden, forbid_writes};
 pub use region::Region;
-use rustix::fs::{AtFlags, FileType, OFlags, StatxFlags, statx};
+pub(crate) use rewrite::Rewriter;
+use rustix::fs::{Advice, AtFlags, FileType, OFlags, StatxFlags, fadvise, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 pub use stats::{DiskStats, FileKind, KindStats};
 pub use whole_file::{
@@ -144,6 +147,14 @@ pub trait Disk: Send + Sync + fmt::Debug {
     }
     /// Tells the commands that use the directories locked through this disk that what they wrote may be lost.
     fn announce_failure(&self, _why: &str) {}
+    /// Whether a directory that is locked through this disk has had a failure, whose pages may still be in the cache.
+    fn has_recorded_failure(&self) -> bool {
+        false
+    }
+    /// Whether it only pretends to write, as the disk of a preview does.
+    fn is_overlay(&self) -> bool {
+        false
+    }
     /// Makes every later call fail, if this is the disk of one log directory.
     fn take_offline(&self, _why: &str) {}
     /// Whether the path is a directory, pipe, socket or device. Opening one may block forever.
@@ -225,6 +236,10 @@ pub trait DiskFile: ReadFile {
     fn set_len(&self, len: u64) -> io::Result<()>;
     /// Makes data and length durable (`fdatasync`). Must not be retried after a failure.
     fn sync(&self) -> io::Result<()>;
+    /// Removes the clean pages that lie wholly in `range` from the page cache.
+    fn drop_pages(&self, _range: Range<u64>) -> io::Result<()> {
+        Ok(())
+    }
     /// Only retention of batches without timestamps depends on the modification time, so an implementation may ignore
     /// this.
     fn set_modified_ms(&self, _modified_ms: i64) -> io::Result<()> {
@@ -250,20 +265,23 @@ pub enum Mapped {
     Bytes(Vec<u8>),
 }
 
-impl Deref for Mapped {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
+impl Mapped {
+    /// `None` if the bytes cannot be loaded, or if the kernel is older than 5.14. A plain read then has them, or the error.
+    pub fn get(&self, range: Range<usize>) -> Option<&[u8]> {
         match self {
-            Self::Map(map) => map,
-            Self::Bytes(bytes) => bytes,
+            Self::Map(map) => {
+                // Touching a page that the disk cannot read, or that a truncation has taken, ends the process with SIGBUS.
+                map.advise_range(memmap2::Advice::PopulateRead, range.start, range.len()).ok()?;
+                map.get(range)
+            }
+            Self::Bytes(bytes) => bytes.get(range),
         }
     }
 }
 
 impl fmt::Debug for Mapped {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Mapped({} bytes)", self.len())
+        f.write_str("Mapped")
     }
 }
 
@@ -431,6 +449,10 @@ impl Disk for RealDisk {
         self.locks.record_failure(why);
     }
 
+    fn has_recorded_failure(&self) -> bool {
+        self.locks.have_recorded_failure()
+    }
+
     fn is_special(&self, path: &Path) -> io::Result<bool> {
         let found = Location::to_read(path).stat()?;
         Ok(found.is_some_and(|found| FileType::from_raw_mode(found.st_mode) != FileType::RegularFile))
@@ -536,6 +558,10 @@ impl DiskFile for RealFile {
     fn sync(&self) -> io::Result<()> {
         self.stats.of(self.kind).syncs.fetch_add(1, Ordering::Relaxed);
         self.file.sync_data()
+    }
+
+    fn drop_pages(&self, range: Range<u64>) -> io::Result<()> {
+        Ok(fadvise(&self.file, range.start, NonZero::new(range.end - range.start), Advice::DontNeed)?)
     }
 
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {

@@ -13,6 +13,7 @@ mod segments;
 
 use std::io;
 use std::io::IoSlice;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -243,6 +244,14 @@ impl Disk for GuardedDisk {
         self.inner.lock(path)
     }
 
+    fn has_recorded_failure(&self) -> bool {
+        self.inner.has_recorded_failure()
+    }
+
+    fn is_overlay(&self) -> bool {
+        self.inner.is_overlay()
+    }
+
     fn take_offline(&self, why: &str) {
         self.health.fail(why);
     }
@@ -305,6 +314,10 @@ impl DiskFile for GuardedFile {
             self.inner.sync()?;
             self.segment.as_ref().map_or(Ok(()), |segment| segment.check(&*self.health.disk, &self.path))
         })
+    }
+
+    fn drop_pages(&self, range: Range<u64>) -> io::Result<()> {
+        self.health.read_op("drop the cached pages of", &self.path, || self.inner.drop_pages(range))
     }
 
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {

@@ -11,7 +11,7 @@ use klamm_types::Offset;
 use super::swaps::{Swaps, complete_swaps};
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::copy_space::{Demand, Reserve};
-use crate::disk::Access;
+use crate::disk::{Access, Rewriter};
 use crate::error::StorageError;
 use crate::gaps::has_time_entries;
 use crate::guard::is_refusal;
@@ -109,6 +109,20 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
         bases.retain(|base| files.logs.contains(base));
     }
     Ok((files, segments))
+}
+
+/// Writes the files again that only a log's first flush syncs, because that may have failed.
+pub(super) fn rewrite_first_files(location: &LogLocation) -> Result<(), StorageError> {
+    for name in [PARTITION_METADATA_FILE, MIRROR_FILE] {
+        let path = location.named(name);
+        let Some(stat) = location.disk.stat(&path).map_err(StorageError::io("stat", &path))? else {
+            continue;
+        };
+        let file = location.disk.open(&path, Access::Write).map_err(StorageError::io("open", &path))?;
+        let written = Rewriter::on(&*location.disk).write_start(&*file, stat.len);
+        written.and_then(|()| file.sync()).map_err(StorageError::io("write", &path))?;
+    }
+    Ok(())
 }
 
 /// Removes the indexes of a segment whose `.log` is missing.

@@ -136,6 +136,9 @@ pub(super) fn load(
     now_ms: i64,
 ) -> Result<LoadedLog, StorageError> {
     let (files, mut segments) = list_files(location)?;
+    if !hints.clean && location.disk.has_recorded_failure() {
+        files::rewrite_first_files(location)?;
+    }
     let topic_id = match hints.topic_id {
         None if files.has_metadata => read_topic_id(location)?,
         known => known,

@@ -12,6 +12,7 @@ use super::Segment;
 use super::large_batch::LargeBatchPermit;
 use super::rebuild::IndexMarks;
 use crate::damage::{Damage, DamageKind};
+use crate::disk::Rewriter;
 use crate::error::StorageError;
 use crate::fillers::MARKER_BYTES;
 use crate::kept::save_range;
@@ -80,8 +81,8 @@ struct Rebuilt {
 
 /// Validated batches that are to be written again. They are not read a second time, because the page cache may have
 /// dropped them by then.
-#[derive(Default)]
 struct Rewrite {
+    writer: Rewriter,
     position: u64,
     bytes: Vec<u8>,
 }
@@ -177,7 +178,7 @@ impl Segment {
                 .transactions(location)
                 .map(|index| index.entries().to_vec())
                 .unwrap_or_default(),
-            unsynced: Rewrite::default(),
+            unsynced: Rewrite { writer: Rewriter::on(&*location.disk), position: 0, bytes: Vec::new() },
             marks: IndexMarks::new(self.base),
             position: 0,
             next_offset: self.base,
@@ -233,14 +234,14 @@ impl Segment {
         TransactionIndex::replace(location, self.base, entries).map_err(StorageError::io("write", &path))
     }
 
-    /// Writes the collected batches, which makes their pages dirty, so that the next sync writes them.
+    /// Writes the collected batches, so that the next sync writes them.
     fn write_again(&self, location: &LogLocation, unsynced: &mut Rewrite) -> Result<(), StorageError> {
         if unsynced.bytes.is_empty() {
             return Ok(());
         }
         let file = self.log_file(location)?;
         let path = location.file(self.base, Suffix::Log);
-        let written = file.write_at(&mut [IoSlice::new(&unsynced.bytes)], unsynced.position);
+        let written = unsynced.writer.write(&**file, &unsynced.bytes, unsynced.position);
         written.map_err(StorageError::io("write", &path))?;
         unsynced.bytes.clear();
         // Only retention of batches without timestamps depends on it, and only the file's owner may set it.

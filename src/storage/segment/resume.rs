@@ -1,10 +1,7 @@
 //! A segment's part in a [`RecoverySnapshot`]: the lengths of its files, and its indexes up to those lengths.
 
-use std::io::{self, IoSlice};
-use std::sync::Arc;
-
 use super::Segment;
-use crate::disk::{Access, DiskFile};
+use crate::disk::{Access, Rewriter};
 use crate::error::StorageError;
 use crate::log_files::{LogLocation, Suffix};
 use crate::offset_index::{self, OffsetIndex};
@@ -38,7 +35,9 @@ impl Segment {
         let cut = |suffix, len| {
             let path = location.file(self.base, suffix);
             let file = location.disk.open(&path, Access::Create).map_err(StorageError::io("open", &path))?;
-            keep_start(&file, len).map_err(StorageError::io("write", &path))?;
+            let kept =
+                file.set_len(len).and_then(|()| Rewriter::on(&*location.disk).write_start(&*file, len));
+            kept.map_err(StorageError::io("write", &path))?;
             Ok::<_, StorageError>(file)
         };
         let offsets = OffsetIndex::whole(self.base, cut(Suffix::OffsetIndex, snapshot.lengths.offset_index)?);
@@ -46,14 +45,4 @@ impl Segment {
         let failed = || StorageError::io("read index in", &location.dir);
         Ok((offsets.map_err(failed())?, times.map_err(failed())?))
     }
-}
-
-/// Truncates a file to `len`, and writes the rest again, because a sync may have failed.
-fn keep_start(file: &Arc<dyn DiskFile>, len: u64) -> io::Result<()> {
-    file.set_len(len)?;
-    let mut bytes = vec![0; len as usize];
-    if file.read_at(&mut bytes, 0)? < bytes.len() {
-        return Err(io::ErrorKind::UnexpectedEof.into());
-    }
-    if bytes.is_empty() { Ok(()) } else { file.write_at(&mut [IoSlice::new(&bytes)], 0) }
 }

@@ -7,7 +7,8 @@
 //! durable:  what survives any power failure
 //! ```
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::Survival;
@@ -17,6 +18,7 @@ use super::random::Random;
 pub(super) const SECTOR: usize = 512;
 /// A page of the page cache, in sectors.
 const PAGE_SECTORS: u64 = 8;
+const PAGE: u64 = PAGE_SECTORS * SECTOR as u64;
 
 type Sector = Arc<[u8; SECTOR]>;
 
@@ -63,10 +65,14 @@ impl Image {
     }
 }
 
+fn sectors_of(page: u64) -> Range<u64> {
+    page * PAGE_SECTORS..(page + 1) * PAGE_SECTORS
+}
+
 /// The part of a range that lies in one sector.
 struct Piece {
     sector: u64,
-    within: std::ops::Range<usize>,
+    within: Range<usize>,
     at: usize,
 }
 
@@ -91,6 +97,8 @@ pub(super) struct Contents {
     durable: Image,
     unsynced: BTreeMap<u64, Vec<[u8; SECTOR]>>,
     unsynced_lens: Vec<u64>,
+    /// The cached pages whose first write to the disk has failed. No later write of them gets there.
+    unwritten_pages: BTreeSet<u64>,
     /// The range of the latest write, if it is unsynced.
     last_write: Option<(u64, u64)>,
 }
@@ -128,6 +136,7 @@ impl Contents {
             let first = len / SECTOR as u64;
             let gone: Vec<u64> = self.live.sectors.range(first..).map(|(index, _)| *index).collect();
             self.live.cut(len);
+            self.unwritten_pages.split_off(&len.div_ceil(PAGE));
             for index in gone {
                 self.unsynced.entry(index).or_default().push(self.live.sector(index));
             }
@@ -138,15 +147,34 @@ impl Contents {
     }
 
     pub(super) fn sync(&mut self) {
-        for index in self.unsynced.keys() {
+        for index in
+            self.unsynced.keys().filter(|index| !self.unwritten_pages.contains(&(*index / PAGE_SECTORS)))
+        {
             self.durable.put(*index, self.live.sector(*index));
         }
         self.durable.len = self.live.len;
         self.forget_unsynced();
     }
 
-    /// The effect of a failed sync: the pages are marked clean without being written.
-    pub(super) fn forget_unsynced(&mut self) {
+    /// The pages are marked clean without being written.
+    pub(super) fn fail_sync(&mut self) {
+        let pages = self.unsynced.keys().map(|index| index / PAGE_SECTORS);
+        let has_block = |page: &u64| self.durable.sectors.range(sectors_of(*page)).next().is_some();
+        self.unwritten_pages.extend(pages.filter(|page| !has_block(page)));
+        self.forget_unsynced();
+    }
+
+    /// Reads of the clean pages in `range` get what is on the disk again.
+    pub(super) fn drop_pages(&mut self, range: Range<u64>) {
+        for page in range.start.div_ceil(PAGE)..(range.end / PAGE).min(self.live.len.div_ceil(PAGE)) {
+            if self.unsynced.range(sectors_of(page)).next().is_none() {
+                self.unwritten_pages.remove(&page);
+                sectors_of(page).for_each(|index| self.live.put(index, self.durable.sector(index)));
+            }
+        }
+    }
+
+    fn forget_unsynced(&mut self) {
         self.unsynced.clear();
         self.unsynced_lens.clear();
         self.last_write = None;
@@ -296,9 +324,15 @@ mod tests {
         let mut random = Random::new(1);
         let mut contents = Contents::default();
         contents.write(b"lost", 0);
-        contents.forget_unsynced();
+        contents.fail_sync();
+        contents.write(b"lost", 0);
         contents.sync();
         assert_eq!(bytes(&contents), b"lost");
         assert_eq!(bytes(&contents.survive(Survival::Nothing, &mut random)), [0; 4]);
+        contents.drop_pages(0..PAGE);
+        assert_eq!(bytes(&contents), [0; 4]);
+        contents.write(b"kept", 0);
+        contents.sync();
+        assert_eq!(bytes(&contents.survive(Survival::Nothing, &mut random)), b"kept");
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A simulated power failure may lose any unsynced sectors, lengths and directory entries ([`Survival`] selects which).
 //! Any call can be made to fail ([`Failure`]). A failed sync drops its pages, and the next sync succeeds without them.
+//! As on ext4 in Linux 6.12, overwriting such a page does not help while it is in the cache.
 //! All randomness comes from seeds.
 //!
 //! Run a workload once after [`FaultyDisk::record`]. Each resulting [`CrashPoint`] is the file system during one
@@ -14,6 +15,7 @@ mod tree;
 use std::fmt;
 use std::io;
 use std::io::IoSlice;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -93,6 +95,9 @@ struct State {
     syncs: u64,
     crash_points: Option<Vec<CrashPoint>>,
     failing: Option<(u64, Failure)>,
+    /// So many syncs of files remain until one fails.
+    syncs_to_failure: Option<u64>,
+    has_recorded_failure: bool,
     /// The call that was made to fail.
     failed: Option<String>,
     /// Every modifying call under these paths fails with the errno.
@@ -123,6 +128,8 @@ impl FaultyDisk {
             syncs: 0,
             crash_points: None,
             failing: None,
+            syncs_to_failure: None,
+            has_recorded_failure: false,
             failed: None,
             dead: Vec::new(),
             refused: Vec::new(),
@@ -173,6 +180,13 @@ impl FaultyDisk {
     pub fn fail_call(&self, nth: u64, failure: Failure) {
         let mut state = self.state.lock();
         state.failing = Some((state.calls + nth, failure));
+        state.failed = None;
+    }
+
+    /// Makes the `nth` sync of a file from now fail with EIO, counting from 1. With 0, none fails.
+    pub fn fail_sync(&self, nth: u64) {
+        let mut state = self.state.lock();
+        state.syncs_to_failure = nth.checked_sub(1);
         state.failed = None;
     }
 
@@ -346,8 +360,12 @@ impl State {
 
     fn sync(&mut self, file: &FaultyFile) -> io::Result<()> {
         self.syncs += 1;
+        if self.syncs_to_failure == Some(0) {
+            self.failing = Some((self.calls + 1, Failure::EIO));
+        }
+        self.syncs_to_failure = self.syncs_to_failure.and_then(|count| count.checked_sub(1));
         if let Err(number) = self.change("sync", &file.path) {
-            self.tree.file_mut(file.id)?.contents.forget_unsynced();
+            self.tree.file_mut(file.id)?.contents.fail_sync();
             return Err(errno(number));
         }
         // Record the crash point before the sync takes effect.
@@ -445,7 +463,19 @@ impl Disk for FaultyDisk {
             return Err(LockError::Held { path: path.to_owned(), holder: None });
         }
         state.locked.push(id);
-        Ok(Box::new(FaultyLock { id, state: Arc::clone(&self.state) }))
+        Ok(Box::new(FaultyLock {
+            id,
+            follows_failure: state.has_recorded_failure,
+            state: Arc::clone(&self.state),
+        }))
+    }
+
+    fn announce_failure(&self, _why: &str) {
+        self.state.lock().has_recorded_failure = true;
+    }
+
+    fn has_recorded_failure(&self) -> bool {
+        self.state.lock().has_recorded_failure
     }
 
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
@@ -461,6 +491,7 @@ impl Disk for FaultyDisk {
 
 struct FaultyLock {
     id: NodeId,
+    follows_failure: bool,
     state: Arc<Mutex<State>>,
 }
 
@@ -476,7 +507,11 @@ impl Drop for FaultyLock {
     }
 }
 
-impl DiskLock for FaultyLock {}
+impl DiskLock for FaultyLock {
+    fn note_recovery(&self) {
+        self.state.lock().has_recorded_failure &= !self.follows_failure;
+    }
+}
 
 struct FaultyFile {
     id: NodeId,
@@ -548,6 +583,11 @@ impl DiskFile for FaultyFile {
         self.state.lock().sync(self)
     }
 
+    fn drop_pages(&self, range: Range<u64>) -> io::Result<()> {
+        self.state.lock().tree.file_mut(self.id)?.contents.drop_pages(range);
+        Ok(())
+    }
+
     fn map(&self, len: usize) -> io::Result<Mapped> {
         Ok(Mapped::Bytes(self.whole(0, len)?))
     }
@@ -558,116 +598,4 @@ impl DiskFile for FaultyFile {
 }
 
 #[cfg(test)]
-mod tests {
-    use klamm_storage::disk::{read_small, replace_file};
-
-    use super::*;
-
-    const ALL: [Survival; 5] =
-        [Survival::Nothing, Survival::Everything, Survival::Names, Survival::Contents, Survival::Torn(7)];
-
-    fn write(disk: &FaultyDisk, path: &str, bytes: &[u8]) -> Arc<dyn DiskFile> {
-        let file = disk.open(Path::new(path), Access::Create).unwrap();
-        file.write_at(&mut [IoSlice::new(bytes)], 0).unwrap();
-        file
-    }
-
-    fn read(disk: &FaultyDisk, path: &str) -> Option<Vec<u8>> {
-        read_small(disk, Path::new(path)).unwrap()
-    }
-
-    fn dir(disk: &FaultyDisk, path: &str) {
-        disk.create_dir(Path::new(path)).unwrap();
-        for above in Path::new(path).ancestors() {
-            disk.sync_dir(above).unwrap();
-        }
-    }
-
-    #[test]
-    fn a_file_needs_its_own_sync_and_that_of_its_directory() {
-        let disk = FaultyDisk::new();
-        dir(&disk, "/a");
-        let file = write(&disk, "/a/x", b"x");
-        let after = |survival| read(&disk.restart(survival), "/a/x");
-        assert_eq!(after(Survival::Nothing), None);
-        assert_eq!(after(Survival::Contents), None);
-        assert_eq!(after(Survival::Names).as_deref(), Some(&b"\0"[..]));
-        assert_eq!(after(Survival::Everything).as_deref(), Some(&b"x"[..]));
-        file.sync().unwrap();
-        assert_eq!(after(Survival::Nothing), None);
-        assert_eq!(after(Survival::Names).as_deref(), Some(&b"x"[..]));
-        disk.sync_dir(Path::new("/a")).unwrap();
-        assert!(ALL.into_iter().all(|survival| after(survival).as_deref() == Some(b"x")));
-    }
-
-    #[test]
-    fn a_replaced_file_is_old_or_new_at_every_moment() {
-        let disk = FaultyDisk::new();
-        dir(&disk, "/a");
-        replace_file(&*disk, Path::new("/a/x"), b"old").unwrap();
-        disk.record();
-        replace_file(&*disk, Path::new("/a/x"), b"newer").unwrap();
-        let crash_points = disk.crash_points();
-        assert_eq!(crash_points.len(), 6, "{crash_points:?}");
-        for moment in &crash_points {
-            for survival in ALL.into_iter().chain((0..50).map(Survival::Seeded)) {
-                let found = read(&moment.restart(survival), "/a/x").unwrap();
-                assert!(found == b"old" || found == b"newer", "{moment:?} {survival:?}: {found:?}");
-            }
-        }
-        let last = crash_points.last().unwrap().restart(Survival::Nothing);
-        assert_eq!(read(&last, "/a/x").as_deref(), Some(&b"newer"[..]));
-    }
-
-    #[test]
-    fn directories_are_removed_entry_by_entry() {
-        let disk = FaultyDisk::new();
-        dir(&disk, "/a/b");
-        for path in ["/a/b/x", "/a/b/y"] {
-            write(&disk, path, b"1").sync().unwrap();
-        }
-        disk.sync_dir(Path::new("/a/b")).unwrap();
-        disk.record();
-        disk.remove_dir(Path::new("/a/b")).unwrap();
-        disk.remove_dir(Path::new("/a/b")).unwrap();
-        let crash_points = disk.crash_points();
-        assert_eq!(crash_points.len(), 4);
-        let after = crash_points[1].restart(Survival::Everything);
-        assert_eq!(after.files(Path::new("/")).len(), 0);
-        let lost = crash_points[3].restart(Survival::Nothing);
-        assert_eq!(lost.files(Path::new("/")).len(), 2);
-    }
-
-    #[test]
-    fn a_lock_is_exclusive_until_released() {
-        let disk = FaultyDisk::new();
-        dir(&disk, "/a");
-        let path = Path::new("/a/.lock");
-        let held = disk.lock(path).unwrap();
-        assert!(matches!(disk.lock(path), Err(LockError::Held { .. })));
-        drop(held);
-        disk.lock(path).unwrap();
-    }
-
-    #[test]
-    fn the_nth_call_fails_once() {
-        let disk = FaultyDisk::new();
-        dir(&disk, "/a");
-        let file = write(&disk, "/a/x", b"0123456789");
-        disk.fail_call(2, Failure::EIO);
-        assert_eq!(file.len().unwrap(), 10);
-        assert_eq!(file.sync().unwrap_err().raw_os_error(), Some(libc::EIO));
-        assert_eq!(disk.failed_call().unwrap(), "sync /a/x");
-        // The next sync succeeds, although the pages are lost.
-        file.sync().unwrap();
-        disk.sync_dir(Path::new("/a")).unwrap();
-        assert_eq!(read(&disk.restart(Survival::Everything), "/a/x").as_deref(), Some(&b"0123456789"[..]));
-        assert_eq!(read(&disk.restart(Survival::Nothing), "/a/x"), Some(vec![0; 10]));
-        disk.fail_call(1, Failure::ShortRead);
-        assert!(file.read_some_at(&mut [0; 10], 0).unwrap() < 10);
-        disk.kill(Path::new("/a"), libc::ENOSPC);
-        assert_eq!(file.set_len(0).unwrap_err().raw_os_error(), Some(libc::ENOSPC));
-        disk.revive();
-        file.set_len(0).unwrap();
-    }
-}
+mod tests;

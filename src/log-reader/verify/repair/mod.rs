@@ -108,7 +108,8 @@ pub fn repair_partition(
     let context = LogDirContext::new(Arc::clone(disk));
     let (mut opened, recovered) =
         Log::open_unsynced_from(&context, dir, partition, options, hints, unsynced_from, now_ms)?;
-    opened.close_clean()?;
+    // The next recovery must know that the page cache may have more than the disk.
+    opened.close_clean().inspect_err(|error| disk.announce_failure(&error.to_string()))?;
     let finished = disk.remove_file(&dir.join(UNFINISHED_REPAIR_FILE)).and_then(|()| disk.sync_dir(dir));
     finished.map_err(StorageError::io("repair", dir))?;
     let what = format!(

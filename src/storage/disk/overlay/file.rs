@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io::{self, IoSlice, Read as _, Seek as _, SeekFrom, Write as _};
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use klamm_types::{Clock as _, SystemClock};
 use parking_lot::Mutex;
@@ -18,25 +18,29 @@ const MEMORY_BYTES_MAX: usize = 32 << 20;
 
 /// All bytes that were written to any file of an overlay, in the order of the writes.
 #[derive(Debug)]
-pub(super) struct Written(Mutex<SpooledTempFile>);
+pub(super) struct Written {
+    file: Mutex<SpooledTempFile>,
+    pub(super) failure: OnceLock<String>,
+}
 
 impl Default for Written {
     fn default() -> Self {
-        Self(Mutex::new(SpooledTempFile::new(MEMORY_BYTES_MAX)))
+        Self { file: Mutex::new(SpooledTempFile::new(MEMORY_BYTES_MAX)), failure: OnceLock::new() }
     }
 }
 
 impl Written {
     fn append(&self, pieces: &[IoSlice<'_>]) -> io::Result<Range<u64>> {
-        let mut file = self.0.lock();
+        let mut file = self.file.lock();
         let start = file.seek(SeekFrom::End(0))?;
-        let appended = pieces.iter().try_for_each(|piece| file.write_all(piece));
-        appended.map_err(|error| io::Error::other(format!("a preview needs space in TMPDIR: {error}")))?;
+        if let Err(error) = pieces.iter().try_for_each(|piece| file.write_all(piece)) {
+            return Err(io::Error::other(self.failure.get_or_init(|| error.to_string()).clone()));
+        }
         Ok(start..file.stream_position()?)
     }
 
     fn read(&self, buffer: &mut [u8], position: u64) -> io::Result<()> {
-        let mut file = self.0.lock();
+        let mut file = self.file.lock();
         file.seek(SeekFrom::Start(position))?;
         file.read_exact(buffer)
     }

@@ -84,6 +84,11 @@ impl OverlayDisk {
         Arc::new(Self { host: RealDisk::new(), entries: Mutex::default(), written: Arc::default() })
     }
 
+    /// Why its temporary file could not be written. The real directory would have had no such failure.
+    pub fn failure(&self) -> Option<&str> {
+        self.written.failure.get().map(String::as_str)
+    }
+
     fn stat_of(&self, entry: &Entry) -> io::Result<Option<FileStat>> {
         match entry {
             Entry::OfHost(path) => self.host.stat(path),
@@ -232,6 +237,10 @@ impl Disk for OverlayDisk {
             (Err(error), Some(parent)) if error.kind() == ErrorKind::NotFound => self.space(parent),
             (space, _) => space,
         }
+    }
+
+    fn is_overlay(&self) -> bool {
+        true
     }
 
     fn stats(&self) -> &DiskStats {

@@ -23,6 +23,7 @@ fn fail_sync(disk: &FaultyDisk, log: &mut Log) {
     let ticket = log.flush_ticket().unwrap().unwrap();
     disk.fail_call(1, Failure::EIO);
     assert!(ticket.sync().is_err());
+    disk.announce_failure("as the disk of a log directory does");
 }
 
 #[test]
@@ -32,16 +33,18 @@ fn what_recovery_accepts_after_a_failed_sync_survives_a_power_failure() {
     let mut log = world.create();
     append(&mut log, &batch(&["synced"]));
     log.flush().unwrap();
-    append(&mut log, &sized(3_000));
+    append(&mut log, &sized(30_000));
     fail_sync(&disk, &mut log);
+    // Its last page is dirty again.
+    append(&mut log, &batch(&["meanwhile"]));
     drop(log);
     let (mut log, _) = world.reopen_unclean(Offset(1));
     append(&mut log, &batch(&["later"]));
     log.flush().unwrap();
     let acknowledged = values(&log);
-    assert_eq!(acknowledged.len(), 3);
+    assert_eq!(acknowledged.len(), 4);
     world.home.disk = disk.restart(Survival::Nothing);
-    assert_eq!(values(&world.reopen_unclean(Offset(3)).0), acknowledged);
+    assert_eq!(values(&world.reopen_unclean(Offset(4)).0), acknowledged);
 }
 
 #[test]
@@ -52,8 +55,10 @@ fn recovery_writes_only_the_batches_after_the_recovery_point_again() {
     append(&mut log, &sized(100));
     log.close_clean().unwrap();
     for (clean, recovery_point, rewritten) in [(true, 2, 0), (false, 2, 0), (false, 1, size)] {
-        let before = log_bytes_written(&world);
+        let syncs = || world.home.disk.stats().of(FileKind::Log).syncs.load(Ordering::Relaxed);
+        let (before, syncs_before) = (log_bytes_written(&world), syncs());
         world.open(OpenHints { clean, recovery_point: Offset(recovery_point), ..OpenHints::default() });
         assert_eq!(log_bytes_written(&world) - before, rewritten, "{clean} {recovery_point}");
+        assert_eq!(syncs(), syncs_before, "only a recorded failure costs a sync");
     }
 }

@@ -94,7 +94,9 @@ async fn work(disk: &Arc<FaultyDisk>, acknowledged: &mut Acknowledged) -> Result
     // One that could not even be opened is as the life before left it.
     let untouched = DIRECTORIES.map(|directory| is_marked(disk, directory));
     let mut client = connect(&broker);
-    acknowledged.topic = acknowledged.topic || create(&mut client).await == 0;
+    // A creation that has failed may still take effect at the next start.
+    acknowledged.topic =
+        acknowledged.topic || matches!(name_of(create(&mut client).await), "NONE" | "TOPIC_ALREADY_EXISTS");
     for _ in 0..if acknowledged.topic { 4 } else { 0 } {
         for partition in 0..PARTITIONS {
             write(&mut client, acknowledged, partition).await?;
@@ -129,7 +131,8 @@ fn is_marked(disk: &FaultyDisk, directory: &str) -> bool {
 /// One batch. A partition whose directory was lost takes none again.
 async fn write(client: &mut Client, acknowledged: &mut Acknowledged, partition: i32) -> Result<(), String> {
     acknowledged.sent += 1;
-    let value = format!("{partition}-{}", acknowledged.sent).into_bytes();
+    // Every third begins a new page.
+    let value = format!("{partition}-{:<1500}", acknowledged.sent).into_bytes();
     let mut response = client.produce("t", partition, batch([&value[..]])).await;
     // The directory may fail, and the controller take the leadership away, while the request waits for the log.
     let is_repeated = name_of(response.error_code) == "NOT_LEADER_OR_FOLLOWER";
@@ -255,6 +258,33 @@ fn a_call_that_fails_under_a_broker_costs_its_directory_and_nothing_acknowledged
         fail_everywhere(&mut count, "after a kill", &unclean, &acknowledged);
     }
     count.finish("calls that fail under a broker");
+}
+
+/// The page cache outlasts the broker, so the next one finds what the failed sync has not written.
+#[test]
+fn what_is_acknowledged_after_a_failed_sync_and_a_restart_survives_a_power_failure() {
+    let runtime = Runtime::new().unwrap();
+    let mut count = Count { workloads: 1, ..Count::default() };
+    let step = if seeds(0) == 0 { 3 } else { 1 };
+    for nth in (1 + Random::new().below(step) as u64..).step_by(step) {
+        let disk = FaultyDisk::new();
+        disk.fail_sync(nth);
+        let mut acknowledged = Acknowledged::nothing();
+        let mut done = guarded(&runtime, work(&disk, &mut acknowledged));
+        let Some(failed) = disk.failed_call() else { break };
+        count.moments += 1;
+        count.restarts += 2;
+        disk.fail_sync(0);
+        acknowledged.rejected.clear();
+        done = done.and_then(|()| guarded(&runtime, work(&disk, &mut acknowledged)));
+        assert!(done.is_err() || !disk.has_recorded_failure(), "{failed}: later recoveries are slower");
+        let disk = disk.restart(Survival::Nothing);
+        if let Err(broken) = done.and_then(|()| guarded(&runtime, check_restart(&disk, &acknowledged))) {
+            count.broken.push(format!("{failed}, the sync {nth}: {broken}"));
+        }
+    }
+    assert!(count.moments > 3);
+    count.finish("syncs that fail before a restart");
 }
 
 /// What is served is what was sent, up to where the damage is.
