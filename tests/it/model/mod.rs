@@ -15,6 +15,7 @@ mod repairs;
 mod segments;
 mod shell;
 mod shippers;
+mod small_disks;
 mod state;
 mod steps;
 mod times;
@@ -268,6 +269,14 @@ fn pipes_keep_what_a_file_keeps_in_a_sample_of_histories() {
 #[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
 fn pipes_keep_what_a_file_keeps_in_a_long_run() {
     run_long::<programs::Plan>(programs::run);
+}
+
+#[test]
+#[ignore = "runs for KLAMM_MODEL_MINUTES, by default ten minutes"]
+fn small_disks_end_no_node_in_a_long_run() {
+    run_long::<small_disks::Plan>(small_disks::run);
+    let absent = small_disks::absent_effects();
+    assert!(absent.is_empty() || variable("KLAMM_MODEL_CASES").is_some(), "never took effect: {absent:?}");
 }
 
 #[test]

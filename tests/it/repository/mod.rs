@@ -6,3 +6,4 @@ mod installing;
 mod manual;
 mod suggestions;
 mod tidy;
+mod writers;

@@ -1,0 +1,174 @@
+"""Copies and rewrites that do not fit on their disk: on tmpfs, ext4 and XFS, and in a cluster. A sample uses only tmpfs.
+
+It needs root, and the whole run a loop device."""
+
+import base64
+import contextlib
+import os
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+from harness import HERE, Book, Skipped, World, expect, klamm, wait_until
+from nodes import Cluster
+from suites.mounts import run_case
+
+# `disk NAME MIB` leaves about that much for records. XFS has a minimum size, so a file takes the rest. Without `allocsize`, it
+# would count space beyond the end of a growing segment as used.
+DISKS = {
+    "tmpfs": "disk() { mkdir $1; mount -t tmpfs -o size=$(($2 + 2))m $1 $1; }",
+    "ext4": "disk() { mkdir $1; truncate -s $(($2 + 10))M $1.image; mkfs.ext4 -qF -m 0 $1.image; mount -o loop $1.image $1; }",
+    "XFS": """disk() {
+        mkdir $1; truncate -s 300M $1.image; mkfs.xfs -q $1.image; mount -o loop,allocsize=64k $1.image $1
+        fallocate -l $(($(df --output=avail -B 1 $1 | tail -n 1) - ($2 + 22) * 1048576)) $1/rest; }""",
+}
+
+PRELUDE = """
+lines() { seq $(($1 * 1024)) | awk -v keys=$2 '{ printf "%d:%01010d\\n", $1 % keys, $1 }'; }
+compacted() { klamm topics create t --config cleanup.policy=compact --config segment.bytes=19MiB "$@"; }
+damage() { printf X | dd of=$1 bs=1 seek=500 conv=notrunc; }
+# As a release that checked no space has left it: without the lock file's reserve, and not marked clean.
+fill_with() { truncate -s 0 $3/.lock; rm -f $3/.k*cleanshutdown; dd if=$1 of=$2 bs=64k || true; }
+"""
+
+CASES = {
+    "compaction waits, says so once, and goes on when there is space": """
+        disk s 50; fallocate -l 14M s/other; compacted -d s/d; lines 22 30000 | klamm produce t -K : -d s/d 2> said
+        grep -c 'compaction waits for space: the copy may need 1[89]' said | equals 1
+        serve -d s/d --set log.cleaner.backoff.ms=50; await grep -q 'compaction waits' log; echo a | klamm produce u $at
+        rm s/other; await grep -q cleaned: log; stop; grep -c 'WARN\\|ERROR' log | equals 1; klamm count t -d s/d | equals 22528
+    """,
+    "a node starts on a disk that the cleaner has filled": """
+        disk s 36; compacted -d s/d; lines 22 30000 | klamm produce t -K : -d s/d; cp -a s/d saved
+        for first in 'klamm topics delete t --execute -d s/d' 'serve -d s/d; klamm count t $at | equals 22528; stop'; do
+          rm -r s/d; cp -a saved s/d; segment=s/d/t-0/00000000000000000000.log
+          fallocate -l $(($(df --output=avail -B 1 s | tail -n 1) - 9000000)) s/other; fill_with $segment $segment.cleaned s/d
+          eval "$first"; find s/d -name '*.cleaned' -o -name '*.kept' | equals; rm s/other; klamm verify s/d
+        done
+    """,
+    "a move that does not fit is canceled, and a new replica avoids the full disk": """
+        disk s 20; serve -d big -d s/d --set cordoned.log.dirs=$PWD/s/d; lines 45 5 | klamm produce t $at; echo a | klamm produce u $at
+        stop; serve -d big -d s/d; fails_with 'needs 44.*MiB.* free another' klamm log-dirs move t:0=$PWD/s/d $at
+        klamm log-dirs move u:0=$PWD/s/d $at; ls -d s/d/*-0* | equals s/d/u-0
+        fallocate -l $(($(df --output=avail -B 1 s | tail -n 1) - 1000000)) s/other
+        klamm topics create new --partitions 3 $at; seq 3 | klamm produce new $at; ls -d s/d/*-0* | equals s/d/u-0; stop
+    """,
+    "a node starts on a disk that a move has filled, and keeps a copy that has more than its log": """
+        disk s 20; serve -d s/d -d big --set cordoned.log.dirs=$PWD/s/d; lines 50 5 | klamm produce t $at; stop
+        future=s/d/t-0.0123456789abcdef0123456789abcdef-future; segment=00000000000000000000.log
+        moved() { mkdir $future; cp big/t-0/partition.metadata $future; fill_with big/t-0/$segment $future/$segment s/d; }
+        moved; serve -d s/d -d big; test ! -e $future; klamm count t $at | equals 51200; stop
+        moved; truncate -s 1M big/t-0/$segment; klamm serve -d s/d -d big --listen 127.0.0.1:0 2> log &
+        await grep -q 'may have records that no other log has' log
+    """,
+    "recovery cuts nothing that it cannot save": """
+        disk s 36; klamm topics create t -d s/d; serve -d s/d --set log.cleaner.enable=false; lines 3 5 | klamm produce t $at
+        kill -9 $broker; wait $broker || true; segment=s/d/t-0/00000000000000000000.log; damage $segment; cp $segment before
+        fallocate -l $(($(df --output=avail -B 1 s | tail -n 1) - 2000000)) s/other
+        fails_with 'cannot save the damaged end.*needs\\? 3.*MiB' klamm serve -d s/d --listen 127.0.0.1:0
+        fails_with 'free another' klamm topics create u -d s/d; cmp $segment before
+        rm s/other; klamm topics create u -d s/d; cmp $segment.0.kept before
+    """,
+}
+
+XFS_DEFAULTS = """
+    compacted -d d; serve -d d --set log.cleaner.enable=false; lines 22 30000 | klamm produce t -K : $at; stop
+    disk s 46; umount s; mount -o loop s.image s; cp -a d s/d; serve -d s/d --set log.cleaner.backoff.ms=50
+    await grep -q 'cleaned:\\|compaction waits' log; stop; grep cleaned: log
+"""
+
+PREVIEW = """
+    serve -d d; klamm topics create t --partitions 32 $at; lines 48 50000 | klamm produce t -K : $at; kill -9 $broker; wait $broker || true
+    preview() { TMPDIR=$PWD/missing klamm configs set topic:t retention.ms=1d --dry-run -d d; }
+    preview; for segment in d/t-*/*.log; do damage $segment; done
+    fails_with 'set TMPDIR' preview; wc -l < said | equals 1
+"""
+
+
+def lines(mib: int) -> bytes:
+    return b"".join(b"%d:%s\n" % (key, base64.b64encode(os.urandom(760))) for key in range(mib << 10))
+
+
+def logged(cluster: Cluster, node: int, words: str) -> None:
+    wait_until(f"node {node} logs '{words}'", lambda: words in cluster.nodes[node].out.read_text())
+
+
+def replicas_wait_together(cluster: Cluster) -> None:
+    cluster.must("topics", "create", "t", "-r", 3, "--config", "cleanup.policy=compact", "--config", "segment.bytes=19MiB")
+    cluster.must("produce", "t", "-K", ":", given=lines(22))
+    for node in cluster.nodes:
+        logged(cluster, node, "compaction waits for space")
+    cluster.must("produce", "t", "-K", ":", given=b"later:value\n")
+    cluster.await_whole()
+    cluster.must("topics", "delete", "t", "--execute")
+
+
+def second_log_waits(cluster: Cluster) -> None:
+    """The follower misses a tombstone, so it has to fetch the log again beside its own."""
+    settings = ["cleanup.policy=compact", "delete.retention.ms=1", "segment.ms=1", "min.cleanable.dirty.ratio=0"]
+    cluster.must("topics", "create", "t", "--replica-assignment", "1:2:3", *[word for one in settings for word in ("--config", one)])
+    cluster.must("produce", "t", "-K", ":", given=b"gone:value\n" + lines(8))
+    third = cluster.nodes[3]
+    third.stop()
+    third.fill(left=6 << 20)
+
+    def is_gone(key: bytes) -> bool:
+        cluster.must("produce", "t", "-K", ":", "-Z", given=b"filler:\n")
+        return key not in cluster.must("consume", "t", "-e", "-f", "%k\n").split()
+
+    for key in b"gone", b"later":
+        cluster.must("produce", "t", "-K", ":", "-Z", given=key + b":\n")
+        wait_until("the tombstone is removed", lambda key=key: is_gone(key))
+    third.start()
+    logged(cluster, 3, "stays out of sync until there is space")
+    wait_until("the second log is removed", lambda: not list(third.directory.glob("*-delete")))
+    third.drain()
+    cluster.await_whole(seconds=120)
+
+
+def snapshots_wait(cluster: Cluster) -> None:
+    third = cluster.nodes[3]
+    third.fill()
+    for number in range(20):
+        cluster.must("topics", "create", f"t{number}", "--replica-assignment", "1:2")
+    logged(cluster, 3, "the metadata snapshot waits for space")
+    expect("warnings", third.out.read_text().count("snapshot waits"), 1)
+    third.drain()
+    third.out.write_text("")
+    for number in range(20):
+        cluster.must("topics", "delete", f"t{number}", "--execute")
+    logged(cluster, 3, "metadata snapshot written")
+
+
+def in_cluster(case: Callable[[Cluster], None]) -> None:
+    settings = ("log.cleaner.backoff.ms=50", "metadata.log.max.record.bytes.between.snapshots=500")
+    with (tempfile.TemporaryDirectory() as name,
+          contextlib.closing(Cluster(Path(name, "nodes"), settings=settings, disk_mib=40, is_apart=False)) as cluster):
+        cluster.start()
+        case(cluster)
+        expect("the exit codes", set(cluster.stop_all().values()), {0})
+        expect("failed writes", [node.number for node in cluster.nodes.values() if "No space left" in node.out.read_text()], [])
+
+
+def cases(world: World, book: Book) -> None:
+    if subprocess.run(["unshare", "--mount", "--pid", "--fork", "--mount-proc", "true"], capture_output=True, check=False).returncode:
+        book.skip("all", Skipped("mounting a disk needs root"))
+        return
+    systems = list(DISKS) if world.sample is None else ["tmpfs"]
+    if len(systems) > 1:
+        subprocess.run([HERE / "peers/clients", "mounts"], check=True)
+    with tempfile.TemporaryDirectory() as name:
+        folder = Path(name)
+        shutil.copy(klamm(), folder / "klamm")
+        (folder / "work").mkdir()
+        book.case("a preview needs space only for a damaged directory", run_case, folder, PRELUDE + PREVIEW)
+        for system in systems:
+            for title, script in CASES.items():
+                book.case(f"{system}: {title}", run_case, folder, DISKS[system] + PRELUDE + script)
+        if "XFS" in systems:
+            book.case("XFS: space that is set aside for the copy counts as free", run_case, folder, DISKS["XFS"] + PRELUDE + XFS_DEFAULTS)
+    book.case("three replicas on equal disks wait together", in_cluster, replicas_wait_together)
+    book.case("a follower fetches its log again only when that fits", in_cluster, second_log_waits)
+    book.case("a metadata snapshot waits for space", in_cluster, snapshots_wait)

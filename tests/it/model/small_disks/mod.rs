@@ -1,0 +1,92 @@
+//! Histories of a node on one or two disks of a fixed size. Whatever klamm copies or rewrites there, the node runs on, nothing
+//! acknowledged is lost, and a topic can be deleted.
+
+mod steps;
+mod world;
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+pub use steps::Plan;
+use steps::{Step, Topic};
+use world::{Effect, World};
+
+use super::{Failure, binary, variant};
+
+/// What has taken effect in all histories of this process.
+static EFFECTS: Mutex<BTreeMap<Effect, usize>> = Mutex::new(BTreeMap::new());
+
+pub(super) fn run(steps: &[Step], _: Option<&str>) -> Option<Failure> {
+    run_in(&mut World::new(&binary())?, steps)
+}
+
+fn run_in(world: &mut World, steps: &[Step]) -> Option<Failure> {
+    let ending = Topic::ALL.map(Step::Delete);
+    let mut all = steps.iter().chain(&ending).chain([&Step::Stop("TERM")]).enumerate();
+    let failed = all.find_map(|(index, step)| Some((index, step, world.step(step).err()?)));
+    for effect in &world.effects {
+        *EFFECTS.lock().unwrap().entry(*effect).or_default() += 1;
+    }
+    let (index, step, violation) = failed?;
+    let title = format!("after {}: {}", variant(step), violation.summary());
+    Some(Failure { violation, script: world.shell.script(), steps_run: steps.len().min(index + 1), title })
+}
+
+/// Prints in how many histories each effect was seen. Returns those that never were.
+pub(super) fn absent_effects() -> Vec<Effect> {
+    let effects = EFFECTS.lock().unwrap();
+    eprintln!("these took effect: {effects:?}");
+    Effect::ALL.into_iter().filter(|effect| !effects.contains_key(effect)).collect()
+}
+
+fn assert_passes_with(steps: &[Step], effects: &[Effect]) {
+    let Some(mut world) = World::new(&binary()) else { return };
+    if let Some(failure) = run_in(&mut world, steps) {
+        panic!("{}\n{}{}", failure.title, failure.script, failure.violation.details);
+    }
+    assert!(effects.iter().all(|effect| world.effects.contains(effect)), "{:?}", world.effects);
+}
+
+#[test]
+fn rewrites_that_do_not_fit_give_up_and_name_the_space() {
+    let topic = Topic::ManyKeys;
+    let steps = [
+        Step::Mount { mib: 8, second_mib: None, segment_mib: 4 },
+        Step::Produce { topic, mib: 5 },
+        Step::Erase(topic),
+        Step::Repair { topic, has_copy: true },
+        Step::Repair { topic, has_copy: false },
+    ];
+    assert_passes_with(&steps, &[Effect::CompactionWaits, Effect::EraseRefused, Effect::RepairRefused]);
+}
+
+#[test]
+fn compaction_frees_a_full_disk() {
+    let steps = [
+        Step::Mount { mib: 10, second_mib: None, segment_mib: 8 },
+        Step::Produce { topic: Topic::FewKeys, mib: 10 },
+        Step::Produce { topic: Topic::Plain, mib: 1 },
+    ];
+    assert_passes_with(&steps, &[Effect::RecordsRejected, Effect::Compacted]);
+}
+
+#[test]
+fn a_log_whose_first_batches_are_compacted_away_moves_without_a_loss() {
+    let steps = [
+        Step::Mount { mib: 16, second_mib: Some(16), segment_mib: 1 },
+        Step::Produce { topic: Topic::FewKeys, mib: 3 },
+        Step::AwaitCompaction,
+        Step::Move(Topic::FewKeys),
+    ];
+    assert_passes_with(&steps, &[Effect::Compacted, Effect::Moved]);
+}
+
+#[test]
+fn a_move_that_does_not_fit_is_canceled() {
+    let steps = [
+        Step::Mount { mib: 16, second_mib: Some(6), segment_mib: 4 },
+        Step::Produce { topic: Topic::Plain, mib: 6 },
+        Step::Move(Topic::Plain),
+    ];
+    assert_passes_with(&steps, &[Effect::MoveCanceled]);
+}

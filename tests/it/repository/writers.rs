@@ -1,0 +1,86 @@
+//! Every place that writes to a file of a log directory either checks the space first, or says why it need not.
+//!
+//! A new copy of stored data uses `CopyFile`, which needs no row here.
+
+use std::collections::BTreeMap;
+
+use super::tidy::{report, sources};
+
+/// The calls that put bytes into a file, or another log's batches into a log.
+const WRITES: [&str; 6] = [
+    "fs::copy(",
+    "file.write_at(",
+    ".write_at(&mut",
+    "segment.append(",
+    ".append_as_follower(",
+    "append_to(log",
+];
+
+enum Space {
+    /// The file has this call before its writes.
+    CheckedBy(&'static str),
+    NotNeeded(&'static str),
+}
+
+use Space::{CheckedBy, NotNeeded};
+
+const SMALL: Space = NotNeeded("a small file of the node, for which the reserve is kept");
+const IN_PLACE: Space = NotNeeded("it overwrites bytes");
+
+/// Each file with the number of its writes.
+const WRITERS: &[(&str, usize, Space)] = &[
+    ("controller/member/log.rs", 2, CheckedBy("Demand::of(")),
+    ("controller/quorum/follower.rs", 1, NotNeeded("the metadata log may use the reserve")),
+    ("copier/directory_target/append.rs", 1, CheckedBy(".make_room(")),
+    ("copier/mirror_target/saved.rs", 1, CheckedBy("Demand::of(")),
+    ("log-reader/verify/repair/edits.rs", 2, IN_PLACE),
+    ("replication/follower.rs", 4, CheckedBy(".has_space_to_follow(")),
+    ("replication/refetch.rs", 1, CheckedBy(".make_room(")),
+    ("storage/cleaner/cleaning.rs", 2, CheckedBy(".make_room(")),
+    ("storage/copy_file.rs", 1, CheckedBy(".check_growing(")),
+    ("storage/disk/durable.rs", 1, SMALL),
+    ("storage/disk/rewrite.rs", 2, IN_PLACE),
+    ("storage/guard/mod.rs", 1, NotNeeded("it passes the writes of the others on")),
+    ("storage/index_file.rs", 1, SMALL),
+    ("storage/last_command.rs", 1, SMALL),
+    ("storage/log/lifecycle.rs", 1, SMALL),
+    ("storage/log/mirror.rs", 2, CheckedBy(".has_space(")),
+    ("storage/log/relocate.rs", 1, CheckedBy(".make_room(")),
+    ("storage/producer_state/snapshots.rs", 1, SMALL),
+    ("storage/recovery_snapshot.rs", 1, SMALL),
+    (
+        "storage/segment/mod.rs",
+        1,
+        NotNeeded("each caller of `Segment::append` has a row, or appends new records"),
+    ),
+    ("storage/segment/recover.rs", 2, IN_PLACE),
+    ("storage/time_ranges/writer.rs", 1, CheckedBy(".has_space(")),
+    ("storage/transaction_index.rs", 2, SMALL),
+];
+
+#[test]
+fn every_writer_checks_the_space_or_has_a_reason_not_to() {
+    let mut rows: BTreeMap<_, _> =
+        WRITERS.iter().map(|(path, count, space)| (*path, (*count, space))).collect();
+    let mut findings = Vec::new();
+    for source in sources().iter().filter(|source| !source.path.ends_with("tests.rs")) {
+        let code = source.code();
+        let writes = code.iter().filter(|(_, line)| WRITES.iter().any(|call| line.contains(call))).count();
+        let path = &source.path;
+        match rows.remove(path.as_str()) {
+            None if writes == 0 => {}
+            None => {
+                findings.push(format!("src/{path} writes without a row: use CopyFile, or check a Demand"))
+            }
+            Some((count, _)) if count != writes => {
+                findings.push(format!("src/{path} has {writes} writes, not {count}"))
+            }
+            Some((_, CheckedBy(call))) if !code.iter().any(|(_, line)| line.contains(call)) => {
+                findings.push(format!("src/{path} no longer calls {call}"));
+            }
+            Some((_, CheckedBy(words) | NotNeeded(words))) => assert!(!words.is_empty()),
+        }
+    }
+    findings.extend(rows.keys().map(|path| format!("src/{path} does not exist")));
+    report(&findings);
+}
