@@ -181,6 +181,8 @@ impl Cleaning {
         let key_map_bytes = limits.key_map_bytes;
         let load_factor = limits.key_map_load_factor;
         let buffer_bytes = limits.buffer_bytes.max(BUFFER_BYTES_MIN);
+        let mut filter = Filter::new(now_ms, delete_retention_ms, upper, source.last_records);
+        filter.keeps_epoch_starts = source.is_replica;
         Ok(Some(Self {
             partition: log.partition().clone(),
             location: source.location,
@@ -191,7 +193,7 @@ impl Cleaning {
             segment_bytes: log.options().segment_bytes,
             segments: source.segments,
             map: OffsetMap::new(key_map_bytes, load_factor, records, secret),
-            filter: Filter::new(now_ms, delete_retention_ms, upper, source.last_records),
+            filter,
             txn_metadata: CleanedTransactionMetadata::new(&source.aborted, first_dirty),
             aborted: source.aborted,
             unconfirmed: Offset::ZERO..source.aborts_unconfirmed_to,

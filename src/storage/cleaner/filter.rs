@@ -1,9 +1,9 @@
 //! Filters one batch during compaction: decides which records to retain, and rebuilds the batch without the others.
 //!
 //! Offsets never change. A batch keeps its base offset, last offset delta, sequence, epoch and codec. An empty batch is
-//! retained as a bare header if it is its producer's last batch, or the last batch of the round. A tombstone or an
-//! unneeded transaction marker first gets a delete horizon (KIP-534), which replaces the batch's base timestamp, and is
-//! removed by a round after that time.
+//! retained as a bare header if it is its producer's last batch, the last batch of the round, or a replica's first batch of a
+//! leader epoch. A tombstone or an unneeded transaction marker first gets a delete horizon (KIP-534), which replaces the
+//! batch's base timestamp, and is removed by a round after that time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use klamm_record::{
     BatchBuilder, BatchError, BatchHeader, BatchRef, Codec, Compression, ControlKey, ControlType,
     DecompressionLimits, RecordRef, Scratch, empty_batch,
 };
-use klamm_types::{Offset, ProducerId};
+use klamm_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::offset_map::OffsetMap;
 use super::transactions::{CleanedTransactionMetadata, MarkerKind};
@@ -29,6 +29,11 @@ pub(super) struct Filter {
     pub(super) drops_tombstones: bool,
     /// The offsets of the only records that replace earlier ones; `None` if all do.
     pub(super) replacing: Option<BTreeSet<Offset>>,
+    /// Whether the first batch of each leader epoch is retained. A follower learns from it where the epoch starts, and as a
+    /// leader tells others where to truncate.
+    pub(super) keeps_epoch_starts: bool,
+    /// The latest one among the filtered batches.
+    leader_epoch: LeaderEpoch,
     scratch: Scratch,
     builders: [Option<BatchBuilder>; Codec::ALL.len()],
 }
@@ -68,6 +73,8 @@ impl Filter {
             last_records,
             drops_tombstones: false,
             replacing: None,
+            keeps_epoch_starts: false,
+            leader_epoch: LeaderEpoch::UNKNOWN,
             scratch,
             builders,
         }
@@ -101,7 +108,7 @@ impl Filter {
         Ok(true)
     }
 
-    /// Appends the retained part of a batch to `out`.
+    /// Appends the retained part of a batch to `out`. A round passes all batches in order, from the first segment on.
     pub(super) fn filter(
         &mut self,
         batch: &BatchRef<'_>,
@@ -124,7 +131,11 @@ impl Filter {
         } else {
             (txn_metadata.on_batch_read(header), false)
         };
-        let retain_empty = self.is_last_of_producer(header) || header.next_offset() == self.upper;
+        let starts_epoch = header.leader_epoch > self.leader_epoch;
+        self.leader_epoch = self.leader_epoch.max(header.leader_epoch);
+        let retain_empty = self.is_last_of_producer(header)
+            || header.next_offset() == self.upper
+            || (starts_epoch && self.keeps_epoch_starts);
         let mut counts = Counts { read: header.record_count.max(0) as u64, ..Counts::default() };
         if !drops_records {
             counts = self.count(batch, map)?;
@@ -242,7 +253,6 @@ fn should_retain_record(
 #[cfg(test)]
 mod tests {
     use klamm_record::{EndMarker, ProducerState, TimestampType};
-    use klamm_types::LeaderEpoch;
     use klamm_types::ProducerEpoch;
 
     use super::*;

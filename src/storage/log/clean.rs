@@ -71,6 +71,8 @@ pub(crate) struct CleaningSource {
     /// Below this offset, `aborted` must be compared with the markers before it is relied on.
     pub(crate) aborts_unconfirmed_to: Offset,
     pub(crate) last_records: BTreeMap<ProducerId, LastRecord>,
+    /// Whether other brokers have the partition, or had it and may still have its log.
+    pub(crate) is_replica: bool,
     /// Set when a change to the log invalidates the round.
     pub(crate) abort: Arc<AtomicBool>,
 }
@@ -214,6 +216,7 @@ impl Log {
             aborted,
             aborts_unconfirmed_to: self.aborts_unconfirmed_to(),
             last_records: last_records.collect(),
+            is_replica: self.is_replica() || self.options.is_replicated,
             abort: Arc::clone(&abort),
         };
         self.cleaning = Arc::downgrade(&abort);

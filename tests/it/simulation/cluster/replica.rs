@@ -154,15 +154,7 @@ impl Replica {
     }
 
     fn end_of(&self, epoch: LeaderEpoch) -> EpochEnd {
-        let mut end = self.epochs.end_of(epoch, Offset(self.end()));
-        if self.files.is_some() {
-            // An excuse for a known limit, see `docs/internals/invariants.md`: a replica that has fetched a compacted range knows
-            // only the first remaining record of each epoch. The simulation gives it the true start.
-            let true_end = Offset(self.records.partition_point(|record| record.epoch <= epoch.0) as i64);
-            count_if("starts of epochs that compaction has hidden", true_end < end.end_offset);
-            end.end_offset = end.end_offset.min(true_end);
-        }
-        end
+        self.epochs.end_of(epoch, Offset(self.end()))
     }
 
     pub fn log_end(&self) -> LogEnd {

@@ -4,6 +4,7 @@ mod broker;
 mod crash;
 mod damaged_rounds;
 mod edges;
+mod epochs;
 mod holes;
 mod old_formats;
 mod readers;
