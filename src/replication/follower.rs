@@ -112,6 +112,21 @@ impl Partition {
         Ok(FollowerAppend::Done { bytes, must_flush })
     }
 
+    /// Where the log may diverge from the leader's, although that has sent records.
+    ///
+    /// Compaction retains the first batch of an epoch, but a log can start after it, and in a gap. A leader that has fetched such a
+    /// log dates the epoch too late, and accepts the follower's uncommitted records in that gap.
+    pub fn hidden_divergence(&self, requested: &FetchPosition, sent: &FetchedData<'_>) -> Option<EpochEnd> {
+        let start = sent.log_start_offset;
+        // A replica that has all committed records may be elected, and no cleaner has passed it.
+        let is_behind = requested.fetch_offset < sent.high_watermark;
+        let may_diverge = is_behind
+            && requested.last_fetched_epoch < requested.leader_epoch
+            && start < requested.fetch_offset
+            && self.peek_log(|log| log.options().compact && log.high_watermark() < start);
+        may_diverge.then_some(EpochEnd { epoch: requested.last_fetched_epoch, end_offset: start })
+    }
+
     /// Truncates the log according to the diverging epoch from the leader, and returns the new log end offset.
     pub fn truncate_diverging(
         &self,

@@ -124,7 +124,11 @@ impl ReplicaFetcher {
         let _turn = Turn::begin();
         let now_ms = self.context.clock().now_ms();
         if data.diverging_epoch.end_offset >= 0 {
-            return Ok(disk_job(move || truncate(&partition, &requested, &data, now_ms)));
+            let leaders = EpochEnd {
+                epoch: LeaderEpoch(data.diverging_epoch.epoch),
+                end_offset: Offset(data.diverging_epoch.end_offset),
+            };
+            return Ok(disk_job(move || truncate(&partition, &requested, leaders, now_ms)));
         }
         let sent = fetched_data(&data);
         if partition.lock_unless_busy().is_none() {
@@ -137,6 +141,9 @@ impl ReplicaFetcher {
                 drop(partition.lock());
                 Ok(Next::Fetch)
             }));
+        }
+        if let Some(leaders) = partition.hidden_divergence(&requested, &sent) {
+            return Ok(disk_job(move || truncate(&partition, &requested, leaders, now_ms)));
         }
         if self.must_refetch(&partition, &requested, &sent, now_ms)?
             && let Some(next) = self.begin_refetch(&partition, requested, &sent)
@@ -282,11 +289,7 @@ fn append(
     }
 }
 
-fn truncate(partition: &Partition, requested: &FetchPosition, data: &PartitionData, now_ms: i64) -> Outcome {
-    let leaders = EpochEnd {
-        epoch: LeaderEpoch(data.diverging_epoch.epoch),
-        end_offset: Offset(data.diverging_epoch.end_offset),
-    };
+fn truncate(partition: &Partition, requested: &FetchPosition, leaders: EpochEnd, now_ms: i64) -> Outcome {
     if let Some(end) = partition.truncate_diverging(requested, leaders, now_ms)? {
         info!(partition = %partition.id(), leader = %requested.leader, %end, "log truncated where it diverged from the leader's");
     }

@@ -10,6 +10,7 @@ use klamm_replication::{
     Accepted, Acks, CommittedIsr, FetchPosition, FetchedData, FollowerAppend, Isolation, IsrProposal,
     Partition, PartitionError, ReadOutcome, ReadSpec, ReplicaContext, ReplicaFetch, Writer,
 };
+use klamm_storage::cleaner::{Cleaning, CleaningLimits, CompactionRules, Progress};
 use klamm_storage::{
     AppendError, EpochEnd, Log, LogDirContext, LogOptions, RealDisk, VerificationGuard, VerificationRequest,
 };
@@ -48,11 +49,14 @@ fn batch(values: &[&str]) -> Bytes {
 
 impl Replica {
     fn new(node: i32) -> Self {
+        Self::with(node, LogOptions::default())
+    }
+
+    fn with(node: i32, options: LogOptions) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let id = TopicPartition::from_dir_name("t-0").unwrap();
         let home = LogDirContext::new(RealDisk::new());
         let path = dir.path().join("t-0");
-        let options = LogOptions::default();
         let log = Log::create(&home, &path, id.clone(), None, options, NOW_MS).unwrap();
         let surroundings = Arc::new(ReplicaContext::new(BrokerId(node), ManualClock::new(NOW_MS)));
         let config = Arc::new(TopicConfig { min_insync_replicas: 2, ..TopicConfig::default() });
@@ -94,11 +98,14 @@ impl Replica {
     fn fetch(&self, leader: &Replica) {
         let position = self.position();
         let outcome = self.fetch_from(leader).unwrap();
-        if let Some((epoch, end_offset)) = outcome.diverging {
-            self.partition.truncate_diverging(&position, EpochEnd { epoch, end_offset }, NOW_MS).unwrap();
+        let bytes = bytes_of(&outcome);
+        let sent = sent(&bytes, &outcome);
+        let diverging = outcome.diverging.map(|(epoch, end_offset)| EpochEnd { epoch, end_offset });
+        if let Some(leaders) = diverging.or_else(|| self.partition.hidden_divergence(&position, &sent)) {
+            self.partition.truncate_diverging(&position, leaders, NOW_MS).unwrap();
             return;
         }
-        self.partition.append_fetched(&position, &sent(&bytes_of(&outcome), &outcome), NOW_MS).unwrap();
+        self.partition.append_fetched(&position, &sent, NOW_MS).unwrap();
     }
 
     fn end(&self) -> i64 {
@@ -317,6 +324,59 @@ fn kafka_6361_logs_that_went_apart_come_together_byte_for_byte() {
     assert_eq!(one.end(), 3);
     let epochs = |replica: &Replica| replica.partition.with_log_unchecked(|log| log.leader_epochs().clone());
     assert_eq!(epochs(&one), epochs(&two));
+}
+
+impl Replica {
+    /// Each letter is the key of a batch.
+    fn put(&self, keys: &str, value: &str) {
+        for key in keys.bytes() {
+            let mut builder = BatchBuilder::new(Compression::NONE);
+            builder.append(NOW_MS, Some(&[key]), Some(value.as_bytes()), []);
+            self.partition.append(&builder.build().unwrap(), Acks::Leader, -1, NOW_MS).unwrap();
+        }
+    }
+
+    fn compact(&self, start: Offset) {
+        self.partition.with_log_exclusive(|log| {
+            log.roll(NOW_MS).unwrap();
+            log.advance_high_watermark(log.log_end_offset());
+            let rules = CompactionRules::from(&TopicConfig::default());
+            let begun = Cleaning::begin(log, &rules, &CleaningLimits::default(), [1; 16], NOW_MS);
+            let mut round = begun.unwrap().unwrap();
+            while round.work().unwrap() != Progress::NeedsLog || round.work_locked(log).unwrap().is_none() {}
+            log.delete_records_before(start).unwrap();
+        });
+    }
+}
+
+#[test]
+fn an_uncommitted_record_is_removed_by_a_leader_that_has_fetched_its_offset_compacted() {
+    // The second epoch starts at 1. A log that starts at 2 has no batch before 5.
+    for start in [Offset(0), Offset(2)] {
+        let options = LogOptions { compact: true, ..LogOptions::default() };
+        let [one, two, three] = [1, 2, 3].map(|node| Replica::with(node, options));
+        let elect = |leader, epoch, replicas: [&Replica; 2]| {
+            let registration =
+                PartitionRegistration { replicas: vec![1, 2, 3], ..registration(leader, epoch, &[1, 2, 3]) };
+            for replica in replicas {
+                replica.partition.become_leader_or_follower(&registration);
+            }
+        };
+        elect(1, 1, [&one, &two]);
+        one.put("a", "committed");
+        two.fetch(&one);
+        one.put("aaa", "ghost");
+        elect(2, 2, [&two, &three]);
+        two.put("bbbbb", "later");
+        two.compact(start);
+        three.partition.with_log_exclusive(|log| log.truncate_fully_and_start_at(start, NOW_MS).unwrap());
+        three.fetch(&two);
+        elect(3, 3, [&three, &one]);
+        (0..3).for_each(|_| one.fetch(&three));
+        assert_eq!(one.end(), 6);
+        let kept = one.partition.with_log_unchecked(|log| log.read(start, Offset(6), 1 << 20, true).unwrap());
+        assert!(!String::from_utf8_lossy(&kept.region.read().unwrap()).contains("ghost"), "from {start} on");
+    }
 }
 
 #[test]
