@@ -3,10 +3,11 @@
 use std::fs;
 use std::path::Path;
 
+use klamm_record::batches;
 use tempfile::TempDir;
 
 use crate::storage::adoption::copy_directory;
-use crate::support::{CommandOutput, Server, eventually_blocking, klamm, run};
+use crate::support::{CommandOutput, Server, eventually_blocking, klamm, run, run_with_input};
 
 fn produce(broker: &Server, arguments: &[&str], lines: &str) {
     let file = tempfile::NamedTempFile::new().unwrap();
@@ -141,4 +142,26 @@ fn records_that_compaction_has_replaced_since_are_no_difference() {
     against(&source, early.path(), &["--overlap"]).succeeded();
     source.run(&["backup", early.path().to_str().unwrap()]).succeeded();
     against(&source, early.path(), &[]).succeeded();
+}
+
+#[test]
+fn a_copy_that_has_missed_a_tombstone_differs() {
+    let root = tempfile::tempdir().unwrap();
+    let [source, copy] = ["source", "copy"].map(|name| root.path().join(name));
+    let on_source = |line: &str, input: &str| {
+        run_with_input(klamm().args(line.split(' ')).arg("-d").arg(&source), input).succeeded()
+    };
+    on_source("topics create t --config cleanup.policy=compact", "");
+    on_source("produce t -K : -Z -X batch.size=1", "a:1\na:\nb:1\nb:2\n");
+    copy_directory(&source, &copy);
+    for (dir, offset) in [(&source, 0), (&copy, 1)] {
+        let segment = dir.join("t-0/00000000000000000000.log");
+        let bytes = fs::read(&segment).unwrap();
+        let others = batches(&bytes).map(Result::unwrap).filter(|it| it.header.base_offset.0 != offset);
+        fs::write(&segment, Vec::from_iter(others.flat_map(|batch| batch.bytes).copied())).unwrap();
+    }
+    let found =
+        difference(&run(klamm().args(["verify", "t", "-d"]).arg(&source).arg("--against").arg(&copy)));
+    assert!(found.contains("t-0: offsets 0-1: the tombstone of a key is not in every copy"), "{found}");
+    assert!(found.ends_with("copy: lacks it, and keeps the value)"), "{found}");
 }

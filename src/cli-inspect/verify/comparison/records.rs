@@ -1,9 +1,9 @@
-//! Compares the replicas of a compacted topic. Each replica is cleaned independently, so batches may differ, but two
-//! invariants hold: records at the same offset are identical, and every replica has the last record of each key, unless
-//! it is a tombstone or was aborted.
+//! Compares the replicas of a compacted topic. Each replica is cleaned independently, so batches may differ, but three
+//! invariants hold: records at the same offset are identical; every replica has the last record of each key, unless it is a
+//! tombstone or was aborted; and a replica that lacks a tombstone lacks the key's earlier values too.
 //!
-//! A record that some replica lacks is tracked by its key until a later record with that key appears. The number
-//! tracked is bounded; the excess is counted but not checked.
+//! A record that some replica lacks is tracked by its key until later records with that key make the replicas agree. The number
+//! tracked is bounded; the excess is counted but not checked. So a missed tombstone is not seen while all replicas have the value.
 
 use std::collections::{HashMap, VecDeque};
 use std::ops::Range;
@@ -41,13 +41,70 @@ struct Entry {
     is_control: bool,
 }
 
-/// A record that some copies lack.
+/// The last record of a key on which the copies have disagreed.
 #[derive(Debug, Clone)]
 struct Pending {
+    /// The first record of the key that some copy lacks.
+    first_offset: i64,
     offset: i64,
-    has: Vec<i32>,
-    lacks: Vec<i32>,
+    is_tombstone: bool,
+    copies: Vec<(i32, Holds)>,
+    /// Set while the record's transaction is open.
     producer: Option<i64>,
+    /// What holds again if that transaction is aborted.
+    before: Option<Box<Self>>,
+}
+
+/// What a copy has of a key.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Holds {
+    Record,
+    EarlierValue,
+    Nothing,
+}
+
+impl Pending {
+    fn has_value(&self, copy: i32) -> bool {
+        self.copies.contains(&(copy, Holds::EarlierValue))
+            || (!self.is_tombstone && self.copies.contains(&(copy, Holds::Record)))
+    }
+
+    /// The copies that give the key another value than this record does.
+    fn wrong(&self) -> impl Iterator<Item = i32> {
+        let is_wrong =
+            |holds| holds == Holds::EarlierValue || (holds == Holds::Nothing && !self.is_tombstone);
+        self.copies.iter().filter(move |(_, holds)| is_wrong(*holds)).map(|(copy, _)| *copy)
+    }
+
+    /// Whether the copies disagree, or may do so after an abort.
+    fn matters(&self) -> bool {
+        self.wrong().next().is_some() || self.before.is_some()
+    }
+
+    fn finding(&self) -> Option<Finding> {
+        let wrong: Vec<i32> = self.wrong().collect();
+        if wrong.is_empty() {
+            return None;
+        }
+        let has = self.copies.iter().filter(|(_, holds)| *holds == Holds::Record).map(|(copy, _)| *copy);
+        let (offset, what, lacks) = if self.is_tombstone {
+            (
+                self.first_offset,
+                "the tombstone of a key is not in every copy",
+                "lacks it, and keeps the value",
+            )
+        } else {
+            (self.offset, "the last record of its key is not in every copy", "lacks it")
+        };
+        let held = vec![(has.collect(), "has it".to_owned()), (wrong, lacks.to_owned())];
+        Some(Finding {
+            kind: Kind::Difference,
+            offset,
+            last_offset: self.offset,
+            what: what.to_owned(),
+            held,
+        })
+    }
 }
 
 impl Records {
@@ -85,15 +142,9 @@ impl Records {
 
     /// Reports all records that are still tracked as missing.
     pub(crate) fn finish(&mut self, found: &mut Vec<Finding>) {
-        let mut pending: Vec<Pending> = self.pending.drain().map(|(_, pending)| pending).collect();
-        pending.sort_unstable_by_key(|pending| pending.offset);
-        found.extend(pending.into_iter().map(|Pending { offset, has, lacks, .. }| Finding {
-            kind: Kind::Difference,
-            offset,
-            last_offset: offset,
-            what: "the last record of its key is not in every copy".to_owned(),
-            held: vec![(has, "has it".to_owned()), (lacks, "lacks it".to_owned())],
-        }));
+        let mut findings: Vec<Finding> = self.pending.drain().filter_map(|(_, it)| it.finding()).collect();
+        findings.sort_unstable_by_key(|finding| finding.offset);
+        found.append(&mut findings);
     }
 
     /// Consumes the next batch if all replicas have the same one. Returns whether it did.
@@ -115,7 +166,7 @@ impl Records {
                     found.push(broken(&checked, broker, why));
                     VecDeque::new()
                 }) {
-                    self.note(&entry);
+                    self.track(&entry, &[], &[]);
                 }
             }
         }
@@ -159,19 +210,21 @@ impl Records {
                 held: Finding::group(taken.iter().map(|(broker, entry)| (*broker, describe(&entry.record)))),
             });
         }
-        self.note(first);
         let (have_erased, lacks): (Vec<usize>, Vec<usize>) =
             lacks.into_iter().partition(|&index| self.has_erased(index, offset));
-        let has = || taken.iter().map(|(broker, _)| *broker).collect();
+        let has: Vec<i32> = taken.iter().map(|(broker, _)| *broker).collect();
         if !have_erased.is_empty() {
-            erased::add(found, offset, has(), have_erased.into_iter().map(|index| reads[index].id).collect());
+            erased::add(
+                found,
+                offset,
+                has.clone(),
+                have_erased.into_iter().map(|index| reads[index].id).collect(),
+            );
         }
         let is_blind = |index: usize| (self.blind[index].0..self.blind[index].1).contains(&offset);
         let lacks: Vec<i32> =
             lacks.into_iter().filter(|&index| !is_blind(index)).map(|index| reads[index].id).collect();
-        if !lacks.is_empty() {
-            self.track(first, has(), lacks);
-        }
+        self.track(first, &has, &lacks);
         true
     }
 
@@ -182,42 +235,65 @@ impl Records {
         batches.front().is_some_and(|offsets| offsets.contains(&offset))
     }
 
-    /// Stops tracking records that this one supersedes or, if it is an abort marker, aborts.
-    fn note(&mut self, entry: &Entry) {
-        if !entry.is_control {
-            if let Some(key) = &entry.record.key {
-                self.pending.remove(&hash(key));
-            }
+    /// Lets a record replace the earlier ones of its key, except in the copies that lack it.
+    fn track(&mut self, entry: &Entry, has: &[i32], lacks: &[i32]) {
+        if entry.is_control {
+            return self.end_transaction(entry);
+        }
+        let Some(key) = entry.record.key.as_deref().map(hash) else { return };
+        let earlier = self.pending.remove(&key);
+        if earlier.is_none() && lacks.is_empty() {
             return;
         }
-        let kind = entry.record.key.as_deref().and_then(ControlKey::parse).map(|key| key.kind);
-        let Some(keys) = entry.producer.and_then(|producer| self.undecided.remove(&producer)) else { return };
-        for key in keys {
-            match (kind, self.pending.get_mut(&key)) {
-                (Some(ControlType::Abort), Some(pending)) if pending.producer == entry.producer => {
-                    self.pending.remove(&key);
+        let instead = |copy| match &earlier {
+            Some(earlier) if earlier.has_value(copy) => (copy, Holds::EarlierValue),
+            _ => (copy, Holds::Nothing),
+        };
+        let copies = has.iter().map(|&copy| (copy, Holds::Record)).chain(lacks.iter().copied().map(instead));
+        let offset = entry.record.offset.0;
+        let pending = Pending {
+            first_offset: earlier.as_ref().map_or(offset, |earlier| earlier.first_offset),
+            offset,
+            is_tombstone: entry.record.value.is_none(),
+            copies: copies.collect(),
+            producer: entry.producer,
+            before: match earlier {
+                Some(earlier) if entry.producer.is_some() && earlier.producer.is_none() => {
+                    Some(earlier.into())
                 }
-                (_, Some(pending)) if pending.producer == entry.producer => pending.producer = None,
-                _ => {}
-            }
-        }
-    }
-
-    fn track(&mut self, entry: &Entry, has: Vec<i32>, lacks: Vec<i32>) {
-        let (Some(key), Some(_)) = (&entry.record.key, &entry.record.value) else { return };
-        if entry.is_control {
+                Some(earlier) if entry.producer.is_some() && earlier.producer == entry.producer => {
+                    earlier.before
+                }
+                _ => None,
+            },
+        };
+        if !pending.matters() {
             return;
         }
         if self.pending.len() >= PENDING_MAX {
             self.untracked += 1;
             return;
         }
-        let key = hash(key);
         if let Some(producer) = entry.producer {
             self.undecided.entry(producer).or_default().push(key);
         }
-        let pending = Pending { offset: entry.record.offset.0, has, lacks, producer: entry.producer };
         self.pending.insert(key, pending);
+    }
+
+    /// An aborted record replaces and deletes nothing.
+    fn end_transaction(&mut self, marker: &Entry) {
+        let kind = marker.record.key.as_deref().and_then(ControlKey::parse).map(|key| key.kind);
+        for key in marker.producer.and_then(|producer| self.undecided.remove(&producer)).unwrap_or_default() {
+            let Some(pending) = self.pending.get_mut(&key).filter(|it| it.producer == marker.producer) else {
+                continue;
+            };
+            pending.producer = None;
+            match (kind == Some(ControlType::Abort), pending.before.take()) {
+                (true, Some(before)) => *pending = *before,
+                (false, _) if pending.matters() => {}
+                _ => drop(self.pending.remove(&key)),
+            }
+        }
     }
 }
 
@@ -341,6 +417,37 @@ mod tests {
             cleaned.extend(rest);
             assert_eq!(findings(&[whole, cleaned]).len(), wrong, "commits: {commits}");
         }
+    }
+
+    const MISSED: &str = "the tombstone of a key is not in every copy";
+
+    #[test]
+    fn a_copy_that_keeps_a_value_without_its_tombstone_is_found() {
+        let [first, second, tombstone] = [(0, "a", Some("1")), (1, "a", Some("2")), (2, "a", None)];
+        let of = |copies: &[&[Pair<'_>]]| findings(&Vec::from_iter(copies.iter().map(|it| copy(None, it))));
+        let missed = [(0, MISSED.to_owned())];
+        assert_eq!(of(&[&[tombstone], &[first]]), missed);
+        assert_eq!(of(&[&[second, tombstone], &[first]]), missed, "it has missed a value too");
+        assert_eq!(of(&[&[first, tombstone], &[first], &[]]), missed, "one of two with the value");
+        assert_eq!(of(&[&[first, second, tombstone], &[tombstone], &[]]), [], "cleaned to three points");
+        let again = (3, "a", Some("3"));
+        assert_eq!(of(&[&[tombstone, again], &[first, again]]), [], "the key has a value again");
+    }
+
+    #[test]
+    fn only_a_committed_tombstone_deletes_a_value() {
+        let value = copy(None, &[(0, "a", Some("1"))]);
+        let of = |commits| {
+            let tombstones = copy(Some(7), &[(1, "a", None), (2, "a", None)]);
+            [tombstones, vec![marker(3, 7, commits)]].concat()
+        };
+        let whole = |commits| [value.clone(), of(commits)].concat();
+        assert_eq!(findings(&[whole(true), of(true)]), []);
+        assert_eq!(findings(&[of(true), value.clone()]), [(0, MISSED.to_owned())]);
+        assert_eq!(findings(&[whole(false), value.clone()]), []);
+        let lost = [(0, "the last record of its key is not in every copy".to_owned())];
+        assert_eq!(findings(&[whole(false), of(false)]), lost);
+        assert_eq!(findings(&[of(false), value]), lost);
     }
 
     #[test]
