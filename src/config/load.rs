@@ -265,7 +265,11 @@ fn is_controller_only(fixed: &BTreeMap<String, String>) -> bool {
 }
 
 fn unknown_key(name: &str) -> ConfigError {
-    let nearest = suggest(name, table::keys(Scope::Broker).map(|key| key.name)).map(str::to_owned);
+    let names = || table::keys(Scope::Broker).map(|key| key.name);
+    // The names of klamm's own keys are too long to count as misspelled without their prefix and unit.
+    let own =
+        || names().find(|known| name.contains('.') && known.starts_with("klamm.") && known.contains(name));
+    let nearest = own().or_else(|| suggest(name, names())).map(str::to_owned);
     ConfigError::UnknownKey { name: name.to_owned(), nearest }
 }
 

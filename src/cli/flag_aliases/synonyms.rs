@@ -163,6 +163,8 @@ pub(super) const FALSE_FRIENDS: &[(&str, &str, &str, &str)] = &[
         "is required for '--format",
         "'-f' is the format; consume follows unless '-e' is given",
     ),
+    ("consume", "-i", "is required for '--grep", FLAG_BEFORE_PATTERN),
+    ("tail", "-i", "is required for '--grep", FLAG_BEFORE_PATTERN),
     ("consume", "-g --group", "with '--offset", MOVE_GROUP),
     ("consume", "-o --offset", "with '--group", MOVE_GROUP),
     ("produce", "-f", "is required for '--format", "'-f' is the format; '--follow' keeps reading files"),
@@ -187,6 +189,7 @@ pub(super) const FALSE_FRIENDS: &[(&str, &str, &str, &str)] = &[
     ),
 ];
 
+const FLAG_BEFORE_PATTERN: &str = "the pattern follows '--grep' directly, as in '-i --grep error'";
 const MOVE_GROUP: &str =
     "a group starts at its committed offsets; 'klamm groups reset GROUP TOPIC --to earliest' moves them";
 pub(super) const PIPE_VALUES: &str =

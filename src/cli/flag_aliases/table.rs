@@ -158,6 +158,7 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("consume", "-H --header", BY_HEADER),
     ("consume", FIELDS, PRINT_FIELDS),
     ("consume", "--read-committed", Ignored),
+    ("consume", "--sort", Hint("'klamm tail TOPIC --since 1h' merges the partitions by time")),
     (
         "consume",
         "--property --formatter --formatter-property --key-deserializer --value-deserializer",

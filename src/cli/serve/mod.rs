@@ -146,7 +146,7 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 
-    /// Set a Kafka configuration key; overrides the file
+    /// Set a Kafka configuration key; overrides the file. klamm adds some of its own, such as klamm.memory.limit.bytes
     #[arg(long = "set", value_name = "KEY=VALUE", value_parser = parse_property)]
     settings: Vec<(String, String)>,
 
