@@ -250,6 +250,13 @@ impl Connection {
         })
     }
 
+    /// Whether a flag, a file or the environment names the target, which is otherwise [`DEFAULT_BOOTSTRAP`].
+    pub fn has_named_target(&self) -> anyhow::Result<bool> {
+        let has_variable = variable("KLAMM_BOOTSTRAP").or_else(|| variable("KLAMM_DIR")).is_some();
+        let is_named = self.bootstrap.is_some() || self.dir.is_some() || has_variable;
+        Ok(is_named || self.properties.file(variable)?.is_some_and(|file| file.bootstrap.is_some()))
+    }
+
     /// The cluster that the target names as `@NAME`, if it does.
     pub fn named_cluster(&self) -> anyhow::Result<Option<NamedCluster>> {
         let Target::Cluster(list) = self.target_with(variable)? else { return Ok(None) };

@@ -33,6 +33,7 @@ use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::selector::TopicSelector;
 use klamm_storage::{Disk, RealDisk, rescue};
+use klamm_types::shell_word;
 
 pub use crate::verify::pass::{Checked, Pass};
 
@@ -252,6 +253,13 @@ fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Resul
         dir: (!args.dir.is_empty()).then(|| rescue::joined(&args.dir)),
         ..to_cluster("", &args.properties)
     };
+    if !one.has_named_target()? {
+        let dir = args.paths.iter().find(|path| path.is_dir()).map_or(Path::new("DIR"), PathBuf::as_path);
+        return Err(usage(format!(
+            "'--against' needs two sides, and its arguments are topics: name the first side with '-d {}' or '-b HOST:PORT'",
+            shell_word(dir)
+        )));
+    }
     let properties = ClientProperties::of_second_cluster("--against-config", args.against_config.as_deref())?;
     let names_cluster =
         |text: &&str| text.starts_with('@') || (text.contains(':') && !klamm_bucket::is_bucket(other));
