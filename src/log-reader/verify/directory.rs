@@ -53,6 +53,14 @@ pub fn is_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
     Ok(false)
 }
 
+/// Whether `serve --tls`, `serve --user` or `users --client-files` writes such a file. Those of further users have `-USER` in their names.
+fn is_security_file(name: &str) -> bool {
+    let Some((stem, extension)) = name.rsplit_once('.') else { return false };
+    let kind = stem.split_once('-').map_or(stem, |(kind, _)| kind);
+    matches!((stem, extension), ("authority" | "node" | "client", "pem") | ("cluster", "secret"))
+        || matches!((kind, extension), ("ca", "pem") | ("client" | "librdkafka", "properties"))
+}
+
 impl Plan {
     /// Plans all logs of a log directory, or of any directory that contains partition directories.
     pub fn directory(disk: &Arc<dyn Disk>, path: &Path, known: Option<&KnownMetadata>) -> io::Result<Self> {
@@ -189,6 +197,7 @@ impl Plan {
                 | Content::QuorumState,
             ) => Ok(()),
             _ if is_backup_file(name) || Content::is_for_next_start(name) || name == TIER_FILE => Ok(()),
+            _ if is_security_file(name) => Ok(()),
             _ if name.ends_with(KEPT_SUFFIX) => {
                 let note = Finding::damage(path, "kept by a repair", Remedy::Kept);
                 self.findings.push(note.with_severity(Severity::Note));

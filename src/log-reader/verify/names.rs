@@ -123,6 +123,8 @@ impl Names {
             // These are checked separately.
         } else if name == RECOVERY_SNAPSHOT_FILE || parse_gap_checkpoint(name).is_some() {
             // Recovery checks the former, and the latter has no content.
+        } else if matches!(name, "voteless" | "dynamic-voters") {
+            // The quorum marks its log with these.
         } else if name.ends_with(CLEANED_SUFFIX) || name.ends_with(SWAP_SUFFIX) {
             self.note_cleaning(path, state, findings);
         } else if name.ends_with(DELETED_SUFFIX) || name.ends_with(".tmp") || name.ends_with(".part") {
