@@ -84,7 +84,7 @@ pub enum Incomplete {
     Unlocated { partitions: Vec<TopicPartition>, directories: Vec<Uuid> },
     /// Partition directories are missing or empty, although checkpoints show that they had records.
     #[error("records are lost: {} had records, but is now missing or empty", paths(dirs))]
-    PartitionsLost { dirs: Vec<PathBuf>, checkpoints: Vec<PathBuf> },
+    PartitionsLost { dirs: Vec<PathBuf> },
     /// Partition directories are missing, and so are the files that would show whether they had records.
     #[error("{} is missing, and so are the checkpoints, as in an incomplete copy", paths(dirs))]
     PartitionsNotCopied { dirs: Vec<PathBuf> },
@@ -95,17 +95,6 @@ pub enum Incomplete {
         paths(dirs)
     )]
     LeaderLost { dirs: Vec<PathBuf> },
-}
-
-impl Incomplete {
-    /// For lost partitions. It is advised last, because no copy fits a partition whose offsets are used again.
-    pub(super) fn how_to_give_up(&self) -> String {
-        let step = match self {
-            Self::PartitionsLost { checkpoints, .. } => format!("remove {}", paths(checkpoints)),
-            _ => "create an empty directory for each".to_owned(),
-        };
-        format!("To continue with empty partitions, whose offsets begin at 0 again, {step}")
-    }
 }
 
 fn paths(paths: &[PathBuf]) -> String {

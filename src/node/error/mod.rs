@@ -111,15 +111,13 @@ impl StartError {
             Self::Controller(ControllerError::OtherVoters { .. } | ControllerError::OtherBrokers { .. }) => {
                 rescue::after_lost_majority(dirs)
             }
-            Self::Incomplete(
-                lost @ (Incomplete::PartitionsLost { .. } | Incomplete::PartitionsNotCopied { .. }),
-            ) => {
-                format!("{}. {}", advice(Loss::Partitions, &place), lost.how_to_give_up())
+            Self::Incomplete(Incomplete::PartitionsLost { .. } | Incomplete::PartitionsNotCopied { .. }) => {
+                advice(Loss::Partitions, &place)
             }
-            Self::Incomplete(lost @ Incomplete::LeaderLost { .. }) => format!(
-                "{}. {}",
+            // Giving up comes last, because no copy fits a partition whose offsets are used again.
+            Self::Incomplete(Incomplete::LeaderLost { .. }) => format!(
+                "{}. To continue with empty partitions, whose offsets begin at 0 again, create an empty directory for each",
                 advice(Loss::Partitions, &Place { role: Role::Replica { is_tiered: false }, ..place }),
-                lost.how_to_give_up()
             ),
             Self::Controller(ControllerError::Damaged { .. }) => advice(Loss::Unrepairable, &place),
             error if error.is_damage() => format!("Otherwise {}", advice(Loss::Unrepairable, &place)),

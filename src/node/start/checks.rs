@@ -208,7 +208,6 @@ impl StandaloneChecks<'_> {
         let mut absent: BTreeMap<Uuid, Vec<TopicPartition>> = BTreeMap::new();
         let mut unlocated = Vec::new();
         let mut dirs = BTreeSet::new();
-        let mut checkpoints = BTreeSet::new();
         for (partition, directory) in missing {
             let has_dir = emptied.contains(&partition);
             // After a crash the checkpoints may still list a deleted topic of the same name.
@@ -217,16 +216,12 @@ impl StandaloneChecks<'_> {
                 absent.entry(directory).or_default().push(partition);
             } else if let Some(files) = checkpointed.remove(&partition).filter(|_| !may_be_stale) {
                 dirs.extend(files.iter().map(|file| file.with_file_name(partition.to_string())));
-                checkpoints.extend(files);
             } else if !has_dir && directory.is_reserved() && self.may_be_on_absent_disk(directory) {
                 unlocated.push(partition);
             }
         }
         if !dirs.is_empty() {
-            return Err(Incomplete::PartitionsLost {
-                dirs: Vec::from_iter(dirs),
-                checkpoints: Vec::from_iter(checkpoints),
-            });
+            return Err(Incomplete::PartitionsLost { dirs: Vec::from_iter(dirs) });
         }
         if !unlocated.is_empty() {
             return Err(Incomplete::Unlocated {
