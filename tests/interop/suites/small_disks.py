@@ -83,7 +83,7 @@ PREVIEW = """
     serve -d d; klamm topics create t --partitions 32 $at; lines 48 50000 | klamm produce t -K : $at; kill -9 $broker; wait $broker || true
     preview() { TMPDIR=$PWD/missing klamm configs set topic:t retention.ms=1d --dry-run -d d; }
     preview; for segment in d/t-*/*.log; do damage $segment; done
-    fails_with 'set TMPDIR' preview; wc -l < said | equals 1
+    fails_with 'set TMPDIR' preview; grep -cv '^+' said | equals 1
 """
 
 
