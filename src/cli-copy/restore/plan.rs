@@ -20,7 +20,10 @@ use serde::Serialize;
 
 use super::target_state::{Present, TargetSnapshot};
 use super::{Args, Until, local_settings, retention};
+use klamm_cli_base::args::Target;
 use klamm_directory::contents::{Contents, GroupChoice};
+use klamm_directory::paths::shown;
+use klamm_types::suggest;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -141,7 +144,7 @@ impl Plan {
             warnings: std::mem::take(&mut contents.warnings),
             rejections: Vec::new(),
         };
-        plan.choose_actions(topics).await?;
+        plan.choose_actions(args, topics).await?;
         plan.skip_foreign_schemas(args);
         plan.choose_positions(args)?;
         plan.note_group_choices(args, std::mem::take(&mut contents.group_choices));
@@ -185,13 +188,19 @@ impl Plan {
         })
     }
 
-    async fn choose_actions(&mut self, topics: Vec<StoredTopic>) -> anyhow::Result<()> {
+    async fn choose_actions(&mut self, args: &Args, topics: Vec<StoredTopic>) -> anyhow::Result<()> {
         let cluster = &self.cluster;
         let verbatim = match self.produce_reason {
             None => Some(ClusterTarget::new(cluster.clone(), self.options.clone()).await?.topics().clone()),
             Some(_) => None,
         };
+        let dir = match args.connection.target()? {
+            Target::Dir(dir) => dir,
+            Target::Cluster(_) => "DIR".into(),
+        };
+        let repair = suggest!("verify --repair {} --from {}", dir.display(), shown(&args.directory));
         let snapshot = Arc::new(TargetSnapshot {
+            repair: repair.without_target().to_string(),
             present: Present::of_all(cluster, &topics, verbatim.is_some()).await?,
             cluster: cluster.clone(),
             cluster_id: self.cluster_id.clone(),

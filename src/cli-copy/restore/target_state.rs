@@ -24,6 +24,7 @@ use super::plan::{Action, Step};
 use crate::copying::time_text;
 
 const IS_IN_USE: &str = "it was restored up to other offsets, and is in use";
+const IS_ORIGINAL: &str = "it is the topic that the backup was made of";
 const IS_MIRROR: &str = "it is a mirror in the target";
 
 /// A topic of the target.
@@ -50,6 +51,8 @@ pub(super) struct TargetSnapshot {
     pub(super) backup_id: Uuid,
     pub(super) verbatim: Option<Topics>,
     pub(super) producing: ProducingTarget,
+    /// The command that mends the original of a topic.
+    pub(super) repair: String,
 }
 
 /// The error is the reason for a refusal.
@@ -211,9 +214,7 @@ impl TargetSnapshot {
                 ));
             }
             _ if has < needs => Ok(Action::Fill),
-            _ if stored.topic.id == Some(present.id) && !present.is_empty() => {
-                Err("it is the topic that the backup was made of".to_owned())
-            }
+            _ if stored.topic.id == Some(present.id) && !present.is_empty() => Err(IS_ORIGINAL.to_owned()),
             _ => {
                 step.inspection = self.producing.inspect(&stored, &present.offsets).await?;
                 producing_decision(&stored, &step.inspection)
@@ -235,12 +236,24 @@ impl TargetSnapshot {
             _ if has == needs => Ok(action),
             _ => Err(format!("it has {} in the target, but {needs} in the backup", plural(has, "partition"))),
         });
-        Ok(decision.map_err(|reason| match stored.name().as_str() {
-            SCHEMAS_TOPIC => {
-                format!("{reason}; '--exclude {SCHEMAS_TOPIC}' keeps the target's schemas. To replace them, save them with 'klamm backup', stop its registry and delete the topic")
-            }
-            _ => format!("{reason}; restore it under another name with '--as', use '--exclude', or save the target's with 'klamm backup' and then delete it in the target"),
-        }))
+        Ok(decision.map_err(|reason| self.with_remedy(stored.name(), &reason)))
+    }
+
+    fn with_remedy(&self, topic: &TopicName, reason: &str) -> String {
+        let remedy = if topic.as_str() == SCHEMAS_TOPIC {
+            format!(
+                "'--exclude {SCHEMAS_TOPIC}' keeps the target's schemas. To replace them, save them with 'klamm backup', stop its registry and delete the topic"
+            )
+        } else {
+            "restore it under another name with '--as', use '--exclude', or save the target's with 'klamm backup' and then delete it in the target".to_owned()
+        };
+        if reason == IS_ORIGINAL {
+            let repair = &self.repair;
+            return format!(
+                "{reason}. If it is damaged, {repair} takes the lost records while its node is stopped. Otherwise {remedy}"
+            );
+        }
+        format!("{reason}; {remedy}")
     }
 
     /// Why the topic cannot be continued with this `--until`. A later time would let in what the first run was to leave out.
@@ -371,6 +384,7 @@ fn verbatim_decision(
             let is_earlier = promoted_at().zip(ends()).all(|(promoted_at, end)| promoted_at <= end);
             if is_earlier { Ok(Action::TopUp) } else { Err(IS_IN_USE.to_owned()) }
         }
+        _ if stored.topic.id == Some(present.id) => Err(IS_ORIGINAL.to_owned()),
         _ if present.is_empty() => Err("it has held other records, so the offsets are taken".to_owned()),
         _ => Err("it holds other records in the target".to_owned()),
     }
