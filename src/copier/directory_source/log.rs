@@ -65,6 +65,16 @@ impl StoredLog {
         Self { is_whole: true, ..Self::new(topic_id, vec![piece], offsets) }
     }
 
+    /// A log that has lost its folder, and has only empty batches. See [`Self::begin_with_loss`].
+    pub fn lost(topic_id: Uuid, offsets: &Range<Offset>) -> Self {
+        let mut log = Self::new(topic_id, Vec::new(), offsets.end..offsets.end);
+        if !offsets.is_empty() {
+            log.epochs = Some([(LeaderEpoch(0), offsets.start)].into());
+            log.begin_with_loss(offsets);
+        }
+        log
+    }
+
     /// From now on, offsets that cannot be read are read as a repair would leave them.
     pub fn skip_damage(&mut self) {
         self.interrupted = Some(self.pieces.iter().map(|_| OnceLock::new()).collect());
@@ -437,7 +447,11 @@ impl Batches {
     /// See [`StoredLog::begin_with_loss`].
     fn lost_start(&mut self) -> Option<Bytes> {
         let epochs = self.log.epochs.as_deref()?;
-        let end = self.log.pieces.first()?.offsets.start.min(self.log.offsets.end);
+        let end = self
+            .log
+            .pieces
+            .first()
+            .map_or(self.log.offsets.end, |it| it.offsets.start.min(self.log.offsets.end));
         if self.next >= end {
             return None;
         }

@@ -6,7 +6,9 @@ use anyhow::Context as _;
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
 use klamm_copier::old_format_remedy;
 use klamm_log_reader::backup::Backup;
-use klamm_storage::checkpoint::CLEANER_OFFSET_FILE;
+use klamm_storage::checkpoint::{
+    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOG_START_OFFSET_FILE, RECOVERY_POINT_FILE,
+};
 use klamm_storage::tier_file::read_tier_url;
 use klamm_storage::{Damage, DamageKind};
 use klamm_types::{TargetFlags, TopicName, TopicPartition, Uuid, abbreviated_list, suggest};
@@ -238,12 +240,22 @@ fn topic_of(
         }
         logs.push(log.unwrap_or_else(|| {
             contents.defects.push(absence(directory, &partition, choice));
-            // The offsets of lost records are not used again.
-            let end = directory.reader_of(&partition).recovery_point(&partition).unwrap_or_default();
-            StoredLog::new(id, Vec::new(), end..end)
+            lost_log(directory, &partition, id, choice)
         }));
     }
     Ok(Some(described(directory, name, found.id, logs)))
+}
+
+/// Stands for a partition without a folder. The offsets of its records are not used again, and a repair can fill them.
+fn lost_log(directory: &Directory, partition: &TopicPartition, id: Uuid, choice: Choice<'_>) -> StoredLog {
+    let listed = |name| directory.reader_of(partition).checkpoint_entry(name, partition).ok().flatten();
+    let end = listed(RECOVERY_POINT_FILE).max(listed(HIGH_WATERMARK_FILE)).unwrap_or_default();
+    let lost = listed(LOG_START_OFFSET_FILE).unwrap_or_default()..end;
+    if choice.is_partial && !lost.is_empty() {
+        let text = format!("{partition}: offsets {} to {} are lost with its folder", lost.start, end + -1);
+        directory.report(Finding::new(Severity::Damage, text));
+    }
+    StoredLog::lost(id, &lost)
 }
 
 fn absence(directory: &Directory, partition: &TopicPartition, choice: Choice<'_>) -> String {
