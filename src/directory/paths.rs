@@ -1,12 +1,15 @@
 //! Rejects paths that would be taken for a local log directory by mistake.
 
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use anyhow::{bail, ensure};
+use anyhow::{Context as _, bail, ensure};
 use klamm_bucket::{BucketError, MANIFEST_KEY, is_bucket};
 use klamm_log_reader::verify::is_log_directory;
 use klamm_storage::RealDisk;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
+use klamm_storage::disk::OpenDirectory;
 use klamm_storage::rescue::SEPARATOR;
 use klamm_types::{suggest, without_login};
 
@@ -25,6 +28,19 @@ pub fn split(path: &Path) -> Vec<PathBuf> {
     let is_list = parts.len() > 1
         && parts.iter().any(|part| is_log_directory(&*RealDisk::new(), part).unwrap_or(false));
     if is_list { parts } else { vec![path.to_owned()] }
+}
+
+/// Opens the local directories from which a command copies records into another. While they are open, root follows a user's
+/// links in them only with that user's permissions. A missing one is left for its reader to report.
+pub fn keep_source(path: &Path) -> anyhow::Result<Vec<Arc<OpenDirectory>>> {
+    let mut kept = Vec::new();
+    for dir in split(path).iter().filter(|dir| !is_bucket(dir)) {
+        match OpenDirectory::keep(dir) {
+            Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {}
+            opened => kept.push(opened.with_context(|| dir.display().to_string())?),
+        }
+    }
+    Ok(kept)
 }
 
 /// For commands that write.

@@ -20,7 +20,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::times::{is_relative, parse_utc};
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_directory::contents::{self, Choice};
-use klamm_directory::paths::split;
+use klamm_directory::paths::{keep_source, split};
 use klamm_directory::{CopyOptions, Directory};
 use klamm_log_reader::DirectoryReader;
 use klamm_storage::{RealDisk, rescue};
@@ -233,6 +233,7 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
     };
     let options = CopyOptions { reads_to_log_end: args.to_log_end, is_partial: args.partial };
     let findings = output.findings();
+    let _kept = keep_source(&args.directory)?;
     let directory = Directory::open_for_copy(&findings.locate(&args.directory), findings, options)?;
     let contents = contents::read(directory, choice)?;
     if args.execute
