@@ -125,7 +125,7 @@ pub fn advice(loss: Loss, place: &Place) -> String {
         }
         (_, Role::Replica { is_tiered }) => for_replica(loss, place, is_tiered),
         (Loss::Partitions, _) => {
-            format!("{}. Without a copy, {}", from_copy(place), rescue::after_damage(&place.dirs))
+            format!("{}. Without a copy, {} continues without them", from_copy(place), place.repair(&[]))
         }
         (Loss::Replaced, _) => from_copy(place),
         (Loss::Records, Role::Tiered) => {
@@ -142,6 +142,17 @@ pub fn advice(loss: Loss, place: &Place) -> String {
         );
     }
     text
+}
+
+/// For only replicas that have lost all local segments. A repair reads their tier only if it is named.
+pub fn for_tiered_partitions(place: &Place, tier_url: &str) -> String {
+    let repair = suggest!("verify --repair").with_arguments(place.dirs.iter().map(|dir| dir.display()));
+    format!(
+        "{}. Without a copy, {} takes what the tier has. If that has none of them either, {}",
+        from_copy(place),
+        repair.with_flags(["--from"]).with_arguments([tier_url]).without_target(),
+        rescue::after_damage(&place.dirs)
+    )
 }
 
 fn from_copy(place: &Place) -> String {
@@ -182,11 +193,11 @@ fn for_unrepairable(place: &Place) -> String {
     if place.dirs.len() == 1 {
         text += " (if the node has several log directories, give all of them, separated by commas)";
     }
-    text +=
-        &format!(". If it names lost records, {} then takes them from a backup", restored.repair_from_copy());
     text += &format!(
-        ". If whole partitions are lost, run {} before both",
-        suggest!("restore BACKUP -d {} --execute", restored.dirs[0].display())
+        ". If it names lost records or partitions, {} then takes them from a backup, and {} adds a topic that is missing \
+         entirely",
+        restored.repair_from_copy(),
+        suggest!("restore BACKUP TOPIC -d {} --execute", restored.dirs[0].display())
     );
     if matches!(place.role, Role::Replica { .. }) {
         text += ". If the other nodes of the cluster run, move this node's directories aside instead, and start it empty \

@@ -34,7 +34,7 @@ impl MirrorCheckpoint {
         Ok(parsed.unwrap_or(Self::NONE))
     }
 
-    fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
         let mut fields = text.strip_prefix("0\n")?.strip_suffix('\n')?.split(' ');
         Some(Self {
             cut: fields.next()?.parse().ok()?,

@@ -1,14 +1,19 @@
 //! `verify --repair --from`: matches the logs with the named copies, and reports what these supply and what they lack.
 
 use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::anyhow;
 use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
+use klamm_copier::directory_source::StoredLog;
+use klamm_copier::positions::shipped_topics;
+use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{Lack, LogCopy, MatchedCopy, RepairTarget, Taken};
 use klamm_storage::StorageError;
-use klamm_types::{Offset, suggest};
+use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{OFFSETS_TOPIC, Offset, Uuid, abbreviated_list, suggest};
 
 use super::named_copy::{NamedCopy, may_be_same_topic};
 use super::repair_session::{Options, Session};
@@ -48,6 +53,13 @@ impl Copies {
         for copy in further {
             take(copy, &self.compare(copy, &self.targets(session)?)?, session, output)?;
         }
+        if session.round == 0 && !session.has_taken && has_all && !targets.iter().any(|it| it.has_holes) {
+            let dirs = session.targets.iter().map(|locked| near(&locked.target).display().to_string());
+            output.info(format_args!(
+                "nothing is taken: as far as its files show, {} has lost nothing",
+                abbreviated_list(dirs)
+            ));
+        }
         self.asked.extend(targets.into_iter().filter(|target| target.has_holes).map(|target| target.dir));
         Ok(())
     }
@@ -66,13 +78,12 @@ impl Copies {
     fn compare(&self, copy: &NamedCopy, targets: &[RepairTarget]) -> anyhow::Result<Compared> {
         let mut compared = Compared::default();
         for target in targets {
-            let (name, dir) = (&copy.name, near(&target.dir));
             let Some(mut log) = copy.log(target)? else {
-                if target.has_holes {
-                    compared.warnings.push(format!("{}: {name} has no copy of this log", dir.display()));
-                }
+                compared.warnings.extend(absent_in_copy(copy, target));
                 continue;
             };
+            let target = &target.with_evidence_of(&log);
+            compared.warnings.extend(partitions_in_copy(copy, &log, target));
             let is_longer = may_be_same_topic(target, &log) && log.log.log_end_offset()? > target.end;
             compared.warnings.extend(left_in_copy(copy, &log, target)?);
             let may_gain = target.has_holes || (is_longer && target.may_continue);
@@ -106,6 +117,46 @@ impl Copies {
         }
         Ok(start)
     }
+}
+
+fn absent_in_copy(copy: &NamedCopy, target: &RepairTarget) -> Option<String> {
+    let topic = &target.partition.topic;
+    if !target.has_holes || (topic.is_internal() && target.end == Offset::ZERO) {
+        return None;
+    }
+    let dir = near(&target.dir);
+    let text = format!("{}: {} has no copy of this log", dir.display(), copy.name);
+    if topic.as_str() != OFFSETS_TOPIC {
+        return Some(text);
+    }
+    Some(format!(
+        "{text}. If a group has lost its offsets, {} prints those of the copy, and {} sets them",
+        suggest!("groups export --all -d {}", copy.name),
+        suggest!("groups reset GROUP --from-file FILE --execute -d {}", log_directory_of(&dir).display())
+    ))
+}
+
+/// Names the last partitions of a topic, which a restore without the metadata log cannot know.
+fn partitions_in_copy(copy: &NamedCopy, log: &LogCopy, target: &RepairTarget) -> Option<String> {
+    let topic = &target.partition.topic;
+    let (own, copied) = (target.topic_partitions?, copy.partitions_of(topic));
+    if target.partition.partition != 0 || copied <= own || !may_be_same_topic(target, log) {
+        return None;
+    }
+    Some(format!(
+        "topic {topic} has {copied} partitions in {}, but only {own} here: add the others with {}, and repeat the repair",
+        copy.name,
+        suggest!(
+            "topics alter {} -p {} -d {}",
+            topic,
+            copied,
+            log_directory_of(&near(&target.dir)).display()
+        )
+    ))
+}
+
+fn log_directory_of(folder: &Path) -> &Path {
+    folder.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// Names the records of the copy that are in no hole of the log.
@@ -154,6 +205,7 @@ fn take(
     compared.warnings.iter().for_each(|warning| output.warn(warning));
     let name = &copy.name;
     let mut has_taken = false;
+    let mut former_ends = Vec::new();
     for matched in &compared.matched {
         let target = matched.target();
         let taken = session.take(matched)?;
@@ -161,6 +213,9 @@ fn take(
         copy.check()?;
         warn_of_rest(copy, target, &taken, output);
         has_taken |= !taken.done.is_empty();
+        if taken.fills_former_end {
+            former_ends.push(target);
+        }
         if taken.batches > 0 && compared.with_lost_start.contains(&target.dir) {
             output.warn(format_args!(
                 "{}: its log start offset was lost too, and is now {}, according to {name}. Records that were trimmed or \
@@ -171,16 +226,41 @@ fn take(
         }
     }
     if has_taken {
-        output.info(format_args!("if records at the restored offsets were erased, but not in {name}, they are back: erase them again"));
-    } else if session.round == 0 && compared.matched.is_empty() {
+        session.has_taken = true;
         output.info(format_args!(
-            "nothing is taken from {name}. Offsets before the start of a log count as deleted, and gaps in its compacted part \
-             as compaction; {} copies all records into a new directory",
-            suggest!("restore COPY -d DIR --execute")
+            "if 'klamm erase' has removed records at the restored offsets, but not in {name}, they are back: erase them again"
         ));
     }
+    warn_of_shipped_lines(&former_ends, session, output);
     session.verify_changes(output);
     Ok(())
+}
+
+/// A shipper sends the lines of a lost end again, at later offsets.
+fn warn_of_shipped_lines(targets: &[&RepairTarget], session: &Session<'_>, output: &mut Output) {
+    if targets.is_empty() {
+        return;
+    }
+    let dirs = session.targets.iter().map(|locked| locked.directory.join(format!("{POSITIONS_TOPIC}-0")));
+    let Some(dir) = dirs.into_iter().find(|dir| matches!(session.disk.stat(dir), Ok(Some(_)))) else {
+        return;
+    };
+    let read = || -> anyhow::Result<BTreeSet<String>> {
+        let log = LogReader::in_dir(Arc::clone(&session.disk), &dir);
+        let offsets = log.log_start_offset()?..log.log_end_offset()?;
+        Ok(shipped_topics(&[StoredLog::whole(Uuid::ZERO, log, offsets)])?)
+    };
+    // Positions that cannot be read may be those of any topic.
+    let shipped = read().ok();
+    for target in targets {
+        let topic = target.partition.topic.as_str();
+        if shipped.as_ref().map_or(topic != POSITIONS_TOPIC, |topics| topics.contains(topic)) {
+            output.warn(format_args!(
+                "{}: if 'klamm produce --resume' has sent the lost lines again, they may now be there twice",
+                near(&target.dir).display()
+            ));
+        }
+    }
 }
 
 fn warn_of_rest(copy: &NamedCopy, target: &RepairTarget, taken: &Taken, output: &mut Output) {
@@ -197,6 +277,16 @@ fn warn_of_rest(copy: &NamedCopy, target: &RepairTarget, taken: &Taken, output: 
     let withheld = taken.lacking.iter().find(|(_, why)| !matches!(why, Lack::Absent | Lack::Damaged(_)));
     if let Some((offsets, _)) = withheld {
         output.info(copy.how_to_read(&target.partition, offsets.start));
+    }
+    if taken.may_have_deleted_keys {
+        output.warn(format_args!(
+            "{dir}: compaction has removed later records that {name} lacks too, so deleted keys can return"
+        ));
+    }
+    if taken.may_be_trimmed {
+        output.warn(format_args!(
+            "{dir}: if it had lost its folder, its log start offset was lost too. Records that were trimmed or have expired are then back"
+        ));
     }
     if taken.may_lack_tombstones {
         output.warn(format_args!(

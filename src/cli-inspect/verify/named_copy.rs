@@ -6,14 +6,15 @@ use std::sync::Arc;
 use anyhow::{Context as _, ensure};
 use klamm_bucket::Location;
 use klamm_cli_base::exit::usage;
-use klamm_directory::paths::{shown, split};
+use klamm_directory::paths::{keep_source, shown, split};
 use klamm_directory::{CopyOptions, Directory, Findings, check_log_directory, has_segments};
 use klamm_log_reader::backup::{Backup, Run};
 use klamm_log_reader::verify::{LogCopy, RepairTarget};
 use klamm_log_reader::{DirectoryReader, LogReader, PartitionFiles};
 use klamm_storage::PartitionDir;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
-use klamm_types::{Offset, TopicPartition, suggest};
+use klamm_storage::disk::OpenDirectory;
+use klamm_types::{Offset, TopicName, TopicPartition, suggest};
 
 pub(super) struct NamedCopy {
     pub(super) name: String,
@@ -24,12 +25,16 @@ pub(super) struct NamedCopy {
     directory: Option<Directory>,
     /// If it is a backup.
     last_run: Option<Run>,
+    /// See [`LogCopy::backup_of`].
+    backup_of: Option<String>,
+    _kept: Vec<Arc<OpenDirectory>>,
 }
 
 impl NamedCopy {
     /// `repaired` are the paths that the command repairs.
     pub(super) fn open(path: &Path, repaired: &[PathBuf]) -> anyhow::Result<Self> {
         let name = shown(path);
+        let kept = keep_source(path)?;
         // Its damage matters only where the repair needs it, and is reported there.
         let findings = Findings::ignored();
         let location = findings.locate(path);
@@ -39,7 +44,15 @@ impl NamedCopy {
                 "'--from {name}' names what is being repaired: name a backup or another replica"
             )));
         }
-        let mut copy = Self { name, location, partition: None, directory: None, last_run: None };
+        let mut copy = Self {
+            name,
+            location,
+            partition: None,
+            directory: None,
+            last_run: None,
+            backup_of: None,
+            _kept: kept,
+        };
         let (name, location) = (&copy.name, &copy.location);
         if has_segments(location) && !location.join(META_PROPERTIES_FILE).exists() {
             let folder = PartitionDir::parse(&location.canonical()?).with_context(|| {
@@ -57,6 +70,7 @@ impl NamedCopy {
         copy.directory = if location.is_bucket() { Some(directory?) } else { directory.ok() };
         if let Ok(Some(backup)) = Backup::open(location.disk(), path) {
             copy.last_run = backup.last_run().unwrap_or_default();
+            copy.backup_of = backup.marker.is_unopened().then_some(backup.marker.source_cluster_id);
         }
         location.skip_damage();
         Ok(copy)
@@ -80,7 +94,20 @@ impl NamedCopy {
         if target.has_holes && !self.location.is_bucket() {
             log = log.for_salvage()?;
         }
-        Ok(Some(LogCopy { name: self.name.clone(), log, topic_id, high_watermark: None }))
+        Ok(Some(LogCopy {
+            name: self.name.clone(),
+            log,
+            topic_id,
+            high_watermark: None,
+            backup_of: self.backup_of.clone(),
+        }))
+    }
+
+    /// 0 if that is unknown.
+    pub(super) fn partitions_of(&self, topic: &TopicName) -> usize {
+        let image = self.directory.as_ref().and_then(Directory::image);
+        let listed = self.last_run.as_ref().and_then(|run| run.offsets.get(topic.as_str())).map(Vec::len);
+        listed.or_else(|| Some(image?.topic(topic.as_str())?.partitions.len())).unwrap_or_default()
     }
 
     fn detached_log(&self, partition: &TopicPartition) -> Option<LogReader> {

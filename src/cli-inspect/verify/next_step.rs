@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use klamm_log_reader::State;
 use klamm_log_reader::verify::{KnownMetadata, LogOutcome, Remedy, Severity};
-use klamm_storage::advice::{Loss, Place, Role, advice};
+use klamm_storage::advice::{Loss, Place, Role, advice, for_tiered_partitions};
 use klamm_types::abbreviated_list;
 
 use super::report::near;
@@ -34,9 +34,7 @@ pub(super) fn messages(checked: &[Checked], pass: &Pass) -> Vec<String> {
             messages.extend(for_damage(node, known.as_deref(), &place, pass.is_for_repair));
         } else if !pass.is_last_replica {
             messages.extend(for_repaired_replicas(node, place.clone()));
-            if !pass.is_for_repair {
-                messages.extend(for_replaced_batches(node, &place));
-            }
+            messages.extend(for_replaced_batches(node, &place, pass));
         }
     }
     messages
@@ -59,14 +57,17 @@ fn for_repaired_replicas(node: &[&Checked], place: Place) -> Option<String> {
 }
 
 /// Recovery replaces a corrupt last batch of an only replica unasked, and leaves no damage behind. The message ends when the
-/// user removes the `.kept` file.
-fn for_replaced_batches(node: &[&Checked], place: &Place) -> Option<String> {
+/// user removes the `.kept` file. A repair names only the logs whose records it has given up itself.
+fn for_replaced_batches(node: &[&Checked], place: &Place, pass: &Pass) -> Option<String> {
     let kept = node.iter().flat_map(|one| &one.findings).filter(|finding| finding.remedy == Remedy::Kept);
     let with_kept_files: BTreeSet<&Path> = kept.filter_map(|finding| finding.file.parent()).collect();
+    let is_given_up = |dir: &Path| {
+        if pass.is_for_repair { pass.filled.contains(dir) } else { with_kept_files.contains(dir) }
+    };
     let logs = node.iter().flat_map(|one| &one.outcomes);
     let folders: Vec<PathBuf> = logs
         .filter(|log| matches!(log.losses.role, Role::Standalone | Role::Tiered))
-        .filter(|log| log.counts.fillers > 0 && with_kept_files.contains(&*log.dir))
+        .filter(|log| log.counts.fillers > 0 && is_given_up(&log.dir))
         .map(folder_of)
         .collect();
     if folders.is_empty() {
@@ -105,9 +106,12 @@ fn for_damage(
     }
     let mut folders: BTreeMap<Role, Vec<PathBuf>> = BTreeMap::new();
     let is_repairable = !is_repaired && damage().any(|finding| finding.remedy.is_repairable());
+    let mut needs_tier = false;
     for log in node.iter().flat_map(|one| &one.outcomes) {
         let losses = &log.losses;
-        if losses.are_left_to_replicas
+        if losses.role == Role::Tiered && log.first_base.is_none() {
+            needs_tier |= !losses.certain.is_empty();
+        } else if losses.are_left_to_replicas
             || (!is_repaired && !losses.needs_operator && !losses.certain.is_empty())
         {
             folders.entry(losses.role).or_default().push(folder_of(log));
@@ -119,12 +123,30 @@ fn for_damage(
         return messages;
     }
     if let Some(known) = known {
-        let names: BTreeSet<&str> =
-            damage().filter_map(|finding| finding.file.file_name()?.to_str()).collect();
-        let lost = known.missing.iter().filter(|partition| names.contains(&*partition.to_string()));
-        let replicas = lost.filter_map(|partition| Some(known.partition(partition)?.assigned.len()));
-        for role in replicas.map(|count| Role::of(count > 1, false)).collect::<BTreeSet<Role>>() {
-            messages.push(advice(Loss::Partitions, &Place { role, ..place.clone() }));
+        let remedies: BTreeMap<&str, &Remedy> =
+            damage().filter_map(|it| Some((it.file.file_name()?.to_str()?, &it.remedy))).collect();
+        let mut for_folders = BTreeSet::new();
+        for partition in &known.missing {
+            let Some(remedy) = remedies.get(&*partition.to_string()) else { continue };
+            let is_replica = known.partition(partition).is_some_and(|it| it.assigned.len() > 1);
+            let is_tiered = known.topic(partition).is_some_and(|topic| topic.is_tiered);
+            if is_replica || **remedy == Remedy::CreateFolder {
+                let role = Role::of(is_replica, false);
+                for_folders.insert(advice(Loss::Partitions, &Place { role, ..place.clone() }));
+            } else if is_tiered && known.tier_url.is_some() {
+                needs_tier = true;
+            } else if node.len()
+                < known.brokers.values().map(|it| it.directories.len()).max().unwrap_or_default()
+            {
+                let otherwise = advice(Loss::Unrepairable, place);
+                for_folders.insert(format!(
+                    "name all log directories of the node. If a disk is lost for good, {otherwise}"
+                ));
+            }
+        }
+        messages.extend(for_folders);
+        if needs_tier && let Some(url) = &known.tier_url {
+            messages.push(for_tiered_partitions(place, url));
         }
     }
     if damage().any(|finding| finding.remedy == Remedy::NeedsMetadata) {

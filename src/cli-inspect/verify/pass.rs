@@ -1,7 +1,7 @@
 //! One verification pass over all targets: plans the work, reads on all threads, and collects the findings. Damage that
 //! a running broker could explain is checked again.
 
-use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use klamm_log_reader::verify::{
 };
 use klamm_log_reader::{State, state_of};
 use klamm_storage::disk::read_small;
+use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::{Disk, PartitionDir};
 use klamm_types::Order as _;
 
@@ -153,6 +154,14 @@ impl Checked {
         self.findings.iter().filter(|_| self.is_whole).filter(is_absence)
     }
 
+    pub(super) fn findings_by_folder(&self) -> HashMap<&Path, Vec<&Finding>> {
+        let mut by_folder: HashMap<&Path, Vec<&Finding>> = HashMap::new();
+        for finding in &self.findings {
+            by_folder.entry(finding.file.parent().unwrap_or(&finding.file)).or_default().push(finding);
+        }
+        by_folder
+    }
+
     /// The directories in which damage was found.
     fn damaged_dirs(&self) -> HashSet<PathBuf> {
         let damage = self.findings.iter().filter(|finding| finding.severity == Severity::Damage);
@@ -179,6 +188,25 @@ fn sort_key(finding: &Finding) -> impl Ord + '_ {
     (!is_of_log, &finding.file, finding.position, finding.offset)
 }
 
+/// Reports a segment file that is gone by its lost offsets alone, without what follows for its other files and the checkpoints.
+fn drop_consequences(log: &LogOutcome, findings: &mut Findings) {
+    let name_of = |finding: &Finding| parse_file_name(finding.file.file_name()?.to_str()?);
+    let mut gone = BTreeSet::new();
+    for finding in findings.list().iter().filter(|it| matches!(it.remedy, Remedy::Manual(_))) {
+        if let Some((base, Suffix::Log)) = name_of(finding)
+            && log.losses.certain.iter().any(|lost| lost.contains(&base))
+        {
+            gone.insert(base);
+        }
+    }
+    let Some(&last) = gone.last() else { return };
+    findings.retain(|finding| match (name_of(finding), &finding.remedy) {
+        (Some((base, Suffix::Log)), Remedy::Manual(_)) => !gone.contains(&base),
+        (Some((base, suffix)), _) => suffix == Suffix::Log || !gone.contains(&base),
+        (None, remedy) => *remedy != Remedy::WriteCheckpoint || last < log.end,
+    });
+}
+
 pub struct Pass {
     disk: Arc<dyn Disk>,
     /// Knows which paths are in buckets.
@@ -197,6 +225,8 @@ pub struct Pass {
     pub(super) is_for_repair: bool,
     /// The user has said that no other replica has what these logs have lost.
     pub(super) is_last_replica: bool,
+    /// The logs to which a repair without a copy has given empty batches.
+    pub(super) filled: BTreeSet<PathBuf>,
 }
 
 impl Pass {
@@ -220,6 +250,7 @@ impl Pass {
             opened: ReadDisk::local(),
             is_for_repair: false,
             is_last_replica: false,
+            filled: BTreeSet::new(),
             threads,
             targets: Vec::new(),
             failed: Vec::new(),
@@ -380,6 +411,9 @@ impl Pass {
             }
             let role = outcome.role(plan.info.as_ref(), known);
             outcome.settle_remedies(&mut findings, role, self.is_last_replica);
+            if !self.is_for_repair && !matches!(target, Target::File { .. }) {
+                drop_consequences(&outcome, &mut findings);
+            }
             checked.add_findings(findings);
             checked.outcomes.push(outcome);
         }

@@ -1,22 +1,24 @@
 //! `klamm verify --repair`: locks the directory, repairs it as log recovery would, and reports each change.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_cli_base::exit::Exit;
+use anyhow::anyhow;
+use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_log_reader::State;
 use klamm_log_reader::verify::{
     DirectoryInfo, Finding, LogOutcome, Remedy, RepairAction, check_repair_space, repair_checkpoints,
     repair_directory_files, repair_partition, repair_time_ranges,
 };
-use klamm_storage::Disk;
 use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, parse_clean_shutdown, render_clean_shutdown};
 use klamm_storage::disk::{read_small, replace_file};
 use klamm_storage::last_command::LAST_COMMAND_FILE;
 use klamm_storage::log_files::Suffix;
+use klamm_storage::{Disk, NoSpace, disk_full_hint};
 use klamm_types::{Clock, SystemClock};
 
 use crate::verify::copy_repair::Copies;
@@ -36,6 +38,28 @@ pub(super) fn run(
     options: &Options<'_>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
+    repair_all(disk, paths, options, output).map_err(for_full_disk)
+}
+
+/// Replaces the remedy for a broker's full disk by that for a repair's.
+fn for_full_disk(error: anyhow::Error) -> anyhow::Error {
+    let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<io::Error>());
+    let Some(cause) = causes.find(|it| NoSpace::in_error(it).is_some() || !disk_full_hint(it).is_empty())
+    else {
+        return error;
+    };
+    anyhow!(
+        "{}. A repair needs free space for each segment that it writes: free that, and repeat the repair before the node starts",
+        in_one_line(&error).replace(disk_full_hint(cause), "")
+    )
+}
+
+fn repair_all(
+    disk: &Arc<dyn Disk>,
+    paths: &[PathBuf],
+    options: &Options<'_>,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
     let mut copies = Copies::open(options, paths)?;
     let mut session = Session::begin(disk, paths, options, output)?;
     let mut tiers = Tiers::default();
@@ -43,6 +67,7 @@ pub(super) fn run(
     while session.round < ROUNDS_MAX {
         copies.restore(&mut session, output)?;
         tiers.restore(&mut session, output)?;
+        given_up.extend(session.create_folders(output)?);
         session.finish_swaps()?;
         session.verify_changes(output);
         if !session.found.iter().flat_map(|one| &one.findings).any(|finding| finding.remedy.is_repairable()) {
@@ -94,6 +119,8 @@ fn repair_targets(
         for log in one.outcomes.iter().filter(|log| repair.mended.contains(&log.dir)) {
             if !session.options.copies.is_empty() {
                 repair.undecided.extend(not_restored(log));
+            } else if !log.losses.certain.is_empty() {
+                session.pass.filled.insert(log.dir.clone());
             }
             if !has_metadata && !session.options.is_last_replica && !log.losses.certain.is_empty() {
                 output.warn(format_args!(
@@ -130,18 +157,19 @@ fn index_times(
     let Some(one) = found.iter_mut().find(|one| one.target == locked.target && !is_backup) else {
         return Ok(());
     };
+    let mut by_folder = one.findings_by_folder();
+    let mut done = Vec::new();
     for log in &one.outcomes {
-        match repair_time_ranges(disk, log, &one.findings) {
-            Ok(None) => {}
-            Ok(Some(done)) => {
-                report::done(&[done], shown, output)?;
-                let is_index = |file: &Path| file.to_string_lossy().ends_with(Suffix::TimeRanges.as_str());
-                one.findings.retain(|it| it.file.parent() != Some(&*log.dir) || !is_index(&it.file));
-            }
+        match repair_time_ranges(disk, log, &by_folder.remove(&*log.dir).unwrap_or_default()) {
+            Ok(action) => done.extend(action),
             Err(error) => output.warn(format_args!("{error}; searches by time are slower without it")),
         }
     }
-    Ok(())
+    let updated: BTreeSet<&Path> = done.iter().map(|action| &*action.file).collect();
+    let is_index = |file: &Path| file.to_string_lossy().ends_with(Suffix::TimeRanges.as_str());
+    one.findings
+        .retain(|it| !is_index(&it.file) || it.file.parent().is_none_or(|dir| !updated.contains(dir)));
+    Ok(report::done(&done, shown, output)?)
 }
 
 struct Repair<'a> {

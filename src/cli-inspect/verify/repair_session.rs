@@ -9,17 +9,19 @@ use anyhow::{Context as _, bail};
 use klamm_bucket::Location;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
+use klamm_directory::paths::shown;
 use klamm_log_reader::verify::{
     DirectoryInfo, Finding, LogOutcome, MatchedCopy, RegularFiles, Remedy, RepairTarget, Taken,
 };
 use klamm_log_reader::{State, state_of};
-use klamm_storage::Disk;
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::disk::{DiskLock, LockError};
 use klamm_storage::listing::finish_swap;
+use klamm_storage::{Disk, PartitionDir};
+use klamm_types::{Offset, suggest};
 
 use super::pass::{Checked, Pass, Target};
-use super::report::ReportOptions;
+use super::report::{self, ReportOptions};
 
 pub(super) struct Options<'a> {
     pub(super) copies: &'a [PathBuf],
@@ -38,6 +40,8 @@ pub(super) struct Session<'a> {
     _left_targets: Vec<LockedTarget>,
     /// Counts from 0.
     pub(super) round: usize,
+    /// A copy has changed a log.
+    pub(super) has_taken: bool,
     /// Files have changed since `found`.
     is_stale: bool,
 }
@@ -54,11 +58,21 @@ impl<'a> Session<'a> {
         let mut pass = Pass::on(Arc::clone(&disk), options.threads);
         pass.is_for_repair = true;
         pass.is_last_replica = options.is_last_replica;
-        let targets = lock_all(&disk, paths, &mut pass)?;
+        let targets = lock_all(&disk, paths, options, &mut pass)?;
         let found = pass.run(output);
         let (left, targets) =
             targets.into_iter().partition(|target| has_lost_metadata_end(target, &found, &pass));
-        Ok(Self { disk, options, pass, found, targets, _left_targets: left, round: 0, is_stale: false })
+        Ok(Self {
+            disk,
+            options,
+            pass,
+            found,
+            targets,
+            _left_targets: left,
+            round: 0,
+            has_taken: false,
+            is_stale: false,
+        })
     }
 
     /// Each target that may be repaired, with its findings.
@@ -103,6 +117,30 @@ impl<'a> Session<'a> {
         Ok(taken?)
     }
 
+    /// Creates the lost folders that no copy has brought back. Returns, by target, those whose offsets nothing shows.
+    pub(super) fn create_folders(&mut self, output: &mut Output) -> anyhow::Result<Vec<(PathBuf, Finding)>> {
+        const UNKNOWN: &str = "no checkpoint shows which records it had, so its offsets begin at 0 again";
+        let mut lost = BTreeMap::new();
+        for (locked, one) in self.checked() {
+            let folders = one.findings.iter().filter(|it| it.remedy == Remedy::CreateFolder);
+            lost.extend(folders.map(|it| (it.file.clone(), locked.target.clone())));
+        }
+        let mut given_up = Vec::new();
+        if lost.is_empty() {
+            return Ok(given_up);
+        }
+        for target in self.repair_targets()? {
+            let Some(directory) = lost.remove(&target.dir) else { continue };
+            self.is_stale = true;
+            report::done(&[target.create_folder()?], self.options.shown, output)?;
+            if target.end == Offset::ZERO && target.high_watermark.is_none() {
+                let remedy = Remedy::Manual("name a copy with --from before anything is written to it");
+                given_up.push((directory, Finding::damage(target.dir, UNKNOWN, remedy)));
+            }
+        }
+        Ok(given_up)
+    }
+
     /// Gives the segments that a repair will edit their regular names.
     pub(super) fn finish_swaps(&mut self) -> anyhow::Result<()> {
         let logs = self.checked().flat_map(|(_, one)| repairable_logs(one));
@@ -127,18 +165,28 @@ impl<'a> Session<'a> {
 
 /// Each with all of its findings.
 pub(super) fn repairable_logs(one: &Checked) -> impl Iterator<Item = (&LogOutcome, Vec<&Finding>)> {
-    one.outcomes.iter().filter_map(|log| {
-        let findings = Vec::from_iter(one.findings.iter().filter(|it| it.file.parent() == Some(&*log.dir)));
+    let mut by_folder = one.findings_by_folder();
+    one.outcomes.iter().filter_map(move |log| {
+        let findings = by_folder.remove(&*log.dir)?;
         findings.iter().any(|finding| finding.remedy.is_repairable()).then_some((log, findings))
     })
 }
 
 /// Locks the log directories of `paths`, and adds these to `pass`.
-fn lock_all(disk: &Arc<dyn Disk>, paths: &[PathBuf], pass: &mut Pass) -> anyhow::Result<Vec<LockedTarget>> {
+fn lock_all(
+    disk: &Arc<dyn Disk>,
+    paths: &[PathBuf],
+    options: &Options<'_>,
+    pass: &mut Pass,
+) -> anyhow::Result<Vec<LockedTarget>> {
     let mut targets: Vec<LockedTarget> = Vec::new();
     for path in paths {
-        let target =
-            Target::of(&**disk, &Location::local(path)).with_context(|| path.display().to_string())?;
+        let target = match Target::of(&**disk, &Location::local(path)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                bail!("{}: no such file or directory{}", path.display(), for_missing(path, options))
+            }
+            target => target.with_context(|| path.display().to_string())?,
+        };
         let locked = match &target {
             Target::File { .. } => {
                 return Err(usage("'--repair' takes log directories and partition directories, not files"));
@@ -150,6 +198,20 @@ fn lock_all(disk: &Arc<dyn Disk>, paths: &[PathBuf], pass: &mut Pass) -> anyhow:
         pass.add(path);
     }
     Ok(targets)
+}
+
+/// What to do about a path that does not exist.
+fn for_missing(path: &Path, options: &Options<'_>) -> String {
+    match options.copies.first() {
+        _ if PartitionDir::parse(path).is_some() => {
+            "; to repair a lost folder, name its log directory".to_owned()
+        }
+        Some(copy) => {
+            let restore = suggest!("restore {} -d {} --execute", shown(copy), path.display());
+            format!("; if the whole directory is lost, {restore} creates it")
+        }
+        None => String::new(),
+    }
 }
 
 /// Whether the node's metadata log has lost its end. A repair by its rest would overwrite newer files.

@@ -1,12 +1,13 @@
 //! Prints the findings, one per line, and a summary table.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table, columns_of};
 use klamm_log_reader::State;
-use klamm_log_reader::verify::{Finding, RepairAction, Severity};
+use klamm_log_reader::verify::{Finding, Remedy, RepairAction, Severity};
 use klamm_types::ByteSize;
 use serde_json::json;
 
@@ -27,13 +28,14 @@ pub(super) fn conclude(
 ) -> anyhow::Result<Exit> {
     let is_requested = |finding: &&Finding| !shown.quiet || finding.severity == Severity::Damage;
     for one in checked {
-        for finding in one.findings.iter().filter(is_requested) {
+        let kind_of = |finding: &Finding| routine_kind(finding).filter(|_| !shown.json);
+        for (finding, more) in summarized(one.findings.iter().filter(is_requested), kind_of) {
             if shown.json {
                 output.json(&as_json(finding))?;
             } else {
                 let mut finding = finding.clone();
                 finding.file = shown_path(&finding.file, checked, output);
-                output.sentence(format_args!("{}: {finding}", finding.severity.name()))?;
+                output.sentence(format_args!("{}: {finding}{more}", finding.severity.name()))?;
             }
         }
         // A tier cannot be downloaded as a directory.
@@ -79,6 +81,35 @@ pub(super) fn conclude(
     let has_damage = checked.iter().any(|one| one.damage > 0);
     let is_failed = !pass.failed.is_empty() || !unrecognized.is_empty();
     Ok(if has_damage { Exit::Damage } else { Exit::failed_if(is_failed) })
+}
+
+/// The kinds of note that a kill or a repair leaves in many places, and that need no decision.
+fn routine_kind(finding: &Finding) -> Option<&'static str> {
+    match finding.remedy {
+        _ if finding.severity == Severity::Damage => None,
+        Remedy::RebuildIndex => Some("index"),
+        Remedy::RebuildTimeRanges => Some("time range index"),
+        Remedy::Kept => Some("kept file"),
+        _ => None,
+    }
+}
+
+/// Leaves only the first item of each kind, with the words that count the others.
+fn summarized<'a, T>(
+    items: impl Iterator<Item = &'a T>,
+    kind_of: impl Fn(&T) -> Option<&'static str>,
+) -> Vec<(&'a T, String)> {
+    let mut listed: Vec<(&T, usize)> = Vec::new();
+    let mut firsts = BTreeMap::new();
+    for item in items {
+        let slot = kind_of(item).map_or(listed.len(), |kind| *firsts.entry(kind).or_insert(listed.len()));
+        match listed.get_mut(slot) {
+            Some((_, more)) => *more += 1,
+            None => listed.push((item, 0)),
+        }
+    }
+    let words = |more| if more == 0 { String::new() } else { format!(" (and {more} more of this kind)") };
+    listed.into_iter().map(|(item, more)| (item, words(more))).collect()
 }
 
 /// A wrong path must not be mistaken for an intact directory.
@@ -130,13 +161,17 @@ fn shown_path(path: &Path, checked: &[Checked], output: &Output) -> PathBuf {
 
 /// Prints the changes that a repair made.
 pub(super) fn done(done: &[RepairAction], shown: ReportOptions, output: &mut Output) -> std::io::Result<()> {
-    for RepairAction { file, what } in done {
+    // A repair does these in every log after a kill, or in every log that has grown.
+    const ROUTINE: [&str; 2] = ["recovered up to", "time range index updated"];
+    let kind_of =
+        |action: &RepairAction| ROUTINE.into_iter().find(|it| !shown.json && action.what.starts_with(it));
+    for (RepairAction { file, what }, more) in summarized(done.iter(), kind_of) {
         if shown.json {
             output.json(&json!({"mended": file.display().to_string(), "what": what}))?;
         } else {
             // Scripts may match the word that a pipe gets.
             let verb = if output.is_terminal() { "repaired" } else { "mended" };
-            output.sentence(format_args!("{verb}: {}: {what}", near(file).display()))?;
+            output.sentence(format_args!("{verb}: {}: {what}{more}", near(file).display()))?;
         }
     }
     Ok(())

@@ -406,6 +406,7 @@ impl<'a> CrossCheck<'a> {
             "the next start creates it, and fetches the records if another replica is the leader";
         let Some(known) = self.known else { return };
         let locations = self.node.locations();
+        let claimed = self.node.claimed();
         for (one, missing) in self.node.missing(known) {
             let partition = &missing.partition;
             let topic_id = known.topic(partition).map(|topic| topic.id);
@@ -435,7 +436,17 @@ impl<'a> CrossCheck<'a> {
                 format!("the metadata log assigns the partition here, but its folder {state}: {elsewhere}");
             let was_made = one.has_had(&missing);
             let severity = if was_made { Severity::Damage } else { Severity::Note };
-            let remedy = Remedy::Manual(if is_alone { LOST } else { COPY });
+            // Somebody may have moved the folder to a disk that is not named, and empty batches would hide a tier's records.
+            let broker = one.node_id().and_then(|id| known.brokers.get(&id));
+            let has_all_disks = broker.is_some_and(|it| it.directories.iter().all(|id| claimed.contains(id)));
+            let is_local = known.topic(partition).is_some_and(|topic| !topic.is_tiered);
+            let remedy = if !is_alone {
+                Remedy::Manual(COPY)
+            } else if was_made && has_all_disks && is_local {
+                Remedy::CreateFolder
+            } else {
+                Remedy::Manual(LOST)
+            };
             self.push(one, Finding::damage(path, what, remedy).with_severity(severity));
         }
     }

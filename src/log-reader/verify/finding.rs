@@ -80,6 +80,8 @@ pub enum Remedy {
     SetLeaderEpoch(LeaderEpoch),
     RebuildIndex,
     FinishRepair,
+    /// An only replica has lost its folder. The new one is repaired like a log that has lost all segments.
+    CreateFolder,
     /// That needs no recovery of the partition, so it does not count as repairable.
     RebuildTimeRanges,
     RebuildEpochs,
@@ -211,6 +213,7 @@ impl fmt::Display for Remedy {
             Self::RebuildIndex => f.write_str("recovery and --repair rebuild it from the log"),
             Self::RebuildEpochs | Self::RebuildTimeRanges => f.write_str("--repair rebuilds it from the batches"),
             Self::DropSnapshot => f.write_str("recovery and --repair rebuild it from the log"),
+            Self::CreateFolder => f.write_str("--repair creates it without its records, unless --from names a copy that has them"),
             Self::FinishRepair => f.write_str("repeat that repair"),
             Self::WriteCheckpoint => f.write_str("--repair rewrites it"),
             Self::WriteTopicId(id) => write!(f, "--repair writes {id}, the topic's id in the metadata log"),

@@ -62,15 +62,14 @@ pub(super) fn check_orphans(context: &Context, findings: &mut Findings) {
     }
 }
 
-/// Builds the indexes that are missing, incomplete or among the `findings`, and removes those without a segment. The caller
+/// Builds the indexes that are missing, incomplete or among the log's `findings`, and removes those without a segment. The caller
 /// holds the directory's lock.
 pub fn repair_time_ranges(
     disk: &Arc<dyn Disk>,
     log: &LogOutcome,
-    findings: &[Finding],
+    findings: &[&Finding],
 ) -> Result<Option<RepairAction>, StorageError> {
     let files = PartitionFiles::new(Arc::clone(disk), &log.dir);
-    let findings = Vec::from_iter(findings.iter().filter(|it| it.file.parent() == Some(&*log.dir)));
     let is_searched = log
         .partition
         .as_ref()

@@ -592,7 +592,7 @@ fn files_that_are_missing_are_found() {
         ("log-start-offset-checkpoint", ""),
         ("segments-0/00000000000000000030.index", "the index is missing"),
         ("segments-0/00000000000000000030.timeindex", "the index is missing"),
-        ("segments-0/00000000000000000030.log", "an index without its log"),
+        ("segments-0/00000000000000000030.log", "offsets 30 to"),
         ("segments-0/leader-epoch-checkpoint", "it is empty"),
         ("segments-0/partition.metadata", "the topic's id is missing"),
         (

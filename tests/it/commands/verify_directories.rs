@@ -126,7 +126,7 @@ fn a_live_partition_that_is_about_to_be_erased_is_damage() {
 }
 
 #[test]
-fn a_partition_whose_directory_is_gone_is_damage_before_and_after_a_repair() {
+fn a_partition_whose_directory_is_gone_is_damage_until_a_repair_creates_it() {
     let (_root, dirs) = stopped();
     let home = home(&dirs, "plain-1");
     fs::remove_dir_all(home.join("plain-1")).unwrap();
@@ -134,14 +134,13 @@ fn a_partition_whose_directory_is_gone_is_damage_before_and_after_a_repair() {
     fs::write(home.join("replication-offset-checkpoint"), "").unwrap();
     let what = "plain-1: the metadata log assigns the partition here, but its folder is in none";
     is_damage(&dirs, what);
-    let output = verify(&["--repair"], &dirs);
-    assert!(output.code == Some(3) && output.out.contains("no other broker has its records"), "{output:?}");
-    is_damage(&dirs, what);
     fs::remove_file(home.join(".kafka_cleanshutdown")).unwrap();
     is_damage(&dirs, what);
     // Where it should be was not given.
     let other: Vec<PathBuf> = dirs.iter().filter(|dir| *dir != home).cloned().collect();
     is_sound(&other);
+    assert!(verify(&["--repair"], &dirs).succeeded().contains("plain-1: the lost folder is created"));
+    is_sound(&dirs);
 }
 
 #[test]
@@ -209,7 +208,7 @@ fn a_log_that_is_gone_is_missed_whatever_is_left_of_its_segment() {
         if !is_clean {
             fs::remove_file(directory.with_file_name(".kafka_cleanshutdown")).unwrap();
         }
-        is_damage(&dirs, "00000000000000000000.log: offset 0: it is missing, but its indexes are not");
+        is_damage(&dirs, "plain-3/00000000000000000000.log: ");
         let output = verify(&["--repair"], &dirs);
         assert!(output.out.contains("00000000000000000000.index.kept"), "{output:?}");
     }

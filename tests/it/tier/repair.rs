@@ -130,3 +130,24 @@ fn a_batch_that_a_repair_has_dropped_from_the_tier_stays_in_the_backup() {
     assert!(backup.code == Some(0) && backup.err.contains("kept in old.1.t-0"), "{backup:?}");
     assert!(scene.offline("consume old.1.t -e -d s3://b/p").succeeded().contains(&lines(250..251)));
 }
+
+#[test]
+fn the_advice_for_a_partition_without_local_segments_names_the_tier() {
+    for keeps_folder in [true, false] {
+        let scene = in_three_parts();
+        let folder = scene.dir().join("t-0");
+        if keeps_folder {
+            let paths = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
+            paths
+                .filter(|it| it.extension().is_some_and(|it| it == "log"))
+                .for_each(|it| fs::remove_file(it).unwrap());
+        } else {
+            fs::remove_dir_all(&folder).unwrap();
+        }
+        let said = scene.offline("verify DIR --repair").failed(3);
+        assert!(said.contains("--from s3://b/p' takes what the tier has"), "{said}");
+        assert!(scene.offline("verify DIR --repair --from s3://b/p").failed(3).contains("to 499 stay lost"));
+        scene.offline("verify DIR").succeeded();
+        assert!(scene.offline("consume t -e -d DIR").succeeded().starts_with(&lines(0..300)));
+    }
+}

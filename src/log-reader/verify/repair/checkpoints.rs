@@ -25,7 +25,7 @@ struct CheckedLog<'a> {
     was_clean: bool,
     was_repaired: bool,
     is_only_replica: bool,
-    /// An old entry may be what shows a segment from another partition, or the loss of a replica, so all of them stay.
+    /// An old entry may be what shows a segment from another partition, or a loss that the repair leaves, so all of them stay.
     keeps_entries: bool,
 }
 
@@ -83,7 +83,9 @@ fn checked_logs<'a>(
             was_clean,
             was_repaired: repaired.contains(&log.dir),
             is_only_replica: registered.is_some_and(|registered| registered.assigned.len() == 1),
-            keeps_entries: foreign.contains(&*log.dir) || log.losses.are_left_to_replicas,
+            keeps_entries: foreign.contains(&*log.dir)
+                || log.losses.are_left_to_replicas
+                || (log.is_tiered && log.first_base.is_none()),
         });
     }
     current

@@ -161,3 +161,34 @@ fn root_follows_the_owners_links_to_other_disks_and_still_uses_its_own_files() {
     assert_eq!(dir.output_of("consume a -e", ""), format!("first\n{SECRET}owner\n"));
     assert!(entries(&disk).iter().all(|(_, file)| file.uid() == SERVICE));
 }
+
+#[test]
+fn root_copies_no_records_of_its_own_through_a_link_in_a_users_backup() {
+    let Some((dir, _)) = of_service() else { return };
+    let above = dir.above.path();
+    let shell = |line: &str| {
+        let script =
+            format!("klamm() {{ '{}' \"$@\"; }}; d='{}'; {line}", crate::support::KLAMM, dir.path.display());
+        run(Command::new("bash").current_dir(above).args(["-c", &script]))
+    };
+    shell(&format!(
+        "echo own | klamm produce t -d $d && echo secret | klamm produce t -d vault && chmod 700 vault && \
+         klamm backup own -d $d && cp -a own safe && mkdir new && chown -R {SERVICE}:{SERVICE} safe new && rm -r $d/t-0"
+    ))
+    .succeeded();
+    link_as_owner(&above.join("vault/t-0").join(FIRST_SEGMENT), &above.join("safe/t-0").join(FIRST_SEGMENT));
+    link_as_owner(&above.join("vault"), &above.join("linked"));
+    for line in [
+        "restore safe -d new --execute",
+        "restore linked -d new --execute",
+        "verify --repair $d --from safe",
+        "verify --repair $d --from safe/t-0",
+    ] {
+        let output = shell(&format!("klamm {line}"));
+        let has_reason = output.err.contains("is a link") || line.ends_with("t-0");
+        assert!(output.code != Some(0) && has_reason, "{line}: {output:?}");
+        assert_eq!(shell("grep -rl secret new $d").out, "", "{line}");
+    }
+    shell("klamm verify --repair $d --from own").succeeded();
+    assert_eq!(dir.output_of("consume t -e", ""), "own\n");
+}

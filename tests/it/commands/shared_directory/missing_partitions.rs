@@ -62,9 +62,14 @@ fn half_a_copy_is_damage_whichever_half_it_is() {
     }
     for more in [".lock", ".kafka_cleanshutdown", "replication-offset-checkpoint"] {
         let copy = copy_of(&dir, &format!("meta.properties __cluster_metadata-0 a-0 {more}"));
-        run(klamm().args(["verify", "--repair"]).arg(&copy.path)).failed(3);
         assert_lacks_b(&copy);
-        assert!(copy.run("produce a", "3\n").err.contains("b-0"), "{more}");
+        let repaired = run(klamm().args(["verify", "--repair"]).arg(&copy.path));
+        let shows_offsets = more.ends_with("checkpoint");
+        assert_eq!(repaired.code, Some(if shows_offsets { 0 } else { 3 }), "{more}: {repaired:?}");
+        assert!(repaired.err.contains("b-0"), "{more}: {repaired:?}");
+        verify(&copy).succeeded();
+        copy.output_of("produce b", "3\n");
+        assert_eq!(copy.output_of("consume b -e -f %o", ""), if shows_offsets { "1" } else { "0" }, "{more}");
     }
 }
 

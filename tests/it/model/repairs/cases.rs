@@ -4,13 +4,13 @@ use super::super::user::User;
 use crate::support::bucket::{Bucket, Fault};
 use crate::support::nodes::Nodes;
 
-const THREE_SEGMENTS: &str =
+pub(super) const THREE_SEGMENTS: &str =
     "for age in 40 20 0; do seq -f $age.%g 2 | klamm produce t --timestamp -${age}d -d d; done";
-const ALL: &str = "40.1 40.2 20.1 20.2 0.1 0.2";
-const READ: &str = "klamm verify d > /dev/null && klamm consume t -e -d d";
-const REPAIR: &str = "klamm verify --repair d --from safe";
+pub(super) const ALL: &str = "40.1 40.2 20.1 20.2 0.1 0.2";
+pub(super) const READ: &str = "klamm verify d > /dev/null && klamm consume t -e -d d";
+pub(super) const REPAIR: &str = "klamm verify --repair d --from safe";
 
-fn with_backup() -> User {
+pub(super) fn with_backup() -> User {
     User::after(&format!("{THREE_SEGMENTS}; klamm backup safe -d d"))
 }
 
@@ -214,6 +214,13 @@ fn a_replica_gets_no_empty_batch_unless_it_is_the_last() {
         user.run("klamm verify --repair last --last-replica", 0);
         user.hears("klamm verify last", 0, &["If another replica has those"]);
     }
+    assert!(!user.run("klamm verify d", 0).stdout.contains("not a file of"));
+    user.hears(
+        "rm -r d/t-0; klamm verify --repair d",
+        3,
+        &["start this node once another replica is the leader"],
+    );
+    user.run("test ! -e d/t-0", 0);
 }
 
 #[test]
@@ -313,19 +320,6 @@ fn a_broker_in_zookeeper_mode_gets_a_folder_and_a_first_segment_back() {
     user.run(r"printf 'version=0\nbroker.id=1\n' > d/meta.properties; rm -r d/__cluster_metadata-0 d/u-1 d/t-0/*00.*", 0);
     user.run(REPAIR, 0);
     user.sees(&format!("{READ} && klamm consume u -e -d d"), &format!("{ALL} x"));
-}
-
-#[test]
-fn a_compacted_partition_gets_a_folder_although_no_record_may_return() {
-    let config = "--config cleanup.policy=compact --config segment.ms=1 --config min.cleanable.dirty.ratio=0";
-    let mut user =
-        User::after(&format!("klamm topics create t {config} -d d; echo k:v | klamm produce t -K: -d d"));
-    user.run(
-        "klamm backup safe -d d; for v in 1 2 3; do echo x:$v | klamm produce t -K: -d d; done; rm -r d/t-0",
-        0,
-    );
-    user.hears(REPAIR, 3, &["deleted keys could return", "'klamm consume t:0 -o 0 -e -d safe'"]);
-    user.sees(&format!(r"echo y:v | klamm produce t -K: -d d && {READ} -f '%o\n'"), "4");
 }
 
 #[test]

@@ -145,6 +145,20 @@ impl History {
         producer.is_some() && last.is_some_and(|last| last.commits.is_none())
     }
 
+    /// The offsets of the records whose outcome a `copy` shows: it has them, and all batches up to their marker.
+    pub fn shown_by(&self, copy: &[Entry]) -> Vec<i64> {
+        let mut shown = Vec::new();
+        for (slot, entry) in self.entries.iter().enumerate() {
+            let mut unbroken = self.entries[slot..].iter().take_while(|it| copy.contains(it));
+            if unbroken
+                .any(|it| entry.producer.is_none() || (it.producer == entry.producer && it.commits.is_some()))
+            {
+                shown.extend(entry.offsets.clone());
+            }
+        }
+        shown
+    }
+
     /// A base offset at which no transaction is open.
     pub fn any_base(&self, random: &mut Random) -> i64 {
         self.bases[2 * random.below(4)]

@@ -2,8 +2,11 @@
 //! are compacted and damaged independently.
 
 mod cases;
+mod evidence;
+mod folders;
 mod interruptions;
 mod logs;
+mod messages;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +19,7 @@ use klamm_cli_inspect::verify::{Pass, repair_from};
 use klamm_storage::fillers::MARKER_BYTES;
 use klamm_storage::{Disk, RealDisk};
 
-use self::logs::{Entry, History, Template, committed, last_values, outline};
+use self::logs::{Entry, History, Record, Template, committed, last_values, outline};
 use super::segments::segments;
 use crate::support::random::{Random, sampled};
 use crate::support::{self, klamm};
@@ -70,11 +73,21 @@ struct Case {
     /// The log before its damage.
     own: Vec<Entry>,
     cleaner_point: i64,
+    /// The offsets of the tombstones that a copy has shown to the repairs so far.
+    known_tombstones: Vec<i64>,
     dir: PathBuf,
     folder: PathBuf,
 }
 
 impl Case {
+    /// The offsets of the tombstones for which the cleaner has removed `record`.
+    fn tombstones_of(&self, record: &Record) -> impl Iterator<Item = i64> {
+        let cleaned = record.offset + 1..self.cleaner_point;
+        let later =
+            committed(&self.history.entries).into_iter().filter(move |it| cleaned.contains(&it.offset));
+        later.filter(|it| it.key == record.key && it.value.is_none()).map(|it| it.offset)
+    }
+
     /// No repair may make these wrong, whatever it has to leave out.
     fn assert_safe(&self, before: &[Entry]) -> Vec<Entry> {
         assert_intact(RealDisk::new(), &self.dir);
@@ -83,9 +96,8 @@ impl Case {
         let (written, visible) = (committed(&self.history.entries), committed(&now));
         for record in &visible {
             assert!(written.contains(record), "{record:?} was not committed");
-            let mut later =
-                written.iter().filter(|it| (record.offset + 1..self.cleaner_point).contains(&it.offset));
-            assert!(!later.any(|it| it.key == record.key && it.value.is_none()), "{record:?} was deleted");
+            let is_deleted = self.tombstones_of(record).any(|it| self.known_tombstones.contains(&it));
+            assert!(!is_deleted, "{record:?} was deleted");
         }
         for entry in before.iter().filter(|entry| entry.producer.is_none()) {
             assert!(now.contains(entry), "{entry:?} was intact");
@@ -113,14 +125,16 @@ fn run(template: &Template, home: &Path, random: &mut Random) -> Vec<&'static st
     if random.one_in(2) {
         effects.extend(harm(&copy_folder, random).map(|_| "a damaged copy"));
     }
-    let case = Case { history, own, cleaner_point, dir, folder };
+    let in_copy = logs::read(&copy_folder);
+    let known_tombstones = history.shown_by(&in_copy);
+    let case = Case { history, own, cleaner_point, known_tombstones, dir, folder };
     let mut entries = logs::read(&case.folder);
     eprintln!(
         "{effects:?}, segments at {:?}, compacted to {cleaner_point} and {copy_point}",
         case.history.bases
     );
     eprintln!("written: {}\nintact: {}", outline(&case.history.entries), outline(&entries));
-    eprintln!("copied: {}", outline(&logs::read(&copy_folder)));
+    eprintln!("copied: {}", outline(&in_copy));
     let was_repaired = random.one_in(2);
     if was_repaired {
         repair(&case.dir, &[]);
@@ -128,10 +142,24 @@ fn run(template: &Template, home: &Path, random: &mut Random) -> Vec<&'static st
         effects.push("an earlier repair");
     }
     if !is_compacted && !was_repaired {
-        entries.extend(logs::read(&copy_folder));
+        entries.extend(in_copy.clone());
     }
     let exit = repair(&case.dir, &[partial]);
     entries = case.assert_safe(&entries);
+    let returned: Vec<Record> =
+        committed(&entries).into_iter().filter(|it| case.tombstones_of(it).next().is_some()).collect();
+    if !returned.is_empty() {
+        effects.push("a key whose tombstone neither log has");
+    }
+    if !was_repaired && copy_point <= cleaner_point {
+        let plain = |all: &[Entry]| {
+            committed(&Vec::from_iter(all.iter().filter(|it| it.producer.is_none()).cloned()))
+        };
+        let (copied, now) = (plain(&in_copy), plain(&entries));
+        for record in plain(&case.own).iter().filter(|it| copied.contains(it)) {
+            assert!(now.contains(record), "{record:?} stays in the copy");
+        }
+    }
     if exit == Exit::Damage {
         effects.push("a copy that lacks records");
     } else if !is_compacted && !was_repaired {
@@ -142,7 +170,9 @@ fn run(template: &Template, home: &Path, random: &mut Random) -> Vec<&'static st
     if !is_compacted {
         assert_eq!(entries, case.own);
     } else if copy_point <= cleaner_point {
-        assert_eq!(last_values(&entries), last_values(&case.own));
+        let mut values = last_values(&entries);
+        values.retain(|_, value| !returned.iter().any(|it| it.value.as_ref() == Some(value)));
+        assert_eq!(values, last_values(&case.own));
     } else {
         effects.push("a copy that is compacted further");
     }
@@ -187,5 +217,5 @@ fn a_repair_takes_what_the_copies_have_and_brings_back_nothing_aborted_or_delete
         }
     }
     eprintln!("{counts:?}");
-    assert!(counts.len() >= sampled(3, 8), "{counts:?}");
+    assert!(counts.len() >= sampled(3, 9), "{counts:?}");
 }

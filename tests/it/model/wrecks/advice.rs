@@ -15,6 +15,8 @@ pub struct User {
     pub dir: String,
     /// All that klamm has said.
     pub said: String,
+    /// A repair has taken what the copies have, although no message had advised it.
+    pub has_tried_copies: bool,
     /// What it has said since the last step.
     advice: String,
     /// Paths and URLs.
@@ -24,7 +26,14 @@ pub struct User {
 
 impl User {
     pub fn new(dir: &str, copies: Vec<String>) -> Self {
-        Self { dir: dir.to_owned(), said: String::new(), advice: String::new(), copies, steps: Vec::new() }
+        Self {
+            dir: dir.to_owned(),
+            said: String::new(),
+            has_tried_copies: false,
+            advice: String::new(),
+            copies,
+            steps: Vec::new(),
+        }
     }
 
     pub fn run(&mut self, shell: &mut Shell, line: &str) -> Result<Output, Violation> {
@@ -36,6 +45,14 @@ impl User {
         self.said += &text;
         self.advice += &text;
         Ok(output)
+    }
+
+    /// What somebody with a backup does after a crash. It is no step, because it follows no advice.
+    pub fn try_copies(&mut self, shell: &mut Shell) -> Result<(), Violation> {
+        if let Some(repair) = self.filled_in(&format!("klamm verify --repair {}{FROM_COPY}", self.dir)) {
+            self.has_tried_copies = self.run(shell, &repair)?.code == 0;
+        }
+        Ok(())
     }
 
     pub fn has_run(&self, words: &str) -> bool {

@@ -20,6 +20,10 @@ pub enum CopyKind {
 
 impl CopyKind {
     pub const ALL: [Self; 4] = [Self::Backup, Self::BackupInBucket, Self::Files, Self::LiveFiles];
+
+    pub fn is_backup(self) -> bool {
+        matches!(self, Self::Backup | Self::BackupInBucket)
+    }
 }
 
 pub struct UserCopy {

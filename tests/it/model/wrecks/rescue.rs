@@ -66,6 +66,17 @@ pub fn run(
     if wreck.setting == Setting::Tiered {
         name_the_tier(shell)?;
     }
+    if wreck.was_killed
+        && !wreck.writes_first
+        && wreck.copies.iter().any(|it| it.is_backup())
+        && random.one_in(2)
+    {
+        // Services restart by themselves, which removes the signs of the crash.
+        if random.one_in(2) {
+            user.run(shell, "klamm topics create started -d w")?;
+        }
+        user.try_copies(shell)?;
+    }
     make_it_work(shell, &mut user, wreck)?;
     owed.check(shell, &user, tally)
 }

@@ -122,8 +122,10 @@ impl<'a> Owed<'a> {
         let copies = self.copies.iter().map(|copy| (Effect::ReturnedFrom(copy.kind), &copy.records));
         for (effect, records) in copies.chain([(Effect::ReturnedFromTier, &self.in_tier)]) {
             let lost = records - &self.in_wreck;
+            let is_backup = matches!(effect, Effect::ReturnedFrom(kind) if kind.is_backup());
+            let is_proof = is_backup && user.has_tried_copies && !user.has_run("klamm restore");
             reading.require(&lost, "the advice leaves out a record that a copy has", |it| {
-                reading.has(it) || self.may_stay_in_copy(it, user, &reading)
+                reading.has(it) || self.may_stay_in_copy(it, is_proof, user, &reading)
             })?;
             let is_from_here = |it: &Record| effect == Effect::ReturnedFromTier || !self.in_tier.contains(it);
             tally.count_if(effect, lost.intersection(&on_disk).any(|it| reading.has(it) && is_from_here(it)));
@@ -149,13 +151,14 @@ impl<'a> Owed<'a> {
         })
     }
 
-    fn may_stay_in_copy(&self, record: &Record, user: &User, reading: &Reading) -> bool {
+    /// `is_proof` is set if the copy is a backup of this cluster, which a repair has seen before anything was written.
+    fn may_stay_in_copy(&self, record: &Record, is_proof: bool, user: &User, reading: &Reading) -> bool {
         let Wreck { was_killed, writes_first, ref harms, .. } = *self.wreck;
         let is_at_end =
             !self.in_wreck.iter().any(|it| it.partition == record.partition && it.offset > record.offset);
         let has_folder = self.with_folders.contains(&&*record.partition);
         // Nothing shows that the log of a node that did not shut down was ever longer.
-        if was_killed && is_at_end && has_folder {
+        if was_killed && is_at_end && has_folder && !is_proof {
             return true;
         }
         // Only the leader epochs tell a lost first segment from one that retention has deleted.
@@ -181,8 +184,6 @@ impl<'a> Owed<'a> {
             return true;
         }
         let reasons = [
-            // A repair brings back no key that compaction may have deleted.
-            record.partition == "state-0",
             // Recovery has cut the log at its first damage, as Kafka's does, and new records have the offsets.
             was_killed && writes_first,
             // A broker detects no foreign segment, and its appends to one replace the signs.
@@ -194,7 +195,7 @@ impl<'a> Owed<'a> {
             // A restored log does not know that its source ended later.
             user.has_run("klamm restore") && is_at_end,
             // The mark of an earlier shutdown says where the log ended.
-            was_killed && is_at_end && harms.contains(&Harm::RepeatedCopy),
+            was_killed && is_at_end && harms.contains(&Harm::RepeatedCopy) && !is_proof,
         ];
         reasons.contains(&true) && reading.names(record)
     }

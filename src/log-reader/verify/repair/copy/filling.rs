@@ -5,14 +5,16 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 
-use klamm_storage::StorageError;
-use klamm_storage::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
+use klamm_storage::checkpoint::{
+    LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, render_epochs, render_partition_metadata,
+};
 use klamm_storage::disk::replace_file;
 use klamm_storage::fillers::fillers;
 use klamm_storage::kept::suffixed;
 use klamm_storage::listing::Listing;
-use klamm_storage::log_files::Suffix;
+use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::source::SegmentFile;
+use klamm_storage::{StorageError, epoch_at};
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::draft::{Draft, log_path};
@@ -20,7 +22,7 @@ use super::holes::Hole;
 use super::lookahead::Lookahead;
 use super::parts::{Part, Parts};
 use super::selection::{Verdict, is_original};
-use super::{Lack, MatchedCopy, OPEN_END, Taken};
+use super::{Lack, MatchedCopy, OPEN_END, RepairTarget, Taken};
 use crate::verify::repair::RepairAction;
 use crate::verify::repair::checkpoints::store_log_start;
 use crate::verify::repair::edits::remove_indexes;
@@ -34,14 +36,33 @@ pub(super) fn fill(matched: &MatchedCopy) -> Result<Taken, StorageError> {
     let target = &matched.target;
     let filled = target.disk.stat(&target.dir).and_then(|folder| match folder {
         Some(_) => fill_in(matched, &target.dir),
-        None => create_folder(matched),
+        None => create_folder(target, |draft| fill_in(matched, draft), |taken| !taken.done.is_empty()),
     });
     filled.map_err(StorageError::io("repair", &target.dir))
 }
 
+pub(super) fn create_empty_folder(target: &RepairTarget) -> io::Result<()> {
+    let start = target.start.unwrap_or_default();
+    let begin_log = |dir: &Path| {
+        // Until lost offsets are filled, the lack of a segment keeps a broker from using them again.
+        if start < target.end {
+            return Ok(());
+        }
+        let names = [Suffix::OffsetIndex, Suffix::TimeIndex, Suffix::Log].map(|it| file_name(start, it));
+        names.iter().try_for_each(|name| replace_file(&*target.disk, &dir.join(name), &[]))
+    };
+    match target.disk.stat(&target.dir)? {
+        Some(_) => begin_log(&target.dir),
+        None => create_folder(target, begin_log, |()| true),
+    }
+}
+
 /// The folder appears when it is complete, because half of it could pass for the whole log.
-fn create_folder(matched: &MatchedCopy) -> io::Result<Taken> {
-    let target = &matched.target;
+fn create_folder<T>(
+    target: &RepairTarget,
+    write: impl FnOnce(&Path) -> io::Result<T>,
+    is_wanted: impl FnOnce(&T) -> bool,
+) -> io::Result<T> {
     let disk = &*target.disk;
     let draft = suffixed(&target.dir, ".tmp");
     let create = || {
@@ -50,12 +71,12 @@ fn create_folder(matched: &MatchedCopy) -> io::Result<Taken> {
         if let Some(id) = target.topic_id {
             replace_file(disk, &draft.join(PARTITION_METADATA_FILE), &render_partition_metadata(id))?;
         }
-        let taken = fill_in(matched, &draft)?;
-        if !taken.done.is_empty() {
+        let written = write(&draft)?;
+        if is_wanted(&written) {
             disk.rename(&draft, &target.dir)?;
             target.dir.parent().map_or(Ok(()), |directory| disk.sync_dir(directory))?;
         }
-        Ok(taken)
+        Ok(written)
     };
     let created = create();
     disk.remove_dir(&draft).and(created)
@@ -80,6 +101,9 @@ fn fill_in(matched: &MatchedCopy, dir: &Path) -> io::Result<Taken> {
     for of_segment in holes.list.chunk_by(|one, next| one.segment.is_some() && one.segment == next.segment) {
         of_segment.iter().try_for_each(|hole| filling.fill(hole))?;
         if let Some(draft) = filling.draft.take() {
+            if target.was_restarted && of_segment.last().is_some_and(|last| last.is_last) {
+                continue_epochs(matched, dir)?;
+            }
             draft.install(of_segment.last().is_some_and(|last| last.is_repaired))?;
         }
         for base in filling.obsolete_indexes.drain(..) {
@@ -87,6 +111,26 @@ fn fill_in(matched: &MatchedCopy, dir: &Path) -> io::Result<Taken> {
         }
     }
     Ok(filling.taken)
+}
+
+/// Replaces the leader epoch that a broker has begun at the log's end by those of the copy. It would contradict the copy's
+/// batches, whose segments would then count as foreign.
+fn continue_epochs(matched: &MatchedCopy, dir: &Path) -> io::Result<()> {
+    let MatchedCopy { target, holes, copy, .. } = matched;
+    if target.files().leader_epochs().unwrap_or_default() == holes.epochs {
+        return Ok(());
+    }
+    let mut epochs = holes.epochs.clone();
+    let copied = copy.log.leader_epochs().unwrap_or_default();
+    let at_end = epoch_at(&copied, target.end).map(|epoch| (epoch, target.end));
+    for (epoch, start) in
+        at_end.into_iter().chain(copied.into_iter().filter(|(_, start)| *start > target.end))
+    {
+        if epochs.last().is_none_or(|(last, _)| *last < epoch) {
+            epochs.push((epoch, start));
+        }
+    }
+    replace_file(&*target.disk, &dir.join(LEADER_EPOCH_FILE), &render_epochs(epochs.into_iter()))
 }
 
 struct Filling<'a> {
@@ -140,10 +184,7 @@ impl<'a> Filling<'a> {
         }
         // The log may have had no record there that it still needs.
         let is_complete = progress.next == hole.offsets.end && !hole.is_repaired;
-        // Without a folder, the rest of the repair could not leave a gap for what must not return.
-        let is_withheld = !self.matched.target.is_replica
-            && progress.lacking.iter().any(|(_, lack)| *lack == Lack::MayBeDeleted);
-        let is_empty_log = hole.is_first && hole.is_last && (progress.lacking.is_empty() || is_withheld);
+        let is_empty_log = hole.is_first && hole.is_last && progress.lacking.is_empty();
         if !progress.taken.is_empty() || is_complete || is_empty_log {
             self.finish(hole, &progress)?;
         }
@@ -217,6 +258,9 @@ impl<'a> Filling<'a> {
         self.draft = Some(draft);
         self.taken.batches += 1;
         self.taken.may_lack_tombstones |= self.matched.is_compacted_further(hole, part);
+        self.taken.may_have_deleted_keys |= start < self.ahead.unproven_end && !is_original(hole, part);
+        self.taken.may_be_trimmed |= hole.is_repaired && hole.offsets.start == Offset::ZERO;
+        self.taken.fills_former_end |= hole.is_repaired || hole.ends_segment();
         match progress.taken.last_mut() {
             Some(last) if progress.next == start => last.end = end,
             _ => progress.taken.push(start.max(self.matched.target.start.unwrap_or_default())..end),

@@ -29,7 +29,7 @@ type KeyHash = [u64; 2];
 pub(super) enum MissingMarker {
     /// The cleaner has removed it, and so all the transaction's records before.
     Compacted,
-    /// It may have been where an earlier repair has left an empty batch.
+    /// It may have been where the copy has nothing, and an earlier repair or the cleaner has left no sign of it.
     MayBeLost,
 }
 
@@ -114,7 +114,9 @@ struct OpenTransaction {
     first_taken: Option<Offset>,
     /// The first offsets of the holes in which an earlier repair has ended it.
     ended_in: Vec<Offset>,
-    tombstones: Vec<(KeyHash, Offset)>,
+    /// Those of the log's own batches, whose marker the cleaner keeps.
+    own_tombstones: Vec<(KeyHash, Offset)>,
+    copied_tombstones: Vec<(KeyHash, Offset)>,
 }
 
 struct Search<'a> {
@@ -151,9 +153,13 @@ impl<'a> Search<'a> {
             })?;
             offset = end;
         }
-        let is_unproven =
-            |hole: &&Hole| !hole.markers.is_empty() && hole.offsets.start < self.found.unproven_end;
-        self.found.left_holes.extend(holes.list.iter().filter(is_unproven).map(|hole| hole.offsets.start));
+        if target.is_replica {
+            let is_unproven =
+                |hole: &&Hole| !hole.markers.is_empty() && hole.offsets.start < self.found.unproven_end;
+            self.found
+                .left_holes
+                .extend(holes.list.iter().filter(is_unproven).map(|hole| hole.offsets.start));
+        }
         Ok(self.found)
     }
 
@@ -165,11 +171,19 @@ impl<'a> Search<'a> {
             }
         }
         let is_left = self.found.left_holes.contains(&hole.offsets.start);
-        if is_left || self.matched.objection(hole, other).is_some() {
+        let is_usable = self.matched.objection(hole, other).is_none();
+        if is_left || !is_usable {
+            // A tombstone counts although it is not taken, unless it depends on a marker.
+            if is_usable && let Some(batch) = other.batch().filter(|it| !it.header.is_transactional()) {
+                self.add_tombstones(&batch, false)?;
+            }
             self.leave_markers();
             self.add_unknown(offsets);
-            // Damage that stays visible is followed by the repair of its transactions.
-            if hole.is_repaired {
+            for (_, offset) in self.open.values_mut().flat_map(|open| open.own_tombstones.drain(..)) {
+                self.found.doubt_before(offset);
+            }
+            // Damage that stays visible is followed by the repair of its transactions, unless the cleaner has left no evidence.
+            if hole.is_repaired || offsets.start < self.matched.holes.compacted_end {
                 self.withhold_transactions(offsets.start);
             }
             return Ok(());
@@ -187,7 +201,7 @@ impl<'a> Search<'a> {
             let open = self.open.entry(batch.header.producer_id).or_default();
             open.first_taken.get_or_insert(batch.header.base_offset);
         }
-        self.add_tombstones(&batch)
+        self.add_tombstones(&batch, false)
     }
 
     /// Adds `offsets` outside the holes, where the log has a batch or the cleaner's gap.
@@ -198,6 +212,12 @@ impl<'a> Search<'a> {
             self.leave_markers();
             if own.as_ref().is_none_or(|own| lacks_records(&own.header, own.header.base_offset)) {
                 self.add_unknown(offsets);
+            }
+            // The cleaner may have removed or emptied the marker of a transaction that is still open in the copy.
+            let may_have_had_marker =
+                own.as_ref().is_none_or(|own| own.header.is_control() && !is_marker(own));
+            if may_have_had_marker && offsets.start < self.matched.holes.compacted_end {
+                self.withhold_transactions(offsets.start);
             }
         }
         if let Some(marker) = own.as_ref().filter(|batch| is_marker(batch)) {
@@ -213,10 +233,11 @@ impl<'a> Search<'a> {
                 self.found.missing_markers.insert(key, (offsets.start, MissingMarker::Compacted));
             }
         }
-        own.iter().chain(&other).try_for_each(|batch| self.add_tombstones(batch))
+        own.iter().try_for_each(|batch| self.add_tombstones(batch, true))?;
+        other.iter().try_for_each(|batch| self.add_tombstones(batch, false))
     }
 
-    fn add_tombstones(&mut self, batch: &Batch) -> Result<(), BatchError> {
+    fn add_tombstones(&mut self, batch: &Batch, is_own: bool) -> Result<(), BatchError> {
         if batch.header.is_control() || batch.header.base_offset >= self.matched.holes.compacted_end {
             return Ok(());
         }
@@ -225,7 +246,9 @@ impl<'a> Search<'a> {
             let (Some(key), None) = (&record.key, &record.value) else { continue };
             let key = self.found.hash(key);
             if batch.header.is_transactional() {
-                self.open.entry(batch.header.producer_id).or_default().tombstones.push((key, record.offset));
+                let open = self.open.entry(batch.header.producer_id).or_default();
+                let tombstones = if is_own { &mut open.own_tombstones } else { &mut open.copied_tombstones };
+                tombstones.push((key, record.offset));
             } else {
                 self.found.add_tombstone(key, record.offset);
             }
@@ -236,7 +259,9 @@ impl<'a> Search<'a> {
     fn end_transaction(&mut self, marker: &Batch) -> OpenTransaction {
         let ended = self.open.remove(&marker.header.producer_id).unwrap_or_default();
         if !marker.as_ref().is_abort_marker() {
-            ended.tombstones.iter().for_each(|(key, offset)| self.found.add_tombstone(*key, *offset));
+            for (key, offset) in ended.own_tombstones.iter().chain(&ended.copied_tombstones) {
+                self.found.add_tombstone(*key, *offset);
+            }
         }
         ended
     }
@@ -247,7 +272,7 @@ impl<'a> Search<'a> {
         if offsets.start < compacted_end {
             self.found.doubt_before(offsets.end.min(compacted_end));
         }
-        for (_, offset) in self.open.values_mut().flat_map(|open| open.tombstones.drain(..)) {
+        for (_, offset) in self.open.values_mut().flat_map(|open| open.copied_tombstones.drain(..)) {
             self.found.doubt_before(offset);
         }
     }
@@ -258,11 +283,12 @@ impl<'a> Search<'a> {
     }
 
     fn withhold_transactions(&mut self, end: Offset) {
-        for (producer, open) in self.open.drain() {
-            if let Some(first) = open.first_taken {
-                self.found.missing_markers.insert((producer, first), (end, MissingMarker::MayBeLost));
+        for (producer, open) in &mut self.open {
+            if let Some(first) = open.first_taken.take() {
+                self.found.missing_markers.insert((*producer, first), (end, MissingMarker::MayBeLost));
             }
         }
+        self.open.retain(|_, open| !open.own_tombstones.is_empty());
     }
 }
 

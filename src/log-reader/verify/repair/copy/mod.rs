@@ -41,12 +41,22 @@ pub struct LogCopy {
     pub topic_id: Option<Uuid>,
     /// Set for one of several replicas, whose later batches may be uncommitted.
     pub high_watermark: Option<Offset>,
+    /// Set for a backup that no broker has opened: the ID of its source's cluster.
+    pub backup_of: Option<String>,
 }
 
 impl LogCopy {
     /// The offset from which it has other records than `target`, as after a recovery has cut that log.
     pub fn divergence_from(&self, target: &RepairTarget) -> Result<Option<Offset>, StorageError> {
         comparison::divergence(target, self)
+    }
+}
+
+impl RepairTarget {
+    /// Creates its lost folder without records. The rest of the repair then fills the offsets that the checkpoints show.
+    pub fn create_folder(&self) -> Result<RepairAction, StorageError> {
+        filling::create_empty_folder(self).map_err(StorageError::io("create", &self.dir))?;
+        Ok(RepairAction::new(&self.dir, "the lost folder is created, without its records"))
     }
 }
 
@@ -93,6 +103,12 @@ pub struct Taken {
     pub lacking: Vec<(Range<Offset>, Lack)>,
     /// Batches were taken that only the copy has compacted, so tombstones may be missing from them.
     pub may_lack_tombstones: bool,
+    /// Batches were taken whose keys may have been deleted by tombstones that neither log has.
+    pub may_have_deleted_keys: bool,
+    /// Batches have replaced empty ones from offset 0 on, which may stand for a folder that was lost with its log start offset.
+    pub may_be_trimmed: bool,
+    /// Batches were taken where the log may once have ended.
+    pub fills_former_end: bool,
 }
 
 /// A log with holes, and a copy that is proven to be the same log.
@@ -116,7 +132,13 @@ impl MatchedCopy {
     pub fn of_tier(target: RepairTarget, log: LogReader) -> Result<Self, StorageError> {
         let holes = Holes::find(&target)?;
         let agreement = Agreement::up_to(log.log_end_offset()?);
-        let copy = LogCopy { name: "the tier".to_owned(), log, topic_id: None, high_watermark: None };
+        let copy = LogCopy {
+            name: "the tier".to_owned(),
+            log,
+            topic_id: None,
+            high_watermark: None,
+            backup_of: None,
+        };
         Ok(Self { target, holes, copy, agreement })
     }
 

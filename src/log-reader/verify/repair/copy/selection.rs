@@ -35,7 +35,8 @@ impl MatchedCopy {
         if is_original(hole, part) {
             return Ok(Verdict::Take(intact.bytes.clone()));
         }
-        if part.offsets.start < ahead.unproven_end {
+        // A replica can fetch the right records. For an only replica, a certain loss is worse than a key that may return.
+        if self.target.is_replica && part.offsets.start < ahead.unproven_end {
             return Ok(Verdict::Lacking(Lack::MayBeDeleted));
         }
         if ahead.left_holes.contains(&hole.offsets.start) {

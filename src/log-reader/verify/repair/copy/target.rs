@@ -5,12 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use klamm_storage::backup::Marker;
-use klamm_storage::disk::Disk;
+use klamm_storage::disk::{Disk, read_small};
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{Suffix, file_name};
-use klamm_storage::{DirKind, StorageError};
+use klamm_storage::{DirKind, MIRROR_FILE, MirrorCheckpoint, StorageError};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 
+use super::LogCopy;
 use super::parts::Parts;
 use crate::verify::info::{DirectoryInfo, KnownMetadata, compaction_state};
 use crate::verify::log::LogOutcome;
@@ -29,8 +30,12 @@ pub struct RepairTarget {
     pub end: Offset,
     /// A crash may have taken records after `end`.
     pub may_continue: bool,
-    /// A broker has begun its last leader epoch at `end`, after the later records were lost.
+    /// A broker may have begun its last leader epoch at `end`, after the later records were lost.
     pub(super) was_restarted: bool,
+    /// Set for an only replica: the cluster whose backups prove where it ended.
+    cluster_id: Option<String>,
+    /// How many partitions its topic has in the metadata log.
+    pub topic_partitions: Option<usize>,
     /// It has lost records, or has empty batches in their place.
     pub has_holes: bool,
     pub high_watermark: Option<Offset>,
@@ -73,6 +78,8 @@ impl RepairTarget {
             end: recovery_point.max(high_watermark).unwrap_or_default(),
             may_continue: !is_end_certain && !is_backup,
             was_restarted: false,
+            cluster_id: None,
+            topic_partitions: topic.map(|topic| topic.partitions.len()),
             has_holes: true,
             high_watermark,
             leader_epoch: registered.map(|registered| registered.leader_epoch),
@@ -111,8 +118,31 @@ impl RepairTarget {
         target.segments.clone_from(&log.segments);
         if log.is_only_copy && !Marker::is_unopened_in(&**disk, info.path()) {
             target.note_restart();
+            target.cluster_id = info.meta.as_ref().and_then(|meta| meta.cluster_id.clone());
         }
         Some(target)
+    }
+
+    /// Lets a backup of its own cluster continue the log without a sign of loss. Such a backup has only records that the log had.
+    #[must_use]
+    pub fn with_evidence_of(&self, copy: &LogCopy) -> Self {
+        let mut target = self.clone();
+        if copy.backup_of.is_some() && copy.backup_of == self.cluster_id && !self.was_copied_after(copy) {
+            target.may_continue = true;
+            target.was_restarted = true;
+        }
+        target
+    }
+
+    /// Whether a restore or a mirror has written the log since `copy` was made. It may have left out the end on purpose, as
+    /// `restore --until` does.
+    fn was_copied_after(&self, copy: &LogCopy) -> bool {
+        let Ok(stored) = read_small(&*self.disk, &self.dir.join(MIRROR_FILE)) else { return true };
+        let Some(bytes) = stored else { return false };
+        let promotion =
+            str::from_utf8(&bytes).ok().and_then(MirrorCheckpoint::parse).map(|it| it.promotion_epoch);
+        let latest = copy.log.leader_epochs().unwrap_or_default().last().map(|(epoch, _)| *epoch);
+        promotion.is_none_or(|epoch| epoch == LeaderEpoch::UNKNOWN || latest < Some(epoch))
     }
 
     /// For the folders that a broker in ZooKeeper mode has lost, which only its checkpoints show. The other `logs` of their
