@@ -14,7 +14,7 @@ log as it stands in the end. `violations()` says what must not be, a line each, 
     phantom                a record that nobody sent
     inconsistent-offsets   two readers saw different records at one offset
     nonmonotonic-poll      a reader of its own choice went back, or (`poll-skip`) jumped
-    unread-commit          a group committed an offset, and nobody of it had read what is below
+    unread-commit          a member or the watcher saw a committed offset, and nobody of the group had read what is below
     nonmonotonic-commit    a commit that was acknowledged or seen is gone or smaller at a later look. A replaced coordinator,
                            of klamm as of Apache Kafka, answers with its old offsets until it learns that. So only the last look
                            must have all acknowledged commits
@@ -193,6 +193,9 @@ class History:
                 read[partition].add(offset)
             else:
                 committed[partition] = max(committed[partition], offset)
+        # klamm's members do not print their commits.
+        for _, partition, offset in self.looks.get(group, ()):
+            committed[partition] = max(committed[partition], offset)
         for partition, end in committed.items():
             missing = [offset for offset in range(end) if offset not in read[partition]]
             if missing:
@@ -290,6 +293,8 @@ def self_test():
         watcher = [f"o {2 + at} 0 {offset}\n" for at, offset in enumerate(offsets)]
         if bool(planted(member=member, watcher=watcher)) == is_stale:
             wrong.append(f"the looks {offsets} after a commit of 2 are misjudged")
+    if not planted(member=["r 0 0 1 0\n"], watcher=["o 2.0 0 3\n"]):
+        wrong.append("unread records below a commit that only the watcher has seen are not found")
     for rule, plant in PLANTED.items():
         found = {violation.split(":", 1)[0] for violation in planted(**plant)}
         if rule not in found:
