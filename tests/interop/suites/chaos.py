@@ -115,6 +115,7 @@ class Clients:
 
     def churn(self, turn):
         """One member of each group is killed or leaves; another one comes."""
+        self.check()
         for group, start in (("group", self.join), ("own", lambda title: self.spawn(title, self.own_member()))):
             members = [title for title in self.running if title.startswith(f"{group}-")]
             start(f"{group}-{len(self.titles)}")
@@ -147,9 +148,15 @@ class Clients:
     def leave(self, title):
         """In the middle of faults a member may wait for a coordinator that is not there: then it is killed."""
         try:
-            self.end(title, 30)
+            code = self.end(title, 30)
         except Mismatch as error:
             print(f"        killed: {error}", flush=True)
+            return
+        # klamm gives up its last commit after ten seconds.
+        errors = [line for line in self.lines(f"{title}.err") if line.startswith("error")]
+        has_lost_commit = code == 1 and bool(errors) and all("failed to commit offset" in line for line in errors)
+        if code not in (0, None) and not has_lost_commit:
+            raise Mismatch(f"{title} ended badly, with {code}: {self.tail(title)}")
 
     def tail(self, title):
         return tail(self.folder / title) + tail(self.folder / f"{title}.err")
