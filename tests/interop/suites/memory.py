@@ -1,6 +1,7 @@
 """Careless clients against nodes with default settings in cgroups of 256 MiB, beside a light client that must go on.
 
 A case fails if a node is killed, or if its heap and its socket buffers together exceed the limit, as they may under version 1.
+It also fails if a round of the light client takes more than 30 seconds.
 MEMORY_MIB sets another limit, and MEMORY_FACTOR multiplies the connections that are not those of a client library."""
 
 import base64
@@ -32,6 +33,7 @@ from suites.bad_input import crc32c
 LIMIT_MIB = int(os.environ.get("MEMORY_MIB", "256"))
 FACTOR = int(os.environ.get("MEMORY_FACTOR", "1"))
 PATIENCE = 300
+ROUND_SECONDS_MAX = 30
 LOAD_IN_PROGRESS, NOT_ENOUGH_REPLICAS = 14, 19
 OFFSET_FETCH, DESCRIBE_CONFIGS, SHARE_HEARTBEAT, SHARE_FETCH = 9, 32, 76, 78
 
@@ -135,6 +137,8 @@ class Site:
         self.wait("the light client's last round", lambda: not thread.is_alive())
         if errors:
             raise errors[0]
+        slow = {size: seconds for size, seconds in self.waits.items() if seconds > ROUND_SECONDS_MAX}
+        expect(f"the light client's rounds of more than {ROUND_SECONDS_MAX} s, by their bytes", slow, {})
 
     def check(self) -> None:
         for cgroup, limit_mib in self.cgroups:
