@@ -69,8 +69,9 @@ pub use crate::verify::pass::{Checked, Pass};
 /// Kafka brokers, and while clients read and write.
 ///
 /// Replicas of a compacted topic are cleaned independently. For these, records at the same offset must be identical,
-/// and every replica must have the last record of each key. Records in remote storage are not compared. A topic that
-/// used to be compacted may show differences that are not damage.
+/// and every replica must have the last record of each key. A replica may lack a tombstone only if it lacks the deleted
+/// value too; that is checked once some replica has compacted the value away. Records in remote storage are not
+/// compared. A topic that used to be compacted may show differences that are not damage.
 ///
 /// With --against, klamm compares the topics of -b or -d with those of another cluster or log directory, such as a
 /// backup, a restored cluster or a mirror, and prints the first difference of each partition. Either may be the copy.
