@@ -75,7 +75,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand serve" -l registry -d 'Also 
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l topic -d 'Create this topic if it is missing; repeat for several. An existing topic is not changed' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l cluster-id -d 'Id of a new cluster [default: random, or derived from the list of voters]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l config -d 'A server.properties of Apache Kafka; \'klamm man klamm.properties\' explains its keys' -r -F
-complete -c klamm -n "__fish_klamm_using_subcommand serve" -l set -d 'Set a Kafka configuration key; overrides the file' -r
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -l set -d 'Set a Kafka configuration key; overrides the file. klamm adds some of its own, such as klamm.memory.limit.bytes' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l timeout -d 'Time out if a command that holds the directory does not respond for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l audit-allowed -d 'Also write allowed requests to the audit log'
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l durable -d 'Acknowledge records only when they are flushed to disk, so that they survive a power failure; concurrent requests share one fsync'
