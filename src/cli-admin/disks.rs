@@ -52,7 +52,7 @@ impl Disk {
     /// The space for records. A broker also reports its reserve as usable.
     pub(crate) fn free_bytes(&self) -> Option<u64> {
         let space = self.space?;
-        Some(space.usable_bytes.saturating_sub((space.total_bytes / 16).min(64 << 20)))
+        Some(space.usable_bytes.saturating_sub(space.reserved_bytes()))
     }
 }
 

@@ -30,7 +30,7 @@ const PAGE_BYTES: u64 = 4_096;
 const LOG_TARGET: &str = "klamm_storage::room";
 
 impl DiskSpace {
-    pub(crate) fn reserved_bytes(self) -> u64 {
+    pub fn reserved_bytes(self) -> u64 {
         (self.total_bytes / RESERVED_DIVISOR).min(RESERVED_BYTES_MAX)
     }
 
