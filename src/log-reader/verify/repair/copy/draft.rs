@@ -103,6 +103,10 @@ impl<'a> Draft<'a> {
         }
         self.close()?;
         replace_file(self.disk, &self.dir.join(UNFINISHED_REPAIR_FILE), &[])?;
+        if self.file.size_bytes() == 0 {
+            // The copy has compacted all of it. Recovery rebuilds no index of an empty segment.
+            self.disk.remove_file(&self.dir.join(file_name(self.base(), Suffix::TransactionIndex)))?;
+        }
         if has_all_offsets {
             self.bases.reverse();
         }
