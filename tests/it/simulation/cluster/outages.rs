@@ -27,10 +27,9 @@ impl World {
     fn has_leaders(&self) -> bool {
         let image = self.agreed.newest();
         let Some(topic) = image.topic(TOPIC) else { return false };
-        topic
-            .partitions
-            .values()
-            .all(|it| it.isr.len() >= self.min_isr && self.is_known(it.leader as usize - 1))
+        topic.partitions.values().all(|it| {
+            it.leader != -1 && it.isr.len() >= self.min_isr && self.is_known(it.leader as usize - 1)
+        })
     }
 
     /// All nodes lose power, and one returns with a new log directory. Only one disk is missing at a time.
