@@ -26,8 +26,9 @@ fn each_kind_of_routine_note_takes_one_line_except_in_json() {
     user.run("for p in 0 1 2; do echo x | klamm produce t -p $p $at; done; kill -9 $broker; wait", 0);
     user.sees("klamm verify d > said; grep -c ^note said; grep -c 'more of this kind' said", "1 1");
     user.sees("klamm verify d --json | grep -c 't-.*not truncated'", "6");
-    user.run("touch d/t-{0,1}/{a.kept,00000000000000000099.timerange}; klamm verify --repair d > said", 0);
-    user.sees("for words in 'recovered up to' 'time range index' 'no longer need'; do grep -c \"$words\" said; done", "1 1 1");
+    user.run("touch d/t-{0,1}/a.kept; klamm verify --repair d > said", 0);
+    user.run("touch d/t-{0,1}/00000000000000000099.timerange; klamm verify --repair d >> said", 0);
+    user.sees("for words in 'recovered up to' 'time range index' 'no longer need'; do grep -c \"$words\" said; done", "1 1 2");
 }
 
 #[test]
