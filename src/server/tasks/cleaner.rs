@@ -12,6 +12,7 @@ use std::time::Duration;
 use klamm_config::CleanerConfig;
 use klamm_replication::Partition;
 use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
+use klamm_storage::disk::DiskSpace;
 use klamm_storage::{Checkpoint, Demand, Dirtiness, Log, NoSpace, Reserve, StorageError};
 use klamm_types::{Order as _, Throttle, Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
@@ -244,6 +245,7 @@ impl Cleaner {
                 Ok(dirtiness.is_due(&rules).then_some(dirtiness))
             });
             match looked {
+                Ok(Some(dirtiness)) if self.is_left_to_its_writer(&partition, &dirtiness) => {}
                 Ok(dirtiness) => due.extend(dirtiness.map(|dirtiness| (partition, dirtiness))),
                 Err(error) => self.core.note_failure(&partition, &error),
             }
@@ -251,15 +253,31 @@ impl Cleaner {
         due
     }
 
+    /// A command cannot tell the next one that a round did not fit, and each would read the log again. So it starts such a round
+    /// only for a log that it has written to, or to free a full disk.
+    fn is_left_to_its_writer(&self, partition: &Partition, dirtiness: &Dirtiness) -> bool {
+        if self.core.command_start.is_none() || self.core.has_appended_to(partition) {
+            return false;
+        }
+        let group_bytes =
+            (dirtiness.clean_bytes + dirtiness.cleanable_bytes).min(partition.config().segment_bytes.into());
+        let is_short = |space| Demand::of(group_bytes, Reserve::IfSmall).check_against(space).is_err();
+        self.space_of(partition).is_some_and(|space| is_short(space) && !space.is_nearly_full(1))
+    }
+
+    fn space_of(&self, partition: &Partition) -> Option<DiskSpace> {
+        self.core.directories.at(&partition.directory())?.space().ok()
+    }
+
     fn waits_for_space(&self, partition: &Partition) -> bool {
         let id = (partition.topic_id(), partition.id().partition);
         let Some(wait) = self.core.waiting_cleanings.lock().get(&id).copied() else { return false };
-        let space = self.core.directories.at(&partition.directory()).and_then(|it| it.space().ok());
-        self.core.clock.elapsed() < wait.until && space.is_some_and(|it| it.usable_bytes < wait.free_bytes)
+        self.core.clock.elapsed() < wait.until
+            && self.space_of(partition).is_some_and(|it| it.usable_bytes < wait.free_bytes)
     }
 
     fn wait_for_space(&self, partition: &Partition, lack: NoSpace) {
-        // The copy is usually smaller than its upper bound.
+        // Later records may shrink the copy, and its size may be only an upper bound.
         let free_bytes = lack.free_bytes + lack.missing_bytes().div_ceil(8);
         let wait = SpaceWait { free_bytes, until: self.core.clock.elapsed() + NO_SPACE_BACKOFF };
         let id = (partition.topic_id(), partition.id().partition);

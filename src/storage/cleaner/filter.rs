@@ -32,8 +32,10 @@ pub(super) struct Filter {
     /// Whether the first batch of each leader epoch is retained. A follower learns from it where the epoch starts, and as a
     /// leader tells others where to truncate.
     pub(super) keeps_epoch_starts: bool,
+    /// Whether earlier values stay in this round, so that a tombstone is neither removed nor given a delete horizon.
+    pub(super) has_skipped_values: bool,
     /// The latest one among the filtered batches.
-    leader_epoch: LeaderEpoch,
+    pub(super) leader_epoch: LeaderEpoch,
     scratch: Scratch,
     builders: [Option<BatchBuilder>; Codec::ALL.len()],
 }
@@ -74,6 +76,7 @@ impl Filter {
             drops_tombstones: false,
             replacing: None,
             keeps_epoch_starts: false,
+            has_skipped_values: false,
             leader_epoch: LeaderEpoch::UNKNOWN,
             scratch,
             builders,
@@ -149,7 +152,8 @@ impl Filter {
             }
             return Ok(filtered);
         }
-        let needs_horizon = horizon_ms.is_none() && (counts.has_tombstone || is_idle_marker);
+        let has_idle_tombstone = counts.has_tombstone && !self.has_skipped_values;
+        let needs_horizon = horizon_ms.is_none() && (has_idle_tombstone || is_idle_marker);
         if counts.retained == counts.read && !needs_horizon {
             out.extend_from_slice(batch.bytes);
         } else {
@@ -206,7 +210,8 @@ impl Filter {
     }
 
     fn keeps_tombstones(&self, header: &BatchHeader) -> bool {
-        !self.drops_tombstones && header.delete_horizon_ms().is_none_or(|ms| self.now_ms < ms)
+        let has_expired = header.delete_horizon_ms().is_some_and(|ms| ms <= self.now_ms);
+        self.has_skipped_values || !(self.drops_tombstones || has_expired)
     }
 
     /// Whether recovery needs this batch to rebuild an active producer's state: the batch with its last sequence number

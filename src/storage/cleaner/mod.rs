@@ -12,7 +12,7 @@
 //! The steps under the log's lock ([`Cleaning::work_locked`]) only create and rename files. All reading and writing
 //! happens in [`Cleaning::work`], in bounded steps that the owner may throttle or abort. The swap is atomic for
 //! readers, which keep their open files, and across crashes: recovery deletes `.cleaned` files, and lets `.swap` files
-//! replace the segments that they cover. The space is checked before each write, because a group of segments may shrink to any size.
+//! replace the segments that they cover. Near a full disk, a round cleans smaller groups, and skips a segment that does not fit.
 //!
 //! The active segment and everything above the last stable offset are never cleaned. The cleaner removes the same
 //! records as Kafka's. Batches of formats v0 and v1 are converted to v2. The offset map is the only large
@@ -53,12 +53,12 @@ impl Default for CleaningLimits {
 /// Why a round did not finish. Segments that it had already swapped in remain.
 #[derive(Debug, Error)]
 pub enum CleanError {
-    /// The log was truncated or deleted, or its log start offset advanced.
+    /// The log was truncated or deleted, or its log start offset advanced. Or a segment that was skipped fits by now.
     #[error("log cleaning was aborted")]
     Aborted,
     #[error("log.cleaner.dedupe.buffer.size is too small for the first dirty batch")]
     MapTooSmall,
-    /// The retained records of a group of segments do not fit beside those.
+    /// The retained records of a segment do not fit beside it.
     #[error(transparent)]
     NoSpace(#[from] NoSpace),
     /// An I/O error, or a corrupt log.

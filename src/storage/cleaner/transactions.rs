@@ -28,7 +28,7 @@ pub(super) struct MarkerDisposition {
     pub(super) aborted: Option<AbortedTransaction>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct CleanedTransactionMetadata {
     /// Sorted by first offset, descending.
     aborted: Vec<AbortedTransaction>,
@@ -36,7 +36,7 @@ pub(super) struct CleanedTransactionMetadata {
     ongoing_committed: BTreeSet<ProducerId>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Ongoing {
     transaction: AbortedTransaction,
     has_batches: bool,

@@ -36,7 +36,7 @@ const WRITERS: &[(&str, usize, Space)] = &[
     ("log-reader/verify/repair/edits.rs", 2, IN_PLACE),
     ("replication/follower.rs", 4, CheckedBy(".has_space_to_follow(")),
     ("replication/refetch.rs", 1, CheckedBy(".make_room(")),
-    ("storage/cleaner/cleaning.rs", 2, CheckedBy(".make_room(")),
+    ("storage/cleaner/cleaning/mod.rs", 2, CheckedBy(".make_room(")),
     ("storage/copy_file.rs", 1, CheckedBy(".check_growing(")),
     ("storage/disk/durable.rs", 1, SMALL),
     ("storage/disk/rewrite.rs", 2, IN_PLACE),

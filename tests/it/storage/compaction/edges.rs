@@ -12,7 +12,7 @@ use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
     EPOCH, START_MS, append, batch, clean_with, create, limits, marker, names, open, partition_dir, read_all,
-    rules,
+    room_for, rules,
 };
 
 /// What happens to a log while it is cleaned.
@@ -307,4 +307,42 @@ fn a_log_stays_usable_between_the_steps_of_a_swap() {
         let reopened = open(&disk.restart(Survival::Nothing), *log.options(), OpenHints::default(), START_MS);
         assert!(offsets(&reopened).starts_with(&Vec::from_iter(0..log.log_end_offset().0)));
     }
+}
+
+#[test]
+fn a_segment_that_does_not_fit_is_skipped_and_its_tombstones_stay() {
+    let mut ground = Ground::new();
+    let rules = CompactionRules { delete_retention_ms: 0, ..rules() };
+    for key in ["gone", "a", "b", "c", "d"] {
+        ground.put(key, Some("value"), START_MS);
+    }
+    ground.fill(30);
+    let tombstone = ground.put("gone", None, START_MS);
+    ground.fill(30);
+    ground.disk.set_space(room_for(200));
+    for _ in 0..3 {
+        let ended = clean_with(&mut ground.log, &rules, &limits(), START_MS, |_| true);
+        assert!(matches!(ended, Err(CleanError::NoSpace(_))), "{ended:?}");
+    }
+    let offsets = ground.offsets();
+    assert!(offsets.len() < 20 && offsets[0] == 0 && offsets.contains(&tombstone), "{offsets:?}");
+    ground.disk.set_space(room_for(1 << 30));
+    assert!(ground.clean(&rules, START_MS).is_some());
+    let offsets = ground.offsets();
+    assert!(offsets[0] == 1 && offsets.contains(&tombstone), "it gets its horizon only now: {offsets:?}");
+}
+
+#[test]
+fn a_group_that_does_not_fit_is_cleaned_in_parts() {
+    let disk = FaultyDisk::new();
+    let log = create(&disk, LogOptions { compact: true, ..LogOptions::default() });
+    let mut ground = Ground { disk, log };
+    for segment in 0..10 {
+        ground.put(&format!("only-{segment}"), Some("value"), START_MS);
+        ground.fill(9);
+        ground.log.roll(START_MS).unwrap();
+    }
+    ground.disk.set_space(room_for(450));
+    assert_eq!(ground.clean(&rules(), START_MS), Some(Offset(100)));
+    assert_eq!(ground.offsets(), [0, 10, 20, 30, 40, 50, 60, 70, 80, 90, 97, 98, 99]);
 }

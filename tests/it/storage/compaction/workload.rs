@@ -1,5 +1,5 @@
 //! Random workloads: keys, tombstones, idempotent producers, transactions that commit and abort, all codecs, small
-//! segments, restarts of both kinds, rounds that are ended half-way. `KLAMM_COMPACTION_SEEDS` says how many.
+//! segments, restarts of both kinds, rounds that are ended half-way or lack space. `KLAMM_COMPACTION_SEEDS` says how many.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
 use super::world::{
     Entry, Fate, START_MS, Sent, append, batch, clean_with, create, last_values, limits, marker, names, open,
-    partition_dir, read_all, read_committed, rules, seeds,
+    partition_dir, read_all, read_committed, room_for, rules, seeds,
 };
 use crate::support::random::Random;
 
@@ -147,12 +147,18 @@ impl Run {
         let now_ms = self.now_ms;
         let upper = self.log.dirtiness(&rules, now_ms).unwrap().first_uncleanable_offset;
         assert!(upper <= self.log.last_stable_offset().max(self.log.log_start_offset()));
+        let is_nearly_full = self.random.one_in(3);
+        if is_nearly_full {
+            self.disk.set_space(room_for(self.random.below(self.options.segment_bytes as usize) as u64));
+        }
         let cleaned = clean_with(&mut self.log, &rules, &limits, now_ms, |_| {
             steps = steps.saturating_sub(1);
             steps > 0
         });
+        self.disk.set_space(room_for(1 << 30));
         match cleaned {
             Ok(None) | Err(CleanError::Aborted) => {}
+            Err(CleanError::NoSpace(_)) if is_nearly_full => {}
             Ok(Some(cleaned)) => {
                 assert!(cleaned.cleaner_point > cleaned.first_dirty_offset && cleaned.cleaner_point <= upper);
                 assert_eq!(self.log.cleaner_point(), Some(cleaned.cleaner_point));

@@ -9,6 +9,7 @@ use klamm_record::{
     batches,
 };
 use klamm_storage::cleaner::{CleanError, CleanerStats, Cleaning, CleaningLimits, CompactionRules, Progress};
+use klamm_storage::disk::DiskSpace;
 use klamm_storage::{AppendOrigin, Disk as _, Log, LogDirContext, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition};
@@ -56,6 +57,12 @@ pub fn rules() -> CompactionRules {
 
 pub fn limits() -> CleaningLimits {
     CleaningLimits { buffer_bytes: 4_096, ..CleaningLimits::default() }
+}
+
+/// A disk on which the cleaner may write so many bytes at a time.
+pub fn room_for(bytes: u64) -> DiskSpace {
+    let disk = DiskSpace { total_bytes: 1 << 40, usable_bytes: 0 };
+    DiskSpace { usable_bytes: disk.reserved_bytes() / 4 + bytes, ..disk }
 }
 
 /// Where the log lies on a disk in memory.

@@ -1,6 +1,8 @@
 //! One round of log cleaning, as a state machine. The owner calls [`Cleaning::work`] without the log's lock until it
 //! returns [`Progress::NeedsLog`], then [`Cleaning::work_locked`] under the lock, and repeats until the round ends.
 
+mod space;
+
 use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
@@ -10,13 +12,13 @@ use klamm_record::{BatchError, BatchHeader, BatchRef, empty_batch};
 use klamm_types::{Offset, TopicPartition};
 use klamm_workers::SyncException;
 
+use self::space::Measurement;
 use super::conversion::Conversion;
 use super::filter::Filter;
 use super::groups::{SegmentSize, group_segments_by_size};
 use super::offset_map::{ENTRY_BYTES, OffsetMap};
 use super::transactions::CleanedTransactionMetadata;
 use super::{CleanError, CleaningLimits, CompactionRules};
-use crate::copy_space::{Demand, Reserve};
 use crate::deletions::DeletionQueue;
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
@@ -83,6 +85,10 @@ enum Phase {
     /// Compare the transaction indexes with the markers from this offset to the end of its segment, then continue with
     /// the offset map. A lost index would make aborted records replace committed ones.
     ConfirmAborts(Offset, Cursor),
+    /// Check the space for the group that starts here.
+    CheckGroup(Cursor),
+    /// Find out how much of the group fits on the disk.
+    Measure(Cursor),
     /// Create a `.cleaned` segment with this base offset, then continue copying.
     Open(Offset, Cursor),
     Copy(Cursor),
@@ -125,6 +131,9 @@ pub struct Cleaning {
     retained: Vec<u8>,
     marks: Vec<BatchIndexInfo>,
     groups: VecDeque<Range<usize>>,
+    measurement: Measurement,
+    /// The size of the first copy that did not fit.
+    skipped_bytes: Option<u64>,
     outputs: Vec<Output>,
     phase: Phase,
     done: CleanerStats,
@@ -203,6 +212,8 @@ impl Cleaning {
             retained: Vec::new(),
             marks: Vec::new(),
             groups: VecDeque::new(),
+            measurement: Measurement::default(),
+            skipped_bytes: None,
             outputs: Vec::new(),
             phase: Phase::Flush { upper, end: log.log_end_offset() },
             done: CleanerStats { first_dirty_offset: first_dirty, ..CleanerStats::default() },
@@ -245,18 +256,17 @@ impl Cleaning {
         let done = match self.phase {
             Phase::BuildOffsetMap(at) => self.build_offset_map(at),
             Phase::Copy(at) => self.clean_segment(at),
-            Phase::Open(_, at) => {
-                self.free_replaced();
-                self.make_room(at)?;
-                return Ok(Progress::NeedsLog);
-            }
+            Phase::CheckGroup(at) => self.check_group(at),
+            Phase::Measure(at) => self.measure(at),
             Phase::Finish => {
                 self.free_replaced();
+                self.check_completeness()?;
                 return Ok(Progress::NeedsLog);
             }
             Phase::Flush { .. }
             | Phase::SyncDirectory(_)
             | Phase::ConfirmAborts(..)
+            | Phase::Open(..)
             | Phase::BeginSwap
             | Phase::Swap => return Ok(Progress::NeedsLog),
         };
@@ -274,7 +284,7 @@ impl Cleaning {
             return Err(CleanError::Aborted);
         }
         match self.phase {
-            Phase::BuildOffsetMap(_) | Phase::Copy(_) => {}
+            Phase::BuildOffsetMap(_) | Phase::CheckGroup(_) | Phase::Measure(_) | Phase::Copy(_) => {}
             Phase::Flush { upper, end } => {
                 self.phase = Phase::SyncDirectory(log.prepare_removals(upper, end)?);
             }
@@ -308,6 +318,7 @@ impl Cleaning {
                     self.begin_next_group();
                 }
             }
+            Phase::Finish if self.skipped_bytes.is_some() => {}
             Phase::Finish => {
                 log.set_cleaner_point(Some(self.done.cleaner_point));
                 return Ok(Some(self.done));
@@ -405,10 +416,7 @@ impl Cleaning {
 
     fn begin_next_group(&mut self) {
         self.phase = match self.groups.front() {
-            Some(group) => {
-                let at = Cursor { slot: group.start, position: 0 };
-                Phase::Open(self.segments[group.start].base, at)
-            }
+            Some(group) => Phase::CheckGroup(Cursor { slot: group.start, position: 0 }),
             None => Phase::Finish,
         };
     }
@@ -454,32 +462,6 @@ impl Cleaning {
             self.make_room(Cursor { position, ..at })?;
         }
         Ok(read + self.write_retained()?)
-    }
-
-    /// Checks the space for the retained batches. The group has been read up to `at`.
-    fn make_room(&self, at: Cursor) -> Result<(), CleanError> {
-        let group_end = self.groups.front().map_or(at.slot, |group| group.end);
-        let unread: u64 = self.segments[at.slot..group_end].iter().map(|segment| segment.size).sum();
-        let written_bytes = self.outputs.iter().map(|output| output.segment.size).sum();
-        let next_bytes = self.retained.len() as u64;
-        let total_bytes_max = written_bytes + next_bytes + unread.saturating_sub(at.position);
-        let demand = Demand { reserve: Reserve::IfSmall, written_bytes, next_bytes, total_bytes_max };
-        let (disk, dir) = (&*self.location.disk, &self.location.dir);
-        let output =
-            self.outputs.last().map(|it| it.segment.log_file(&self.location.cleaned())).transpose()?;
-        Ok(self.deletions.make_room(disk, || match output {
-            Some(file) => demand.check_growing(disk, dir, &**file),
-            None => demand.check(disk, dir),
-        })?)
-    }
-
-    /// Removes the replaced segments without their delay, if the disk has no room for another segment. Producers would wait for them.
-    fn free_replaced(&self) {
-        let disk = &*self.location.disk;
-        let segment = Demand::of(self.segment_bytes, Reserve::Untouched);
-        if self.done.segments_before > 0 && segment.check(disk, &self.location.dir).is_err() {
-            self.deletions.remove_all(disk);
-        }
     }
 
     /// Whether a batch fits the output segment: its offset must be within 2^31 of the base offset (KAFKA-6264), and its
