@@ -1,4 +1,4 @@
-//! Hands the leaderships on a full disk over to replicas that have room.
+//! Removes the deleted files of a full disk. If that is not enough, hands its leaderships over to replicas that have room.
 //!
 //! The broker assigns such a replica to a directory that it does not have (AssignReplicasToDirs). Any controller, also
 //! Kafka's, then removes it from the ISR and does not elect it. The replica keeps its log and goes on fetching, so it
@@ -67,6 +67,10 @@ fn full_directories(core: &Core, before: &BTreeSet<Uuid>) -> BTreeSet<Uuid> {
         directory.space().is_ok_and(|it| it.is_nearly_full(eighths))
             || !directory.context().disk.has_space(0, None)
     };
+    for directory in core.directories.log_dirs().filter(is_full) {
+        // Producers would wait for the delay of the deleted files.
+        directory.context().deletions.remove_all(&*directory.context().disk);
+    }
     core.directories.log_dirs().filter(is_full).filter_map(|directory| directory.id()).collect()
 }
 
