@@ -13,7 +13,7 @@ use tracing::{error, warn};
 
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE, parse_epochs, parse_partition_metadata};
 use crate::directory::{LogDirectory, PlannedLog};
-use crate::disk::{Access, Disk, DiskFile, read_small};
+use crate::disk::{Access, Disk, DiskFile, DiskSpace, read_small};
 use crate::error::StorageError;
 use crate::log::dir_name_for_delete;
 use crate::log_files::{Suffix, parse_file_name};
@@ -86,6 +86,9 @@ pub(super) fn remove_unfinished_moves(
         };
         current.sync().map_err(StorageError::io("sync", &current.dir))?;
         warn!(%partition, "the disk is full, so the move to {} is canceled", full.path().display());
+        future
+            .shorten_while(|| full.space().is_ok_and(DiskSpace::is_full))
+            .map_err(StorageError::io("shorten", &dir))?;
         // Half of the copy must not pass for a future log after a crash.
         let deleted = full.path().join(dir_name_for_delete(partition, new_id()));
         disk.rename(&dir, &deleted).map_err(StorageError::io("rename", &dir))?;
@@ -155,6 +158,16 @@ impl<'a> Segments<'a> {
             self.disk.open(path, Access::Read)?.sync()?;
         }
         self.disk.sync_dir(&self.dir)
+    }
+
+    /// A full XFS refuses even a rename. A future log that lacks its last segments is still valid.
+    fn shorten_while(&self, is_full: impl Fn() -> bool) -> io::Result<()> {
+        for (_, path) in self.files.iter().rev().take_while(|_| is_full()) {
+            self.disk.open(path, Access::Write)?.set_len(0)?;
+            self.disk.remove_file(path)?;
+            self.disk.sync_dir(&self.dir)?;
+        }
+        Ok(())
     }
 
     /// Whether this log has every batch of `other`; `false` if either is unreadable.
