@@ -168,7 +168,8 @@ fn look_up(
     } else {
         partition.with_leader_log(requested.current_leader_epoch, look)
     };
-    let (local, end, is_behind) = found.map_err(|error| error.code())?;
+    let (local, end, is_behind) =
+        found.inspect_err(|error| core.note_failure(&partition, error)).map_err(|error| error.code())?;
     // A newly elected leader's high watermark may still be behind.
     let unless_behind = move |found: OffsetLookup| {
         let depends_on_end = timestamp == LATEST || (timestamp != EARLIEST && found.is_none());
