@@ -4,6 +4,7 @@ It needs root, and the whole run a loop device."""
 
 import base64
 import contextlib
+import functools
 import os
 import shutil
 import subprocess
@@ -36,9 +37,18 @@ fill_with() { truncate -s 0 $3/.lock; rm -f $3/.k*cleanshutdown; dd if=$1 of=$2 
 CASES = {
     "compaction waits, says so once, and goes on when there is space": """
         disk s 50; fallocate -l 14M s/other; compacted -d s/d; lines 22 30000 | klamm produce t -K : -d s/d 2> said
-        grep -c 'compaction waits for space: the copy may need 1[89]' said | equals 1
+        grep -c 'compaction waits for space: the copy needs 1[89]' said | equals 1
+        echo a | klamm produce u -d s/d 2>&1 | (! grep compaction)
         serve -d s/d --set log.cleaner.backoff.ms=50; await grep -q 'compaction waits' log; echo a | klamm produce u $at
         rm s/other; await grep -q cleaned: log; stop; grep -c 'WARN\\|ERROR' log | equals 1; klamm count t -d s/d | equals 22528
+    """,
+    "compaction frees a full disk behind a segment that does not fit, and deleted files do not wait": """
+        disk s 30; serve -d s/d --set log.cleaner.backoff.ms=50; compacted $at --config min.compaction.lag.ms=1h
+        klamm configs set topic:t segment.bytes=4MiB $at; lines 4 30000 | klamm produce t -K : $at
+        fails_with 'disk is full' eval 'lines 60 5 | klamm produce t -K : $at'
+        klamm configs set topic:t min.compaction.lag.ms=0 $at; await grep -q cleaned: log
+        klamm topics create u $at; fails_with 'disk is full' eval 'lines 60 5 | klamm produce u $at'
+        klamm topics delete u --execute $at; await eval '! ls -d s/d/u-0*'; stop
     """,
     "a node starts on a disk that the cleaner has filled": """
         disk s 36; compacted -d s/d; lines 22 30000 | klamm produce t -K : -d s/d; cp -a s/d saved
@@ -62,6 +72,10 @@ CASES = {
         moved; serve -d s/d -d big; test ! -e $future; klamm count t $at | equals 51200; stop
         moved; truncate -s 1M big/t-0/$segment; klamm serve -d s/d -d big --listen 127.0.0.1:0 2> log &
         await grep -q 'may have records that no other log has' log
+    """,
+    "a repair from a copy names the size of its segment, and leaves nothing": """
+        disk s 20; lines 12 5 | klamm produce t -d s/d; klamm backup b -d s/d; damage s/d/t-0/00000000000000000000.log
+        fails_with 'need.* 1[12].*MiB, and' klamm verify --repair s/d --from b; find s/d -name '*.kept' -o -name '*.tmp' | equals
     """,
     "recovery cuts nothing that it cannot save": """
         disk s 36; klamm topics create t -d s/d; serve -d s/d --set log.cleaner.enable=false; lines 3 5 | klamm produce t $at
@@ -120,7 +134,7 @@ def second_log_waits(cluster: Cluster) -> None:
 
     for key in b"gone", b"later":
         cluster.must("produce", "t", "-K", ":", "-Z", given=key + b":\n")
-        wait_until("the tombstone is removed", lambda key=key: is_gone(key))
+        wait_until("the tombstone is removed", functools.partial(is_gone, key))
     third.start()
     logged(cluster, 3, "stays out of sync until there is space")
     wait_until("the second log is removed", lambda: not list(third.directory.glob("*-delete")))

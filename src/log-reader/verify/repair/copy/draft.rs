@@ -28,6 +28,8 @@ pub(super) struct Draft<'a> {
     /// What this segment and the later ones may take together.
     bytes_max: u64,
     buffer: Vec<u8>,
+    /// The `.kept` files whose bytes the old segment still has.
+    saved: Vec<PathBuf>,
 }
 
 impl<'a> Draft<'a> {
@@ -44,7 +46,7 @@ impl<'a> Draft<'a> {
         let bytes_max = stat.map_or(0, |stat| stat.len) + added_bytes_max;
         let file = CopyFile::create(disk, &draft_path(dir, base), bytes_max, Reserve::Most)?;
         let old = old.map(|old| (old, 0));
-        Ok(Self { disk, dir, old, bases: vec![base], file, bytes_max, buffer: Vec::new() })
+        Ok(Self { disk, dir, old, bases: vec![base], file, bytes_max, buffer: Vec::new(), saved: Vec::new() })
     }
 
     /// The base offset of the segment that is being written.
@@ -72,9 +74,12 @@ impl<'a> Draft<'a> {
     }
 
     /// Copies `bytes` of the old segment into a `.kept` file.
-    pub(super) fn save_old(&self, bytes: &Range<u64>) -> io::Result<Option<PathBuf>> {
+    pub(super) fn save_old(&mut self, bytes: &Range<u64>) -> io::Result<Option<PathBuf>> {
         let path = log_path(self.dir, self.bases[0]);
-        self.old.as_ref().map(|(old, _)| save_range(self.disk, &**old, &path, bytes.clone())).transpose()
+        let Some((old, _)) = &self.old else { return Ok(None) };
+        let kept = save_range(self.disk, &**old, &path, bytes.clone())?;
+        self.saved.push(kept.clone());
+        Ok(Some(kept))
     }
 
     pub(super) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
@@ -102,6 +107,7 @@ impl<'a> Draft<'a> {
             self.append_old(position..old.len()?)?;
         }
         self.close()?;
+        self.saved.clear();
         replace_file(self.disk, &self.dir.join(UNFINISHED_REPAIR_FILE), &[])?;
         if self.file.size_bytes() == 0 {
             // The copy has compacted all of it. Recovery rebuilds no index of an empty segment.
@@ -143,6 +149,9 @@ impl Drop for Draft<'_> {
         for base in &self.bases {
             // Recovery removes what stays.
             let _ = self.disk.remove_file(&draft_path(self.dir, *base));
+        }
+        for kept in &self.saved {
+            let _ = self.disk.remove_file(kept);
         }
     }
 }

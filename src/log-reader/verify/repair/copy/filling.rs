@@ -239,6 +239,10 @@ impl<'a> Filling<'a> {
             remove_indexes(disk, &path)?;
             disk.remove_file(&path)?;
         }
+        if !hole.is_repaired && !hole.ends_segment() && !hole.bytes.is_empty() {
+            // The batches take the place of their corrupt bytes.
+            return Draft::begin(disk, self.dir, base, 0);
+        }
         let slot = self.copy_segments.partition_point(|it| it.base <= hole.offsets.start).saturating_sub(1);
         let taken = self.copy_segments[slot..].iter().take_while(|it| it.base < hole.offsets.end);
         Draft::begin(disk, self.dir, base, taken.map(|it| it.bytes).sum())
