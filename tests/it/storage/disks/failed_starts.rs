@@ -119,8 +119,9 @@ async fn a_partition_whose_directory_is_gone_is_created_anew_only_on_request() {
     fs::create_dir(disks.path(&directory)).unwrap();
     let dirs = ["-d", &disks.shown("a"), "-d", &disks.shown("b")];
     let message = run(klamm().args(["serve", "--listen", "127.0.0.1:0"]).args(dirs)).failed(1);
-    let files = message.trim_end().split_once(", remove ").unwrap().1;
-    files.split(", ").for_each(|file| fs::remove_file(file).unwrap());
+    assert!(message.contains("klamm verify --repair"), "{message}");
+    let repaired = run(klamm().args(["verify", "--repair", &disks.shown("a"), &disks.shown("b")]));
+    assert_eq!(repaired.code, Some(0), "{repaired:?}");
     assert_eq!(disks.records(&["a", "b"], 2).await.concat().len(), 1);
 }
 

@@ -190,6 +190,7 @@ fn a_failed_sync_does_not_advance_the_snapshot() {
     let ticket = log.flush_ticket().unwrap().unwrap();
     disk.fail_call(1, Failure::EIO);
     assert!(ticket.sync().is_err());
+    disk.announce_failure("as a log directory does");
     let (mut log, recovered) = recover(&world);
     assert_eq!((recovered.is_from_snapshot, log.flushed_offset()), (true, Offset(30)));
     log.flush().unwrap();
