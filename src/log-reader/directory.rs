@@ -6,13 +6,14 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
+use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{
-    self, CLEAN_SHUTDOWN_FILE, CheckpointError, LOCK_FILE, META_PROPERTIES_FILE, MetaProperties,
-    RECOVERY_POINT_FILE,
+    self, CLEAN_SHUTDOWN_FILE, CheckpointError, HIGH_WATERMARK_FILE, LOCK_FILE, META_PROPERTIES_FILE,
+    MetaProperties, RECOVERY_POINT_FILE,
 };
 use klamm_storage::disk::{Access, Disk, DiskFile, DiskSpace, read_small};
 use klamm_storage::gaps::State;
-use klamm_storage::{OffsetCheckpoints, PartitionDir, StorageError};
+use klamm_storage::{OffsetCheckpoints, PartitionDir, RecoveryPreview, StorageError};
 use klamm_types::{Offset, Order as _, TopicPartition};
 use parking_lot::Mutex;
 
@@ -44,6 +45,16 @@ pub struct DirectoryReader {
     /// The checkpoints that [`Self::checkpoint_entry`] has parsed, by file name.
     parsed_checkpoints: Arc<Mutex<BTreeMap<&'static str, ParsedCheckpoint>>>,
     ignores_malformed_checkpoints: bool,
+    /// Whether it awaited its recovery at first use.
+    was_unrecovered: Arc<OnceLock<bool>>,
+    forecasts: Arc<Mutex<BTreeMap<TopicPartition, Arc<RecoveryForecast>>>>,
+}
+
+/// What the readers of one log have found out about its recovery.
+#[derive(Debug, Default)]
+pub(crate) struct RecoveryForecast {
+    pub(crate) preview: OnceLock<Option<RecoveryPreview>>,
+    pub(crate) has_late_damage: OnceLock<bool>,
 }
 
 #[derive(Debug)]
@@ -97,6 +108,8 @@ impl DirectoryReader {
             recovery_points: Arc::default(),
             parsed_checkpoints: Arc::default(),
             ignores_malformed_checkpoints: false,
+            was_unrecovered: Arc::default(),
+            forecasts: Arc::default(),
         }
     }
 
@@ -142,6 +155,23 @@ impl DirectoryReader {
             && !self.is_in_use().unwrap_or(true)
     }
 
+    /// Whether a broker has left it without a clean shutdown, and with its checkpoints. Only a power failure matters, and no reader
+    /// outlasts that, so the answer never turns true.
+    pub(crate) fn awaits_recovery(&self) -> bool {
+        let is_unclean = || self.state().is_ok_and(|state| state == State::Unclean);
+        let at_first = || {
+            !self.disk.has_checksums(&self.path)
+                && is_unclean()
+                && !self.lacks_checkpoints()
+                && !Marker::is_unopened_in(&*self.disk, &self.path)
+        };
+        *self.was_unrecovered.get_or_init(at_first) && is_unclean()
+    }
+
+    pub(crate) fn forecast_of(&self, partition: &TopicPartition) -> Arc<RecoveryForecast> {
+        Arc::clone(self.forecasts.lock().entry(partition.clone()).or_default())
+    }
+
     pub(crate) fn state(&self) -> Result<State, StorageError> {
         if self.is_in_use()? {
             return Ok(State::Running);
@@ -164,6 +194,10 @@ impl DirectoryReader {
     /// Like [`Self::recovery_point`], but reads the checkpoint again.
     pub(crate) fn current_recovery_point(&self, partition: &TopicPartition) -> Option<Offset> {
         self.checkpoint_entry(RECOVERY_POINT_FILE, partition).ok()?
+    }
+
+    pub(crate) fn current_high_watermark(&self, partition: &TopicPartition) -> Option<Offset> {
+        self.checkpoint_entry(HIGH_WATERMARK_FILE, partition).ok()?
     }
 
     /// Reads an offset checkpoint by file name; empty if the file is missing.

@@ -51,6 +51,8 @@ pub struct LogOptions {
     /// Whether the log's transactions are this cluster's. Recovery may then append a marker that it finds lost. A copy
     /// gets that marker from its source instead.
     pub owns_transactions: bool,
+    /// Whether recovery copies the bytes that it cuts into `.kept` files.
+    pub saves_cut_bytes: bool,
     /// `file.delete.delay.ms`: how long files stay under their `.deleted` name.
     pub file_delete_delay_ms: i64,
     /// `producer.id.expiration.ms`: how long an idle producer's sequence is remembered.
@@ -78,6 +80,7 @@ impl LogOptions {
             tiering: topic.tier.tiering,
             is_replicated: false,
             owns_transactions: false,
+            saves_cut_bytes: true,
             file_delete_delay_ms: topic.file_delete_delay_ms,
             producer_id_expiration_ms,
         }
@@ -121,6 +124,7 @@ impl Default for LogOptions {
             tiering: Tiering::Off,
             is_replicated: false,
             owns_transactions: false,
+            saves_cut_bytes: true,
             file_delete_delay_ms: 60_000,
             producer_id_expiration_ms: 86_400_000,
         }

@@ -231,7 +231,8 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
         reads_to_log_end: args.to_log_end,
         takes_earlier_offsets: args.earlier_offsets,
     };
-    let options = CopyOptions { reads_to_log_end: args.to_log_end, is_partial: args.partial };
+    let options =
+        CopyOptions { reads_to_log_end: args.to_log_end, is_partial: args.partial, is_continued: false };
     let findings = output.findings();
     let _kept = keep_source(&args.directory)?;
     let directory = Directory::open_for_copy(&findings.locate(&args.directory), findings, options)?;

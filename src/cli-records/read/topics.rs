@@ -117,7 +117,15 @@ pub(crate) fn required(
     if requested.has_pattern() {
         topics.extend(reader.runtime.block_on(existing_topics(requested, &reader.source))?);
     }
-    partitions_of(&topics, requested, ends, reader)
+    let mut found = partitions_of(&topics, requested, ends, reader)?;
+    if let Source::Directory { directory, .. } = &reader.source
+        && ends
+    {
+        for empty in found.extract_if(.., |partition| directory.is_not_created_yet(partition)) {
+            directory.report(directory.absence(&empty));
+        }
+    }
+    Ok(found)
 }
 
 fn partitions_of(
@@ -189,7 +197,7 @@ fn readable(
     for partition in found {
         if directory.log(&partition)?.is_some() {
             here.push(partition);
-        } else if ends {
+        } else if ends && !directory.is_not_created_yet(&partition) {
             reader.output.error(directory.absence(&partition));
             reader.notices.fail();
         } else {

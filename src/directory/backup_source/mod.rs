@@ -61,7 +61,8 @@ impl FileSource {
             let directory = OpenDirectory::keep(&dir).with_context(|| dir.display().to_string())?;
             opened.push((dir, directory));
         }
-        let directory = Directory::open_for_copy(&Location::local(path), findings, CopyOptions::default())?;
+        let options = CopyOptions { is_continued: true, ..CopyOptions::default() };
+        let directory = Directory::open_for_copy(&Location::local(path), findings, options)?;
         let copies_positions = catalog.topics.contains_key(POSITIONS_TOPIC)
             || selection.topics.is_empty()
             || selection.asks_for_positions();

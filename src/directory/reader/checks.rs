@@ -165,6 +165,28 @@ impl Directory {
         found
     }
 
+    /// Warns if recovery will cut records off the log.
+    pub(super) fn as_recovered(
+        &self,
+        partition: &TopicPartition,
+        log: &LogReader,
+    ) -> anyhow::Result<LogReader> {
+        let (recovered, cut) = log.as_recovered()?;
+        if let Some(cut) = cut {
+            let text = format!(
+                "{partition}: after an unclean shutdown, the log is damaged at offset {cut}, where the next start will end it. \
+                 The later records had not been synced, and are left out. {} prints those that are intact, and before that start, \
+                 {} keeps them",
+                suggest!("consume {} --skip-damaged -d {}", partition.topic, self.named_path().display()),
+                suggest!("verify --repair")
+                    .with_arguments(self.readers().map(|it| it.path().display()))
+                    .without_target()
+            );
+            self.report(Finding::new(Severity::Warning, text));
+        }
+        Ok(recovered)
+    }
+
     /// The offsets of a replica that are not known to be committed, if it has any.
     pub(crate) fn uncommitted(&self, partition: &TopicPartition, log: &LogReader) -> Option<Range<Offset>> {
         if !self.is_replicated(partition) {
@@ -325,6 +347,17 @@ impl Directory {
         } else {
             AbsenceReason::NotCreated
         }
+    }
+
+    /// Whether a partition has no folder and is empty: it has no other replica, and its creation was cut short, or is under way.
+    pub fn is_not_created_yet(&self, partition: &TopicPartition) -> bool {
+        let (Some(registered), Some(node)) = (self.registration(partition), self.node()) else {
+            return false;
+        };
+        registered.replicas == [node.0]
+            && !self.has_partition_dir(partition)
+            && self.absence_reason(partition) == AbsenceReason::NotCreated
+            && !self.may_have_had_records(partition, registered.directory_of(node.0))
     }
 
     /// Whether the log directory with the ID `assigned` may have had records of a partition whose folder is missing.

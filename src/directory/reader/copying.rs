@@ -22,6 +22,8 @@ pub struct CopyOptions {
     pub reads_to_log_end: bool,
     /// Whether the user accepts that unreadable records and commits are left out.
     pub is_partial: bool,
+    /// Whether a later run continues the copy, which must then have no offset that recovery gives to another record.
+    pub is_continued: bool,
 }
 
 #[derive(Debug, Clone, Copy, Default)]

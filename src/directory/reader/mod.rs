@@ -252,8 +252,16 @@ impl Directory {
         self.image.as_ref()
     }
 
-    /// `None` if the partition is not in this directory.
+    /// `None` if the partition is not in this directory. After an unclean stop, the log ends where recovery will end it.
     pub fn log(&self, partition: &TopicPartition) -> anyhow::Result<Option<LogReader>> {
+        self.open_log(partition, self.copy.is_none_or(|copy| copy.is_continued))
+    }
+
+    fn open_log(
+        &self,
+        partition: &TopicPartition,
+        follows_recovery: bool,
+    ) -> anyhow::Result<Option<LogReader>> {
         if let Some(salvage) = &self.salvage {
             return Ok(salvage.log(partition).cloned());
         }
@@ -276,7 +284,9 @@ impl Directory {
         let log = log
             .of_topic(self.cleanup_policy(&partition.topic), is_tiered)
             .on_single_node(is_single_node)
+            .of_only_replica(self.registration(partition).is_some_and(|it| it.replicas.len() == 1))
             .in_place(self.place_of(partition));
+        let log = if follows_recovery { self.as_recovered(partition, &log)? } else { log };
         Ok(Some(if is_tiered && topic != METADATA_TOPIC {
             self.with_remote_part(partition, log)
         } else {
@@ -501,6 +511,11 @@ impl Directory {
     /// the partition is not in this directory.
     pub fn offset_at(&self, partition: &TopicPartition, timestamp: i64) -> anyhow::Result<FoundOffset> {
         let log = self.log(partition)?;
+        if log.is_none() && self.is_not_created_yet(partition) {
+            self.report(self.absence(partition));
+            let offset = [EARLIEST, LATEST].contains(&timestamp).then_some(Offset::ZERO);
+            return Ok(FoundOffset { offset, timestamp_ms: None, leader_epoch: None });
+        }
         let log = log.with_context(|| self.absence(partition))?;
         // The checkpoint is optional, and a running broker writes a new epoch to it only at its first flush.
         let epochs = log.leader_epochs().unwrap_or_default();

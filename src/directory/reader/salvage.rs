@@ -275,7 +275,7 @@ fn log_of_partition_dir(
     findings: &Findings,
 ) -> LogReader {
     let found = whole.map(|whole| {
-        let log = whole.log(partition)?;
+        let log = whole.open_log(partition, false)?;
         let committed = log
             .as_ref()
             .filter(|_| whole.is_replicated(partition))

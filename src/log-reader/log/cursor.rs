@@ -355,7 +355,10 @@ impl LogCursor {
             (None, None) => self.at = None,
         }
         let kind = if intact.is_some() { DamageKind::Corrupt } else { kind };
-        if lost.is_empty() { Ok(true) } else { Err(self.damage(kind, (base, position), lost, why).into()) }
+        if lost.is_empty() {
+            return Ok(true);
+        }
+        Err(self.log.as_recovery_sees(self.damage(kind, (base, position), lost, why)).into())
     }
 
     fn damage(&self, kind: DamageKind, at: (Offset, u64), offsets: Range<Offset>, why: String) -> Damage {

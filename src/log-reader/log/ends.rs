@@ -2,7 +2,7 @@
 //!
 //! | Missing | Detected by |
 //! |---|---|
-//! | The last records | The recovery point, the producer snapshot of a clean shutdown, and indexes without their batches |
+//! | The last records | The [checkpoints](klamm_storage::log_end), the producer snapshot of a clean shutdown, and indexes without their batches |
 //! | The first segments | The first leader epoch, which retention advances with the log start offset |
 //! | Records in between | The offsets around them, and [`crate::GapDetector`] |
 //!
@@ -105,7 +105,7 @@ impl LogReader {
         let last_synced = directory.recovery_point(partition).unwrap_or_default() + -1;
         let mut cursor = self.cursor(from.max(last_synced).max(self.log_start_offset()?));
         while cursor.read_intact(SCAN_WINDOW, Offset(i64::MAX), |damage| found.push(damage))?.is_some() {}
-        found.retain(|damage| damage.kind == DamageKind::Corrupt);
+        found.retain(|damage| damage.kind != DamageKind::Possible && damage.position.is_some());
         Ok(found)
     }
 
@@ -188,13 +188,14 @@ impl LogReader {
         Ok(Some(self.damage(kind, next..next, why).in_file(self.source.path(base, Suffix::Log))))
     }
 
-    /// Compares `end` with the recovery point and the producer snapshots, and checks the trailing bytes.
+    /// Compares `end` with the checkpoints and the producer snapshots, and checks the trailing bytes.
     fn early_end(&self, end: Option<&SegmentEnd>) -> Result<Option<Damage>, StorageError> {
         let Some((directory, partition)) = &self.log_dir else { return Ok(None) };
         let next = end.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start));
         let torn = end.and_then(|end| end.torn.as_ref());
         let snapshot = self.files(Suffix::Snapshot)?.into_iter().max().unwrap_or_default();
-        let known = directory.recovery_point(partition);
+        let reached = self.reached_offset();
+        let known = reached.or_else(|| directory.recovery_point(partition));
         if torn.is_none() && next >= snapshot && known.is_none_or(|known| known == next) {
             return Ok(None);
         }
@@ -203,7 +204,7 @@ impl LogReader {
         if torn.is_none() && !is_clean && next >= snapshot.max(known.unwrap_or_default()) {
             return Ok(None);
         }
-        let point = directory.current_recovery_point(partition).unwrap_or_default();
+        let point = directory.current_recovery_point(partition).max(reached).unwrap_or_default();
         if self.end()?.as_ref() != end {
             return Ok(None);
         }

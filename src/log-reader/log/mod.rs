@@ -13,6 +13,7 @@ mod segment_read;
 mod splice;
 mod time_ranges;
 mod transactions;
+mod unrecovered;
 
 use std::collections::BTreeSet;
 use std::io;
@@ -52,6 +53,10 @@ pub struct LogReader {
     is_tiered: bool,
     /// The cluster has one broker, so only the local cleaner can have left gaps.
     is_single_node: bool,
+    /// No other broker has its records.
+    is_only_replica: bool,
+    /// Set by [`LogReader::as_recovered`].
+    follows_recovery: bool,
     /// Chooses the remedy for damage.
     place: Option<Arc<Place>>,
     /// Set by [`LogReader::for_salvage`].
@@ -87,6 +92,8 @@ impl LogReader {
             policy: CleanupPolicy::Unknown,
             is_tiered: false,
             is_single_node: false,
+            is_only_replica: false,
+            follows_recovery: false,
             place: None,
             is_salvaged: false,
             fixed_end: None,
@@ -121,6 +128,12 @@ impl LogReader {
     #[must_use]
     pub fn on_single_node(self, is_single_node: bool) -> Self {
         Self { is_single_node, ..self }
+    }
+
+    /// Sets whether the metadata gives the partition no other replica.
+    #[must_use]
+    pub fn of_only_replica(self, is_only_replica: bool) -> Self {
+        Self { is_only_replica, ..self }
     }
 
     /// See [`Damage::in_place`].

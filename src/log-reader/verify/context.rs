@@ -35,6 +35,7 @@ pub(super) struct Context {
     /// The log's entry in the log start offset checkpoint.
     pub(super) listed_start: Option<Offset>,
     pub(super) recovery_point: Option<Offset>,
+    pub(super) high_watermark: Option<Offset>,
     /// The topic is or was compacted.
     pub(super) is_compacted: bool,
     pub(super) compaction: CompactionState,

@@ -327,7 +327,7 @@ impl CheckpointCheck<'_> {
             }
             _ => {}
         }
-        self.last_segments(of(&info.recovery_points).flatten(), of(&info.high_watermarks).flatten());
+        self.last_segments(of(&info.high_watermarks).flatten());
         self.first_segments(known);
         if !is_clean {
             return;
@@ -359,27 +359,27 @@ impl CheckpointCheck<'_> {
     }
 
     /// Detects a log that was truncated at a batch boundary or lost its last segments, which its own bytes do not show.
-    fn last_segments(&mut self, flushed: Option<Offset>, high_watermark: Option<Offset>) {
+    fn last_segments(&mut self, high_watermark: Option<Offset>) {
         let log = self.log;
         let state = self.info.state();
-        // After a power failure the high watermark may exceed the log end offset, but the log still has a segment.
-        let is_gone = log.last_segment.is_none() && log.is_only_copy && state != State::Running;
-        // A clean shutdown has flushed everything, also if the recovery point is lost.
-        let is_only_sign = state == State::Clean && flushed.is_none();
-        let flushed = flushed.max(high_watermark.filter(|_| is_gone || is_only_sign));
-        let Some(flushed) = flushed.filter(|flushed| *flushed > log.end) else { return };
+        let reached = log.reached_offset;
+        if reached <= log.end {
+            return;
+        }
         let (base, bytes) = log.last_segment.unwrap_or((log.end, 0));
+        let is_flushed = state == State::Clean || self.info.recovery_point(self.partition) >= Some(reached);
         let what = format!(
-            "offsets {} to {} were flushed, and are missing at the end of the log",
+            "offsets {} to {} were {}, and are missing at the end of the log",
             log.end,
-            flushed + -1
+            reached + -1,
+            if is_flushed { "flushed" } else { "written" }
         );
         // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
         let is_contradicted = state == State::Clean && high_watermark == Some(log.end);
         let remedy = if is_contradicted {
             Remedy::Nothing
         } else {
-            Remedy::of_lost(log.end..flushed, log.is_only_copy)
+            Remedy::of_lost(log.end..reached, log.is_only_copy)
         };
         let finding = Finding::damage(log.dir.join(file_name(base, Suffix::Log)), what, remedy);
         self.findings.push(finding.at(bytes).of(log.end));

@@ -335,6 +335,13 @@ impl Findings {
         &mut self.list
     }
 
+    pub(super) fn turn_into_notes(&mut self, is_harmless: impl Fn(&Finding) -> bool) {
+        for finding in self.list.iter_mut().filter(|finding| is_harmless(finding)) {
+            self.damage -= u64::from(finding.severity == Severity::Damage);
+            finding.severity = Severity::Note;
+        }
+    }
+
     pub fn into_list(self) -> Vec<Finding> {
         self.list
     }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::{Access, Disk};
+use klamm_storage::log_end::Checkpointed;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::{DamageKind, DirKind, producer_snapshot};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
@@ -81,6 +82,8 @@ pub struct LogOutcome {
     pub last_segment: Option<(Offset, u64)>,
     /// The offset after the last intact batch.
     pub end: Offset,
+    /// The log has lost records if it ends before this offset.
+    pub reached_offset: Offset,
     /// The start offset of the first checkpointed epoch.
     pub first_epoch_start: Option<Offset>,
     /// The offsets before the first segment that neither retention nor DeleteRecords has removed.
@@ -156,6 +159,7 @@ impl LogCheck {
             log_start,
             listed_start,
             recovery_point: of(|info| &info.recovery_points),
+            high_watermark: of(|info| &info.high_watermarks),
             is_compacted: compaction.is_compacted() || names.has_cleaned,
             compaction,
             is_whole: true,
@@ -227,6 +231,7 @@ impl LogCheck {
         let merged = merge.into_inner().finish(&context);
         findings.append(merged.findings);
         check_foreign_segments(&context, &mut findings);
+        excuse_unsynced_end(&context, &mut findings);
         let end = merged.end.unwrap_or(context.log_start);
         match metadata {
             Some(snapshots) => {
@@ -242,6 +247,7 @@ impl LogCheck {
         }
         LogOutcome {
             missing_at_start: lost_first_segments(&context),
+            reached_offset: reached_offset(&context),
             start: context.log_start,
             is_tiered: remote != Remote::Nowhere,
             has_own_tier: remote == Remote::OwnTier,
@@ -316,6 +322,27 @@ fn reader_of(context: &Context) -> LogReader {
         directory.log(context.partition.as_ref()?).ok()?.filter(|log| log.dir() == context.dir)
     };
     in_log_directory().unwrap_or_else(|| LogReader::new(Arc::new(context.source.clone())))
+}
+
+fn reached_offset(context: &Context) -> Offset {
+    let checkpointed = Checkpointed {
+        is_clean: context.state == State::Clean,
+        recovery_point: context.recovery_point,
+        high_watermark: context.high_watermark,
+        is_only_replica: context.is_only_copy && context.state != State::Running,
+    };
+    checkpointed.reached_offset(&context.disk, &context.dir)
+}
+
+/// A power failure explains damage where no checkpoint shows records, and the next start cuts it. A repair can still keep more.
+fn excuse_unsynced_end(context: &Context, findings: &mut Findings) {
+    if findings.list().iter().all(|finding| finding.severity == Severity::Note) {
+        return;
+    }
+    let log =
+        reader_of(context).of_topic(context.compaction.policy, false).of_only_replica(context.is_only_copy);
+    let Some(cut) = log.on_single_node(context.compaction.is_single_node).recovery_cut() else { return };
+    findings.turn_into_notes(|finding| finding.offset >= Some(cut) && !finding.remedy.blocks_repair());
 }
 
 fn lost_first_segments(context: &Context) -> Option<Range<Offset>> {
@@ -479,7 +506,9 @@ fn check_topic_id(
     let remedy = due.map_or(Remedy::Nothing, Remedy::WriteTopicId);
     let severity = context.severity_of_files();
     let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
-    let Some(bytes) = read_bounded(&*context.disk, &path)? else {
+    // Only the first flush syncs the file, so a power failure can leave it empty.
+    let Some(bytes) = read_bounded(&*context.disk, &path)?.filter(|bytes| has_batches || !bytes.is_empty())
+    else {
         if due.is_some() && has_batches {
             findings.push(Finding::damage(path, "the topic's id is missing", remedy).with_severity(severity));
         }

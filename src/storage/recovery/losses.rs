@@ -208,6 +208,15 @@ fn skips_lost_offsets(loader: &LogLoader<'_>, loaded: &LoadedLog) -> bool {
     end.max(loaded.log_start_offset) < hints.recovery_point && is_plausible && loader.is_sole_log()
 }
 
+/// The offsets above the recovery point that an only replica had reached, and has lost.
+fn lost_unsynced(loader: &LogLoader<'_>, loaded: &LoadedLog) -> Option<Range<Offset>> {
+    let lost =
+        loaded.log_end_offset.max(loader.hints.recovery_point).max(loaded.log_start_offset)..loader.reached;
+    // No segment could hold more, so such a checkpoint is corrupt.
+    let is_plausible = lost.end - loaded.log_end_offset <= i64::from(i32::MAX);
+    (!lost.is_empty() && is_plausible && loader.is_sole_log()).then_some(lost)
+}
+
 /// Whether recovery truncated a partial batch from the last segment, and no synced batch is known to have followed it.
 fn has_torn_tail(loaded: &LoadedLog, synced: Offset) -> bool {
     loaded.torn_end.is_none_or(|end| end >= synced)
@@ -217,8 +226,8 @@ fn has_torn_tail(loaded: &LoadedLog, synced: Offset) -> bool {
 
 /// Ends a recovered log so that later records are read correctly.
 ///
-/// A log that ends before its recovery point continues there. A group may have committed the lost offsets, and would
-/// skip new records that reused them. After a torn write, markers and empty batches cover the lost offsets, which
+/// A log that ends before the offset that it had reached continues there. A group may have committed the lost offsets, and would
+/// skip new records that reused them. After a power failure or a torn write, markers and empty batches cover the lost offsets, which
 /// completes the repair. A missing segment may still be restored, and only a repair may abort a transaction whose
 /// outcome is unknown, so in these cases the gap stays visible.
 pub(super) fn complete_end(
@@ -228,20 +237,31 @@ pub(super) fn complete_end(
 ) -> Result<(), StorageError> {
     let end = loaded.log_end_offset;
     let synced = loader.hints.recovery_point;
+    let unsynced = lost_unsynced(loader, loaded);
     if !skips_lost_offsets(loader, loaded) {
-        log_missing_end(loader, loaded, files, false);
         let markers = transactions::markers_after_truncation(loader, loaded)?;
-        return roll_with(loader, loaded, end..end, &markers);
+        let Some(lost) = unsynced else {
+            log_missing_end(loader, loaded, files, false);
+            return roll_with(loader, loaded, end..end, &markers);
+        };
+        tracing::warn!(
+            "{}: {} missing from the end of the log, as after a power failure. New records get later offsets. {}",
+            loader.location.dir.display(),
+            describe_offsets(&lost),
+            advice(Loss::Replaced, &place_of(loader))
+        );
+        return roll_with(loader, loaded, end..lost.end, &markers);
     }
+    let next = unsynced.map_or(synced, |lost| lost.end);
     let markers = transactions::lost_markers(loader, loaded)?;
     let is_filled = has_torn_tail(loaded, synced) && markers.unknown.is_empty();
     log_missing_end(loader, loaded, files, is_filled);
     if is_filled {
-        return roll_with(loader, loaded, end..synced, &markers.proven);
+        return roll_with(loader, loaded, end..next, &markers.proven);
     }
     loader.skip_gap(loaded, loaded.segments.len() - 1, synced)?;
     // A consumer crosses a gap only by reading a batch after it, and would otherwise never reach the log end offset.
-    roll_with(loader, loaded, synced..synced.next(), &[])
+    roll_with(loader, loaded, synced..next.max(synced.next()), &[])
 }
 
 /// Rolls a segment that starts with `markers`, and has empty batches for the rest of `offsets`.

@@ -15,11 +15,12 @@
 //! An unreplicated log loses no intact batch. Damage below the recovery point, which no crash explains, is logged and
 //! left in place if batches follow it; truncated bytes are saved in `.kept` files. The same applies to changed bytes in
 //! a sealed segment above the recovery point, unless a power failure could have caused them. An unreplicated log that
-//! ends below its recovery point continues after that point, so that no offset is reused. A replica is truncated at any
+//! ends below the offset that it [had reached](crate::log_end) continues there, so that no offset is reused. A replica is truncated at any
 //! damage and fetches the rest again, but saves the intact batches, which the other replicas may have lost.
 
 mod files;
 mod losses;
+mod preview;
 mod replay;
 mod resume;
 mod swaps;
@@ -38,12 +39,14 @@ pub(crate) use replay::{close_stale_transactions, replay_producers, visit_batche
 use resume::FoundSnapshot;
 use transactions::StateReplay;
 
+pub use self::preview::{RecoveryPreview, preview_recovery};
 use super::checkpoint::{PARTITION_METADATA_FILE, parse_partition_metadata};
 use super::deletions::DeletionQueue;
 use super::disk::read_small;
 use super::error::StorageError;
 use super::kept::rename_to_kept;
 use super::leader_epochs::LeaderEpochs;
+use super::log_end::Checkpointed;
 use super::log_files::{LogLocation, Suffix};
 use super::mirror_checkpoint::MirrorCheckpoint;
 use super::options::LogOptions;
@@ -98,6 +101,8 @@ pub(super) struct LoadedLog {
     pub(super) segments: Vec<Segment>,
     pub(super) log_start_offset: Offset,
     pub(super) log_end_offset: Offset,
+    /// The log end offset before recovery has filled any lost offsets.
+    pub(super) cut_offset: Offset,
     pub(super) flushed_offset: Offset,
     pub(super) producers: ProducerStateManager,
     pub(super) epochs: LeaderEpochs,
@@ -158,6 +163,7 @@ pub(super) fn load(
         segments,
         log_start_offset,
         log_end_offset: log_start_offset,
+        cut_offset: log_start_offset,
         flushed_offset: log_start_offset,
         producers: ProducerStateManager::new(files.snapshots.clone()),
         epochs: epochs.clone(),
@@ -181,20 +187,43 @@ pub(super) fn load(
     let hints = &OpenHints { recovery_point: hints.recovery_point.max(synced_to), ..*hints };
     let unsynced_from = unsynced_from.max(synced_to);
     let outcomes = OnceCell::new();
-    let loader = LogLoader { location, deletions, options, hints, unsynced_from, snapshot, now_ms, outcomes };
+    let reached = reached_offset(location, options, hints);
+    let loader =
+        LogLoader { location, deletions, options, hints, reached, unsynced_from, snapshot, now_ms, outcomes };
     loader.load_segments(&mut loaded, &files, rebuild_from)?;
     loader.snapshot.report_lost_end(location, loaded.log_end_offset);
     losses::sort_out_orphans(&loader, &mut loaded, &files)?;
     files::rebuild_missing_indexes(location, &files, &loaded.segments);
-    let lost_start = loaded.losses.start.as_ref().map(|lost| lost.offset);
-    loaded.epochs.truncate_from_start(lost_start.unwrap_or(loaded.log_start_offset));
-    if loaded.epochs != epochs || !epochs_are_whole {
-        loaded.epochs.store(location)?;
-    }
+    update_epochs(location, &mut loaded, epochs_are_whole.then_some(&epochs))?;
     if let Some(active) = loaded.segments.last_mut() {
         active.set_jitter_ms(options.random_jitter_ms());
     }
     Ok(loaded)
+}
+
+/// Removes the epochs before the log's start, and writes the checkpoint unless it is `stored` like that.
+fn update_epochs(
+    location: &LogLocation,
+    loaded: &mut LoadedLog,
+    stored: Option<&LeaderEpochs>,
+) -> Result<(), StorageError> {
+    let lost_start = loaded.losses.start.as_ref().map(|lost| lost.offset);
+    loaded.epochs.truncate_from_start(lost_start.unwrap_or(loaded.log_start_offset));
+    if stored != Some(&loaded.epochs) {
+        loaded.epochs.store(location)?;
+    }
+    Ok(())
+}
+
+fn reached_offset(location: &LogLocation, options: &LogOptions, hints: &OpenHints) -> Offset {
+    let checkpointed = Checkpointed {
+        is_clean: hints.clean,
+        recovery_point: Some(hints.recovery_point).filter(|point| *point > Offset::ZERO),
+        high_watermark: hints.high_watermark,
+        // A copy gets the rest from its source.
+        is_only_replica: !options.is_replicated && options.owns_transactions,
+    };
+    checkpointed.reached_offset(&location.disk, &location.dir)
 }
 
 /// If the start of a tiered log is in doubt, it is too low: a higher one would delete records in the tier (KAFKA-15351), whose
@@ -215,6 +244,8 @@ struct LogLoader<'a> {
     deletions: &'a DeletionQueue,
     options: &'a LogOptions,
     hints: &'a OpenHints,
+    /// The log has lost records if it ends before this offset.
+    reached: Offset,
     /// The batches from this offset on may be only in the page cache.
     unsynced_from: Offset,
     snapshot: FoundSnapshot,
@@ -253,11 +284,11 @@ impl LogLoader<'_> {
         let Some(active) = segments.last().filter(|_| self.hints.clean) else { return Ok(None) };
         let point = self.hints.recovery_point;
         if active.size == 0 {
-            return Ok(Some(active.base).filter(|end| *end >= point));
+            return Ok(Some(active.base).filter(|end| *end >= self.reached));
         }
         let Some(last) = active.last_batch(self.location)? else { return Ok(None) };
         let end = last.last_offset.next();
-        if end < point || (end > point && files.snapshots.contains(&point)) {
+        if end < self.reached || (end > point && files.snapshots.contains(&point)) {
             return Ok(None);
         }
         // Startup opens every log, so a large batch is read only if its file was modified after the shutdown.
@@ -302,6 +333,7 @@ impl LogLoader<'_> {
     fn load_clean(&self, loaded: &mut LoadedLog, end: Offset) -> Result<(), StorageError> {
         self.load_producers(loaded, loaded.log_start_offset, end)?;
         loaded.log_end_offset = end;
+        loaded.cut_offset = end;
         loaded.flushed_offset = end;
         loaded.producers.end_loading();
         self.prune_snapshots(loaded)?;
@@ -367,6 +399,7 @@ impl LogLoader<'_> {
         if let Some(active) = loaded.segments.last().filter(|it| files.time_ranges.contains(&it.base)) {
             discard_stale(self.location, active);
         }
+        loaded.cut_offset = loaded.log_end_offset;
         losses::complete_end(self, loaded, files)?;
         for offset in later.into_iter().filter(|offset| !loaded.producers.snapshots().contains(offset)) {
             self.remove_snapshot(offset)?;
@@ -457,6 +490,7 @@ impl LogLoader<'_> {
             clean_end: self.hints.clean.then_some(self.hints.recovery_point),
             is_only_copy: !self.options.is_replicated,
             saves_intact_batches: self.is_partition(),
+            saves_cut_bytes: self.options.saves_cut_bytes,
             tolerates_gaps: self.is_sole_log(),
             unsynced_from: self.unsynced_from,
         };

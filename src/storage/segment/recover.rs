@@ -41,6 +41,8 @@ pub(crate) struct RecoveryRules {
     pub(crate) is_only_copy: bool,
     /// A replica saves the intact batches that it truncates, because the other replicas may have lost them.
     pub(crate) saves_intact_batches: bool,
+    /// False in a preview for readers.
+    pub(crate) saves_cut_bytes: bool,
     /// The log may continue after damage above `synced_to`.
     pub(crate) tolerates_gaps: bool,
     /// The batches from this offset on are written again.
@@ -337,7 +339,7 @@ impl Segment {
                 _ => false,
             };
             let Some((position, offset)) = resume.filter(|_| is_tolerated) else {
-                if intact.is_some() || expected < rules.synced_to {
+                if rules.saves_cut_bytes && (intact.is_some() || expected < rules.synced_to) {
                     self.save_tail(location, bad, expected)?;
                 }
                 return Ok(Some(why));

@@ -7,6 +7,7 @@ mod damage;
 mod disasters;
 mod erasing;
 mod imports;
+mod log_ends;
 mod log_files;
 mod positions;
 mod programs;

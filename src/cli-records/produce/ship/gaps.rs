@@ -30,6 +30,12 @@ pub(super) async fn at(
     if next.base_offset.0 <= offset && !is_filler(next) {
         return Ok(None);
     }
+    // Compaction removes a line only for a later record.
+    let is_last = headers.iter().all(|header| header.is_control() || is_filler(header))
+        && headers.last().is_some_and(|last| last.next_offset().0 >= end);
+    if is_last && is_filler(next) {
+        return Ok(Some(Gap::Lost));
+    }
     let is_compacted = !is_loss(source, partition, &(offset..offset + 1), true).await;
     Ok(match (is_filler(next), is_compacted) {
         (true, false) => Some(Gap::Lost),

@@ -146,7 +146,8 @@ fn hints_for(log: &LogOutcome, partition: &TopicPartition, info: Option<&Directo
         log_start_offset: Some(log.start)
             .filter(|start| *start > first_base)
             .or(listed(|info| &info.log_starts).filter(|start| *start <= first_base)),
-        high_watermark: listed(|info| &info.high_watermarks),
+        // The repair has filled what the log has lost, so a higher one is wrong.
+        high_watermark: listed(|info| &info.high_watermarks).map(|mark| mark.min(log.end)),
         cleaner_point: listed(|info| &info.cleaned),
         topic_id: None,
         trusts_recovery_snapshot: false,

@@ -24,6 +24,8 @@ pub struct OverlayDisk {
     host: Arc<RealDisk>,
     entries: Mutex<Entries>,
     written: Arc<Written>,
+    /// Whether a change fails where it would on the host.
+    checks_access: bool,
 }
 
 /// What a path leads to.
@@ -81,7 +83,21 @@ pub fn check_write_access(path: &Path) -> io::Result<()> {
 
 impl OverlayDisk {
     pub fn new() -> Arc<Self> {
-        Arc::new(Self { host: RealDisk::new(), entries: Mutex::default(), written: Arc::default() })
+        Self::checking_access(true)
+    }
+
+    /// For a user who may only read the files.
+    pub(crate) fn for_reader() -> Arc<Self> {
+        Self::checking_access(false)
+    }
+
+    fn checking_access(checks_access: bool) -> Arc<Self> {
+        Arc::new(Self {
+            host: RealDisk::new(),
+            entries: Mutex::default(),
+            written: Arc::default(),
+            checks_access,
+        })
     }
 
     /// Why its temporary file could not be written. The real directory would have had no such failure.
@@ -110,7 +126,7 @@ impl OverlayDisk {
         let parent = entries.at(path.parent().unwrap_or(path));
         self.stat_of(&parent)?.ok_or(Errno::NOENT)?;
         match parent {
-            Entry::OfHost(parent) => check_write_access(&parent),
+            Entry::OfHost(parent) if self.checks_access => check_write_access(&parent),
             _ => Ok(()),
         }
     }
@@ -148,7 +164,7 @@ impl Disk for OverlayDisk {
         let original_path = content.lock().original.clone();
         let mut file = OverlayFile { original: None, content, written: Arc::clone(&self.written) };
         if let Some(original_path) = original_path {
-            if matches!(access, Access::Write | Access::Create) {
+            if self.checks_access && matches!(access, Access::Write | Access::Create) {
                 check_write_access(&original_path)?;
             }
             file.original = Some(self.host.open(&original_path, Access::Read)?);

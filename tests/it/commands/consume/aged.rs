@@ -130,6 +130,8 @@ fn the_last_records_of_a_killed_writer_are_found_without_its_whole_segment() {
     writer.write(&lines(0..30_000));
     assert_eq!(target.start(&["tail", "t", "--grep", "029999"]).line() + "\n", lines(29_999..30_000));
     writer.stop_with(Signal::SIGKILL);
+    // As the writer leaves it every five seconds. A reader checks the batches after it.
+    std::fs::write(dir.path().join("replication-offset-checkpoint"), "0\n1\nt 0 29000\n").unwrap();
     let (last, bytes) = cost(&target, &["tail", "t", "-e"]);
     assert_eq!(last, lines(29_990..30_000));
     assert!(bytes < 3 << 20, "{bytes}");

@@ -16,7 +16,7 @@ fn a_backup_stops_at_a_corrupt_batch_and_continues_after_the_repair() {
     user.run("for w in one two six ten; do echo $w | klamm produce t $at; done; kill -9 $broker; wait", 0);
     user.run("sed -i s/ten/teX/ d/t-0/*.log; klamm backup torn -d d", 0);
     user.sees("klamm consume t -e -d torn", "one two six");
-    user.hears("sed -i s/two/twX/ d/t-0/*.log; klamm backup safe -d d", 1, &["klamm verify --repair d"]);
+    user.hears("sed -i s/two/twX/ d/t-0/*.log; klamm backup safe -d d", 0, &["klamm verify --repair d"]);
     user.run("klamm verify d --repair && klamm backup safe -d d", 0);
     user.sees("klamm consume t -e -d safe", "one six");
 }

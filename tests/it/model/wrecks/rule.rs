@@ -5,7 +5,7 @@
 //! | The wreck | In some file. Read at its offset, unless a message has named that. |
 //! | A copy or the tier | Still there. Read at its offset, unless `Owed::may_stay_in_copy` says why not. |
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::sync::LazyLock;
 
@@ -93,6 +93,8 @@ pub struct Owed<'a> {
     with_epochs: Vec<&'static str>,
     /// After a kill, only a checkpoint without a checksum may have the log start offset.
     shows_trim: bool,
+    /// The higher of each partition's recovery point and high watermark.
+    checkpointed: BTreeMap<String, i64>,
 }
 
 impl<'a> Owed<'a> {
@@ -107,7 +109,18 @@ impl<'a> Owed<'a> {
         let with_epochs = PARTITIONS.into_iter().filter(has_epochs).collect();
         let shows_trim = !wreck.was_killed || is_intact(shell, "log-start-offset-checkpoint");
         let in_tier = original.in_bucket("tier/");
-        Self { original, wreck, in_wreck, in_tier, copies, with_folders, with_epochs, shows_trim }
+        let checkpointed = checkpointed_ends(shell);
+        Self {
+            original,
+            wreck,
+            in_wreck,
+            in_tier,
+            copies,
+            with_folders,
+            with_epochs,
+            shows_trim,
+            checkpointed,
+        }
     }
 
     pub fn check(&self, shell: &mut Shell, user: &User, tally: &mut Tally) -> Result<(), Violation> {
@@ -157,8 +170,10 @@ impl<'a> Owed<'a> {
         let is_at_end =
             !self.in_wreck.iter().any(|it| it.partition == record.partition && it.offset > record.offset);
         let has_folder = self.with_folders.contains(&&*record.partition);
-        // Nothing shows that the log of a node that did not shut down was ever longer.
-        if was_killed && is_at_end && has_folder && !is_proof {
+        // Only the checkpoints show that the log of a node that did not shut down was ever longer.
+        let is_checkpointed =
+            self.checkpointed.get(&*record.partition).is_some_and(|end| record.offset < *end);
+        if was_killed && is_at_end && has_folder && !is_proof && !is_checkpointed {
             return true;
         }
         // Only the leader epochs tell a lost first segment from one that retention has deleted.
@@ -215,6 +230,20 @@ impl<'a> Owed<'a> {
             None => Ok(()),
         }
     }
+}
+
+fn checkpointed_ends(shell: &Shell) -> BTreeMap<String, i64> {
+    let mut ends = BTreeMap::new();
+    for file in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint"] {
+        let text = fs::read_to_string(shell.path("w").join(file)).ok().filter(|_| is_intact(shell, file));
+        for line in text.unwrap_or_default().lines() {
+            if let [topic, index, offset] = line.split(' ').collect::<Vec<_>>()[..] {
+                let end = ends.entry(format!("{topic}-{index}")).or_insert(0);
+                *end = offset.parse::<i64>().unwrap().max(*end);
+            }
+        }
+    }
+    ends
 }
 
 /// Whether a file of the wreck is as it was at some time.

@@ -13,7 +13,9 @@ use super::fixture::{CLEAN_MARK, COMMITTED, START, committed, files_of, on, segm
 pub fn make_crashed(dir: &Path) {
     fs::remove_file(dir.join(CLEAN_MARK)).unwrap();
     fs::remove_file(dir.join(segment(4, "snapshot"))).unwrap();
-    fs::write(dir.join("recovery-point-offset-checkpoint"), "0\n1\nt 0 60\n").unwrap();
+    for checkpoint in ["recovery-point-offset-checkpoint", "replication-offset-checkpoint"] {
+        fs::write(dir.join(checkpoint), "0\n1\nt 0 60\n").unwrap();
+    }
 }
 
 fn kept_files(dir: &Path) -> Vec<Vec<u8>> {

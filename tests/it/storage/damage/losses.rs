@@ -111,6 +111,7 @@ fn a_group_that_reads_a_log_which_recovery_truncates_does_not_exit_0() {
     {
         let dir = sound();
         make_unsynced(dir.path());
+        fs::write(dir.path().join("replication-offset-checkpoint"), "0\n1\nt 0 80\n").unwrap();
         fault.apply(&dir.path().join(segment(number, "log")), 150 * 8);
         let read = on(dir.path(), "consume t -e -g g", "");
         assert!(matches!(read.code, Some(1 | 3)) && read.err.contains("klamm verify"), "{fault:?}: {read:?}");
