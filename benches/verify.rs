@@ -15,7 +15,7 @@ use std::time::Instant;
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::verify::Pass;
 use klamm_record::{BatchBuilder, Compression};
-use klamm_storage::disk::{Access, Disk, DiskFile};
+use klamm_storage::disk::{Access, Disk, DiskFile, Mapped};
 use klamm_storage::{AppendOrigin, Log, LogDirContext, LogOptions, RealDisk};
 use klamm_types::{LeaderEpoch, TopicName, TopicPartition};
 
@@ -103,7 +103,11 @@ fn timed(work: impl FnOnce()) -> f64 {
 
 fn crc_mapped(logs: &[Arc<dyn DiskFile>], threads: usize) {
     let maps: Vec<_> = logs.iter().map(|file| file.map(file.len().unwrap() as usize).unwrap()).collect();
-    let pieces: Vec<&[u8]> = maps.iter().flat_map(|map| map.chunks(32 << 20)).collect();
+    let contents = maps.iter().map(|map| match map {
+        Mapped::Map(map) => &map[..],
+        Mapped::Bytes(bytes) => bytes,
+    });
+    let pieces: Vec<&[u8]> = contents.flat_map(|bytes| bytes.chunks(32 << 20)).collect();
     let next = std::sync::atomic::AtomicUsize::new(0);
     std::thread::scope(|scope| {
         for _ in 0..threads {

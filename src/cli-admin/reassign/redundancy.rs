@@ -48,7 +48,7 @@ pub(super) async fn warn_of_fewer_replicas(
         return;
     }
     let resources =
-        Vec::from_iter(factors.keys().map(|topic| ConfigResource::topic(*topic).only(&[MIN_IN_SYNC])));
+        Vec::from_iter(factors.keys().map(|topic| ConfigResource::topic(topic).only(&[MIN_IN_SYNC])));
     let mut topics_by_minimum = BTreeMap::<usize, BTreeSet<String>>::new();
     // A user who may not read the setting still gets the plan.
     for configs in cluster.briefly().describe_configs(None, &resources).await.unwrap_or_default() {

@@ -70,10 +70,10 @@ fn every_writer_checks_the_space_or_has_a_reason_not_to() {
         match rows.remove(path.as_str()) {
             None if writes == 0 => {}
             None => {
-                findings.push(format!("src/{path} writes without a row: use CopyFile, or check a Demand"))
+                findings.push(format!("src/{path} writes without a row: use CopyFile, or check a Demand"));
             }
             Some((count, _)) if count != writes => {
-                findings.push(format!("src/{path} has {writes} writes, not {count}"))
+                findings.push(format!("src/{path} has {writes} writes, not {count}"));
             }
             Some((_, CheckedBy(call))) if !code.iter().any(|(_, line)| line.contains(call)) => {
                 findings.push(format!("src/{path} no longer calls {call}"));

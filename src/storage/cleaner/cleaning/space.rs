@@ -101,9 +101,9 @@ impl Cleaning {
 
     /// The rest of the current group becomes the next one.
     fn end_group_before(&mut self, slot: usize) {
-        if let Some(group) = self.groups.pop_front_if(|group| slot < group.end) {
-            self.groups.push_front(slot..group.end);
-            self.groups.push_front(group.start..slot);
+        if let Some(group) = self.groups.front_mut().filter(|group| slot < group.end) {
+            let start = std::mem::replace(&mut group.start, slot);
+            self.groups.push_front(start..slot);
         }
     }
 
