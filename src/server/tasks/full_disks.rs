@@ -61,17 +61,25 @@ async fn watch(core: &Arc<Core>) {
 
 /// A directory that was full `before` needs more room, so that leaderships do not move back and forth.
 fn full_directories(core: &Core, before: &BTreeSet<Uuid>) -> BTreeSet<Uuid> {
-    let is_full = |directory: &&Arc<LogDirectory>| {
-        let eighths = if directory.id().is_some_and(|id| before.contains(&id)) { 2 } else { 1 };
-        // A quota shows only in the second check.
-        directory.space().is_ok_and(|it| it.is_nearly_full(eighths))
-            || !directory.context().disk.has_space(0, None)
-    };
-    for directory in core.directories.log_dirs().filter(is_full) {
-        // Producers would wait for the delay of the deleted files.
-        directory.context().deletions.remove_all(&*directory.context().disk);
+    let mut full = BTreeSet::new();
+    for directory in core.directories.log_dirs() {
+        // Producers would wait for the delay of the deleted files. A large request is refused well before the disk is full.
+        if is_nearly_full(directory, 8) {
+            directory.context().deletions.remove_all(&*directory.context().disk);
+        }
+        let Some(id) = directory.id() else { continue };
+        let eighths = if before.contains(&id) { 2 } else { 1 };
+        if is_nearly_full(directory, eighths) {
+            full.insert(id);
+        }
     }
-    core.directories.log_dirs().filter(is_full).filter_map(|directory| directory.id()).collect()
+    full
+}
+
+fn is_nearly_full(directory: &LogDirectory, eighths: u64) -> bool {
+    // A quota shows only in the second check.
+    directory.space().is_ok_and(|it| it.is_nearly_full(eighths))
+        || !directory.context().disk.has_space(0, None)
 }
 
 impl FullDisks {

@@ -43,7 +43,8 @@ CASES = {
         rm s/other; await grep -q cleaned: log; stop; grep -c 'WARN\\|ERROR' log | equals 1; klamm count t -d s/d | equals 22528
     """,
     "compaction frees a full disk behind a segment that does not fit, and deleted files do not wait": """
-        disk s 30; serve -d s/d --set log.cleaner.backoff.ms=50; compacted $at --config min.compaction.lag.ms=1h
+        disk s 30; serve -d s/d --set log.cleaner.backoff.ms=50 --set log.segment.delete.delay.ms=3600000
+        compacted $at --config min.compaction.lag.ms=1h
         klamm configs set topic:t segment.bytes=4MiB $at; lines 4 30000 | klamm produce t -K : $at
         fails_with 'disk is full' eval 'lines 60 5 | klamm produce t -K : $at'
         klamm configs set topic:t min.compaction.lag.ms=0 $at; await grep -q cleaned: log
@@ -75,6 +76,7 @@ CASES = {
     """,
     "a repair from a copy names the size of its segment, and leaves nothing": """
         disk s 20; lines 12 5 | klamm produce t -d s/d; klamm backup b -d s/d; damage s/d/t-0/00000000000000000000.log
+        fallocate -l $(($(df --output=avail -B 1 s | tail -n 1) - 5000000)) s/other
         fails_with 'need.* 1[12].*MiB, and' klamm verify --repair s/d --from b; find s/d -name '*.kept' -o -name '*.tmp' | equals
     """,
     "recovery cuts nothing that it cannot save": """
