@@ -51,11 +51,11 @@ async fn produce(pair: &GatedPair, topic: &str, partition: i32, second: i64) -> 
     response.base_offset
 }
 
-async fn search(pair: &GatedPair) -> i64 {
+async fn search(node: &GatedNode) -> i64 {
     let partitions = vec![ListOffsetsPartition { timestamp: 1, ..Default::default() }];
     let topics = vec![ListOffsetsTopic { name: "slow".into(), partitions, ..Default::default() }];
     let request = ListOffsetsRequest { replica_id: -1, topics, ..Default::default() };
-    pair.leader.connect().call(7, &request).await.topics[0].partitions[0].offset
+    node.connect().call(7, &request).await.topics[0].partitions[0].offset
 }
 
 async fn start() -> GatedPair {
@@ -103,7 +103,7 @@ async fn life_of_a_partition(pair: &GatedPair, node: &GatedNode, replicas: &[i32
     for second in 0..3 {
         produce(pair, "slow", 0, second).await;
     }
-    eventually("the leader's compaction", async || search(pair).await == 1).await;
+    eventually("the leader's compaction", async || search(&pair.leader).await == 1).await;
     eventually("compaction", async || {
         node.connect().read_all("slow", 0).await.first().is_some_and(|it| it.0 == 1)
     })
@@ -245,7 +245,7 @@ async fn a_search_by_time_does_not_delay_the_producers_of_its_partition() {
         assert_eq!(completes(&held.what, produce(&pair, "slow", 0, 0)).await, 1);
         drop(gate);
     };
-    assert_eq!(tokio::join!(search(&pair), producer).0, 0);
+    assert_eq!(tokio::join!(search(&pair.leader), producer).0, 0);
 }
 
 #[tokio::test]
@@ -292,6 +292,8 @@ async fn a_truncation_does_not_delay_the_fetcher() {
     pair.create("slow", 1, BOTH, &[]).await;
     produce(&pair, "slow", 0, 0).await;
     elect_first_of(&pair, "slow", &[2, 1]).await;
+    // Otherwise the node may apply both elections in one step.
+    eventually("the follower leads", async || search(&pair.follower).await == 0).await;
     // The follower must remove its own leader epoch, which has no records.
     let mut gate =
         pair.follower.hold(|operation, path| operation == "sync" && path.starts_with("slow-0/leader-epoch"));
