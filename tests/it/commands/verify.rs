@@ -170,6 +170,8 @@ enum Nothing {
     LaterEpoch,
     /// `topic-defaults.properties`: a copy of the configuration, which is not in the directory to compare it with.
     Configuration,
+    /// `.lock`: a zero or a space, which stand for a failed write whose cause could not be written.
+    FailedWrite,
 }
 
 /// Why nothing can be said about a change at `byte_position`.
@@ -202,6 +204,7 @@ fn harmless_change(root: &Path, file: &Path, byte_position: usize, sound: &[u8])
             (is_number && start == end_of(root, directory)?).then_some(Nothing::UnusedEpoch)
         }
         "topic-defaults.properties" => Some(Nothing::Configuration),
+        ".lock" => Some(Nothing::FailedWrite),
         "cleaner-offset-checkpoint" => {
             let words: Vec<&str> = line.split(' ').collect();
             let offset_at = line_start + line.rfind(' ')?;
