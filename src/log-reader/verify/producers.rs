@@ -325,7 +325,9 @@ impl Producers {
             self.last_repair = Some(end.offset);
         }
         let known = self.known.get(&end.producer_id).copied();
-        let anomaly = known.filter(|known| end.epoch < known.epoch).map(|known| ProducerAnomaly {
+        // After a lost end, the coordinator repeats a marker, and a repair may then restore later transactions before it.
+        let is_fenced = |known: &ProducerEntry| end.epoch < known.epoch && known.open_since.is_some();
+        let anomaly = known.filter(is_fenced).map(|known| ProducerAnomaly {
             position: end.position,
             offset: end.offset,
             previous: known.last_offset,
