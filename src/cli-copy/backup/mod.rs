@@ -241,7 +241,9 @@ async fn back_up(
         follow: args.follow.then_some(args.interval.unwrap_or(interval)),
         follows_start: false,
         cuts_diverged: args.cut,
-        divergence_remedy: "run again with '--cut' to continue, which keeps those records in a topic of their own",
+        divergence_remedy: "if its only replica has lost them, stop the node, and 'klamm verify --repair DIR --from BACKUP' \
+                            restores them. Otherwise run again with '--cut' to continue, which keeps those records in a topic \
+                            of their own",
         source_compacts: true,
         source_flags: TargetFlags::of_process(),
         patience: if timeout.is_given { timeout.time } else { PATIENCE },
