@@ -28,7 +28,7 @@ pub(super) fn conclude(
 ) -> anyhow::Result<Exit> {
     let is_requested = |finding: &&Finding| !shown.quiet || finding.severity == Severity::Damage;
     for one in checked {
-        let kind_of = |finding: &Finding| routine_kind(finding).filter(|_| !shown.json);
+        let kind_of = |finding| routine_kind(finding).filter(|_| !shown.json);
         for (finding, more) in summarized(one.findings.iter().filter(is_requested), kind_of) {
             if shown.json {
                 output.json(&as_json(finding))?;
@@ -84,12 +84,13 @@ pub(super) fn conclude(
 }
 
 /// The kinds of note that a kill or a repair leaves in many places, and that need no decision.
-fn routine_kind(finding: &Finding) -> Option<&'static str> {
+fn routine_kind(finding: &Finding) -> Option<&str> {
     match finding.remedy {
         _ if finding.severity == Severity::Damage => None,
         Remedy::RebuildIndex => Some("index"),
         Remedy::RebuildTimeRanges => Some("time range index"),
         Remedy::Kept => Some("kept file"),
+        Remedy::FixedAtStartup => Some(&finding.what),
         _ => None,
     }
 }
@@ -97,7 +98,7 @@ fn routine_kind(finding: &Finding) -> Option<&'static str> {
 /// Leaves only the first item of each kind, with the words that count the others.
 fn summarized<'a, T>(
     items: impl Iterator<Item = &'a T>,
-    kind_of: impl Fn(&T) -> Option<&'static str>,
+    kind_of: impl Fn(&'a T) -> Option<&'a str>,
 ) -> Vec<(&'a T, String)> {
     let mut listed: Vec<(&T, usize)> = Vec::new();
     let mut firsts = BTreeMap::new();
