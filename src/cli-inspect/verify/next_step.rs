@@ -35,6 +35,7 @@ pub(super) fn messages(checked: &[Checked], pass: &Pass) -> Vec<String> {
         } else if !pass.is_last_replica {
             messages.extend(for_repaired_replicas(node, place.clone()));
             messages.extend(for_replaced_batches(node, &place, pass));
+            messages.extend(for_recovery_cuts(node, &place));
         }
     }
     messages
@@ -77,6 +78,23 @@ fn for_replaced_batches(node: &[&Checked], place: &Place, pass: &Pass) -> Option
         "recovery or a repair has given up records in {}. {}",
         abbreviated_list(folders.iter().map(|folder| folder.display())),
         advice(Loss::Replaced, &Place { role: Role::Standalone, ..place.clone() })
+    ))
+}
+
+/// Damage that a power failure explains is only a note. But after the next start, new records may have taken its offsets.
+fn for_recovery_cuts(node: &[&Checked], place: &Place) -> Option<String> {
+    let logs = node.iter().flat_map(|one| &one.outcomes);
+    let describe = |log: &LogOutcome| {
+        Some(format!("the records from {} on in {}", log.recovery_cut?, folder_of(log).display()))
+    };
+    let cuts: Vec<String> = logs.filter_map(describe).collect();
+    if cuts.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "the next start will leave out {}, because of damage that a power failure explains. Before it, {}",
+        abbreviated_list(cuts.iter()),
+        advice(Loss::Records, &Place { role: Role::Standalone, ..place.clone() })
     ))
 }
 

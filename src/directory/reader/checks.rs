@@ -175,7 +175,7 @@ impl Directory {
         if let Some(cut) = cut {
             let text = format!(
                 "{partition}: after an unclean shutdown, the log is damaged at offset {cut}, where the next start will end it. \
-                 The later records had not been synced, and are left out. {} prints those that are intact, and before that start, \
+                 The records from {cut} on had not been synced, and are left out. {} prints those that are intact, and before that start, \
                  {} keeps them",
                 suggest!("consume {} --skip-damaged -d {}", partition.topic, self.named_path().display()),
                 suggest!("verify --repair")

@@ -84,6 +84,8 @@ pub struct LogOutcome {
     pub end: Offset,
     /// The log has lost records if it ends before this offset.
     pub reached_offset: Offset,
+    /// Where the next start will cut the log at damage that no checkpoint covers, if records follow.
+    pub recovery_cut: Option<Offset>,
     /// The start offset of the first checkpointed epoch.
     pub first_epoch_start: Option<Offset>,
     /// The offsets before the first segment that neither retention nor DeleteRecords has removed.
@@ -231,7 +233,7 @@ impl LogCheck {
         let merged = merge.into_inner().finish(&context);
         findings.append(merged.findings);
         check_foreign_segments(&context, &mut findings);
-        excuse_unsynced_end(&context, &mut findings);
+        let recovery_cut = excuse_unsynced_end(&context, &mut findings);
         let end = merged.end.unwrap_or(context.log_start);
         match metadata {
             Some(snapshots) => {
@@ -248,6 +250,7 @@ impl LogCheck {
         LogOutcome {
             missing_at_start: lost_first_segments(&context),
             reached_offset: reached_offset(&context),
+            recovery_cut,
             start: context.log_start,
             is_tiered: remote != Remote::Nowhere,
             has_own_tier: remote == Remote::OwnTier,
@@ -335,14 +338,16 @@ fn reached_offset(context: &Context) -> Offset {
 }
 
 /// A power failure explains damage where no checkpoint shows records, and the next start cuts it. A repair can still keep more.
-fn excuse_unsynced_end(context: &Context, findings: &mut Findings) {
+/// Returns the offset of that cut.
+fn excuse_unsynced_end(context: &Context, findings: &mut Findings) -> Option<Offset> {
     if findings.list().iter().all(|finding| finding.severity == Severity::Note) {
-        return;
+        return None;
     }
     let log =
         reader_of(context).of_topic(context.compaction.policy, false).of_only_replica(context.is_only_copy);
-    let Some(cut) = log.on_single_node(context.compaction.is_single_node).recovery_cut() else { return };
+    let cut = log.on_single_node(context.compaction.is_single_node).recovery_cut()?;
     findings.turn_into_notes(|finding| finding.offset >= Some(cut) && !finding.remedy.blocks_repair());
+    Some(cut)
 }
 
 fn lost_first_segments(context: &Context) -> Option<Range<Offset>> {

@@ -98,6 +98,20 @@ fn a_transaction_whose_marker_is_lost_with_the_end_is_settled_by_the_start() {
 }
 
 #[test]
+fn a_repair_restores_later_transactions_before_the_marker_that_the_start_has_written() {
+    let mut node = Node::new();
+    node.serve();
+    let commit = "seq 3 | klamm produce t --transactional-id x $at";
+    node.out(&format!("{commit}; await $broker 'grep -q \"^t 0 4$\" d/replication-offset-checkpoint'"));
+    node.out(&format!("size=$(stat -c %s {SEGMENT}); {commit}; {commit}"));
+    node.out("await $broker '[ $(klamm count t $at) = 9 ]'; klamm backup b $at");
+    node.kill_after_checkpoint("12");
+    node.out(&format!("truncate -s $((size - 78)) {SEGMENT}; echo x | klamm produce t -d d"));
+    node.out("klamm verify --repair d --from b");
+    assert_eq!(node.out("klamm count t -d d"), "10");
+}
+
+#[test]
 fn a_shipper_sends_the_lost_lines_again() {
     for policy in ["delete", "compact"] {
         let mut node = Node::new();
@@ -117,7 +131,8 @@ fn a_shipper_sends_the_lost_lines_again() {
 fn without_proof_readers_end_the_log_where_recovery_will() {
     for damage in [CUT, UNWRITTEN_PAGE] {
         let mut node = Node::with_a_gap_that_no_checkpoint_covers(damage);
-        node.out("find d -type f -exec cksum {} + > before; klamm verify d");
+        let (_, said) = node.ends_with(0, "find d -type f -exec cksum {} + > before; klamm verify d");
+        assert!(said.contains("will leave out the records from 100 on in d/t-0"), "{said}");
         for reader in ["count t", "consume t -e --cursor c", "backup safe"] {
             let (_, said) = node.ends_with(0, &format!("klamm {reader} -d d"));
             assert!(
@@ -164,6 +179,9 @@ fn no_healthy_directory_has_lost_its_end() {
     for dir in ["d", "copied", "unpacked"] {
         is_healthy(&mut node, dir);
     }
+    node.out(&format!("cp -a '{}/testdata/kafka/killed' of_kafka", env!("CARGO_MANIFEST_DIR")));
+    let (_, said) = node.ends_with(0, "klamm verify of_kafka && klamm count ^ -d of_kafka");
+    assert!(!said.contains("missing"), "{said}");
     // With a running writer, and after a kill in its middle.
     node.serve();
     node.out("yes | klamm produce t $at 2> /dev/null & writer=$!");

@@ -144,6 +144,9 @@ fn hashes(dir: &Path) -> BTreeMap<PathBuf, u64> {
 fn make_it_work(shell: &mut Shell, user: &mut User, wreck: &Wreck) -> Result<(), Violation> {
     if wreck.writes_first {
         user.run(shell, &writes(user, wreck))?;
+    } else if wreck.was_killed && shell.query("klamm verify -q w")?.stderr.contains("the next start will") {
+        user.run(shell, "klamm verify -q w")?;
+        user.follow_first(shell, |command| command.contains("--from"))?;
     }
     loop {
         let verify = format!("klamm verify -q {}", user.dir);

@@ -201,6 +201,11 @@ impl<'a> Owed<'a> {
         let reasons = [
             // Recovery has cut the log at its first damage, as Kafka's does, and new records have the offsets.
             was_killed && writes_first,
+            // So has the marker with which a start has ended an open transaction.
+            was_killed
+                && !is_checkpointed
+                && record.partition == "paid-0"
+                && user.said.contains("had lost its marker"),
             // A broker detects no foreign segment, and its appends to one replace the signs.
             may_be_replaced && writes_first,
             // The refusal also stops the repair of the other partitions.
