@@ -117,6 +117,33 @@ fn a_lost_segment_of_a_compacted_replica_is_reported_and_repaired_after_a_clean_
 }
 
 #[tokio::test]
+async fn a_truncated_replica_that_becomes_the_only_one_has_lost_no_end() {
+    let mut nodes = Nodes::start();
+    let last = nodes.add(4, &words("--set replica.high.watermark.checkpoint.interval.ms=3600000"));
+    nodes.start_all();
+    let create = "topics create t --replica-assignment 4:1 --config unclean.leader.election.enable=true";
+    nodes.output_of(&words(create), "");
+    nodes.output_of(&words("produce t"), "kept\n");
+    nodes.stop(0).succeeded();
+    nodes.output_of(&words("produce t"), "truncated\nlater\n");
+    nodes.stop(last).succeeded();
+    let dir = nodes.dir(last);
+    let marks = fs::read_to_string(dir.join(Checkpoint::HighWatermark.file_name())).unwrap();
+    assert!(marks.contains("t 0 3"), "{marks}");
+    nodes.start_one(0);
+    nodes.partitions(0, "t", "node 1 leads", |it| it.leader_id == 1).await;
+    nodes.start_one(last);
+    nodes.all_in_sync("t", 2).await;
+    nodes.output_of(&words("reassign run t=4"), "");
+    nodes.partitions(last, "t", "node 4 is alone", |it| it.replica_nodes == [4]).await;
+    nodes.kill(last);
+    run(klamm().arg("verify").arg(&dir)).succeeded();
+    nodes.start_one(last);
+    nodes.output_of(&words("produce t"), "next\n");
+    assert_eq!(nodes.output_of(&words("consume t -e -f %o:%s,"), ""), "0:kept,1:next,");
+}
+
+#[tokio::test]
 async fn a_replica_that_returns_late_saves_its_records_only_after_an_unclean_election() {
     let mut nodes = Nodes::start();
     let late = nodes.add(4, &[]);
