@@ -1,4 +1,4 @@
-//! Removes the deleted files of a full disk. If that is not enough, hands its leaderships over to replicas that have room.
+//! Hands the leaderships on a full disk over to replicas that have room.
 //!
 //! The broker assigns such a replica to a directory that it does not have (AssignReplicasToDirs). Any controller, also
 //! Kafka's, then removes it from the ISR and does not elect it. The replica keeps its log and goes on fetching, so it
@@ -61,25 +61,13 @@ async fn watch(core: &Arc<Core>) {
 
 /// A directory that was full `before` needs more room, so that leaderships do not move back and forth.
 fn full_directories(core: &Core, before: &BTreeSet<Uuid>) -> BTreeSet<Uuid> {
-    let mut full = BTreeSet::new();
-    for directory in core.directories.log_dirs() {
-        // Producers would wait for the delay of the deleted files. A large request is refused well before the disk is full.
-        if is_nearly_full(directory, 8) {
-            directory.context().deletions.remove_all(&*directory.context().disk);
-        }
-        let Some(id) = directory.id() else { continue };
-        let eighths = if before.contains(&id) { 2 } else { 1 };
-        if is_nearly_full(directory, eighths) {
-            full.insert(id);
-        }
-    }
-    full
-}
-
-fn is_nearly_full(directory: &LogDirectory, eighths: u64) -> bool {
-    // A quota shows only in the second check.
-    directory.space().is_ok_and(|it| it.is_nearly_full(eighths))
-        || !directory.context().disk.has_space(0, None)
+    let is_full = |directory: &&Arc<LogDirectory>| {
+        let eighths = if directory.id().is_some_and(|id| before.contains(&id)) { 2 } else { 1 };
+        // A quota shows only in the second check.
+        directory.space().is_ok_and(|it| it.is_nearly_full(eighths))
+            || !directory.context().disk.has_space(0, None)
+    };
+    core.directories.log_dirs().filter(is_full).filter_map(|directory| directory.id()).collect()
 }
 
 impl FullDisks {

@@ -160,9 +160,10 @@ fn interval(core: &Core, job: Job) -> Duration {
 
 fn deletions_due(core: &Core) -> Duration {
     const SHORTEST: Duration = Duration::from_millis(100);
-    next_deletion_ms(core).map_or(LONGEST_WAIT, |due_ms| {
-        duration_of_ms(due_ms - core.clock.now_ms()).clamp(SHORTEST, LONGEST_WAIT)
-    })
+    // The disk may fill up in the meantime.
+    const LONGEST: Duration = Duration::from_secs(1);
+    next_deletion_ms(core)
+        .map_or(LONGEST_WAIT, |due_ms| duration_of_ms(due_ms - core.clock.now_ms()).clamp(SHORTEST, LONGEST))
 }
 
 fn next_deletion_ms(core: &Core) -> Option<i64> {

@@ -466,11 +466,18 @@ impl LogDirectories {
         self.directories.iter().filter(is_clean).count()
     }
 
-    /// Removes deleted files and directories whose delay has passed. Returns when the next one is due.
+    /// Removes deleted files and directories whose delay has passed, and all of them on a nearly full disk. Returns when the next
+    /// one is due.
     pub fn tick(&self, now_ms: i64) -> Option<i64> {
         for directory in &self.directories {
             let context = directory.context();
-            if let Err(error) = context.deletions.remove_due(&*context.disk, now_ms) {
+            if context.deletions.is_empty() {
+                continue;
+            }
+            // Producers would wait for the delay. A large request is refused well before the disk is full.
+            let is_nearly_full = directory.space().is_ok_and(|space| space.is_nearly_full(8));
+            let due_ms = if is_nearly_full { i64::MAX } else { now_ms };
+            if let Err(error) = context.deletions.remove_due(&*context.disk, due_ms) {
                 tracing::warn!(%error, "deleted files stay on disk until the next start");
             }
         }
