@@ -17,6 +17,8 @@ pub struct User {
     pub said: String,
     /// A repair has taken what the copies have, although no message had advised it.
     pub has_tried_copies: bool,
+    /// The node was started before any repair.
+    pub has_restarted: bool,
     /// What it has said since the last step.
     advice: String,
     /// Paths and URLs.
@@ -30,6 +32,7 @@ impl User {
             dir: dir.to_owned(),
             said: String::new(),
             has_tried_copies: false,
+            has_restarted: false,
             advice: String::new(),
             copies,
             steps: Vec::new(),

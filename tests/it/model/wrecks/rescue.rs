@@ -74,6 +74,7 @@ pub fn run(
         // Services restart by themselves, which removes the signs of the crash.
         if random.one_in(2) {
             user.run(shell, "klamm topics create started -d w")?;
+            user.has_restarted = true;
         }
         user.try_copies(shell)?;
     }

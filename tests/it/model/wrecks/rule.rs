@@ -187,7 +187,8 @@ impl<'a> Owed<'a> {
             return true;
         }
         // Indexes and snapshots show a segment to be foreign. Recovery rebuilds them, and a tiered log deletes the old ones.
-        let lacks_signs = (was_killed && writes_first) || self.in_tier.contains(record);
+        let is_recovered = was_killed && (writes_first || user.has_restarted);
+        let lacks_signs = is_recovered || self.in_tier.contains(record);
         let may_be_replaced = harms.contains(&Harm::ForeignSegment) && record.partition == "orders-1";
         if lacks_signs && may_be_replaced {
             return true;
