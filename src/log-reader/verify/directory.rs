@@ -20,7 +20,8 @@ use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartitio
 
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, Offsets};
-use super::log::{LogCheck, LogOutcome};
+use super::log::LogCheck;
+use super::outcome::LogOutcome;
 use super::quorum;
 use crate::State;
 use crate::inspect::Content;

@@ -11,7 +11,7 @@ use klamm_types::Offset;
 use super::context::Context;
 use super::entries::{Entries, Entry, OffsetEntries, Tail, TimeEntries, TimeEntry};
 use super::finding::{Finding, Findings, Remedy, Severity};
-use super::unit::Unit;
+use super::plan_units::Unit;
 
 const TIME_ENTRY_SIZE: u64 = 12;
 

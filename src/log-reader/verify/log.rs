@@ -4,12 +4,13 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::{Access, Disk};
+use klamm_storage::gaps::{has_time_entries, missing_at_start};
 use klamm_storage::log_end::Checkpointed;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::{DamageKind, DirKind, producer_snapshot};
@@ -17,21 +18,19 @@ use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
 use super::context::Context;
-use super::entries::OffsetEntries;
 use super::finding::{Finding, Findings, Remedy, Severity};
 use super::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded};
 use super::losses::Losses;
 use super::merge::Merger;
 use super::names::Names;
+use super::outcome::LogOutcome;
+use super::plan_units::{Unit, plan_all_units};
 use super::quorum::{self, MetadataSnapshots};
 use super::text::{self, ParsedFile};
 use super::time_ranges;
-use super::unit::{Counts, ScanBuffers, Unit, UnitReport, read_unit};
+use super::unit::{ScanBuffers, UnitReport, read_unit};
 use crate::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, State};
-use klamm_storage::gaps::{has_time_entries, missing_at_start};
 
-/// Larger segments are split into units of this size, so that several cores can read one segment.
-const UNIT_BYTES: u64 = 8 << 20;
 /// The topic id of the metadata log.
 const METADATA_TOPIC_ID: Uuid = Uuid::ONE;
 
@@ -57,63 +56,6 @@ enum Remote {
     OwnTier,
     /// In Apache Kafka's remote storage, or in a tier that no readable metadata describes.
     Elsewhere,
-}
-
-/// The result of verifying one log.
-#[derive(Debug)]
-pub struct LogOutcome {
-    pub dir: PathBuf,
-    pub partition: Option<TopicPartition>,
-    pub kind: DirKind,
-    /// The log start offset.
-    pub start: Offset,
-    /// Records before the first segment may be in remote storage. The checkpoints have their epochs and start offset.
-    pub is_tiered: bool,
-    /// Those records are in klamm's tier, from which a repair can take what it needs.
-    pub has_own_tier: bool,
-    /// The partition has no other replica, according to the metadata log.
-    pub is_only_copy: bool,
-    pub(super) segments: Vec<SegmentFile>,
-    /// Set by [`Self::settle_remedies`].
-    pub losses: Losses,
-    /// The base offset of the first segment.
-    pub first_base: Option<Offset>,
-    /// The base offset and size of the last segment.
-    pub last_segment: Option<(Offset, u64)>,
-    /// The offset after the last intact batch.
-    pub end: Offset,
-    /// The log has lost records if it ends before this offset.
-    pub reached_offset: Offset,
-    /// Where the next start will cut the log at damage that no checkpoint covers, if records follow.
-    pub recovery_cut: Option<Offset>,
-    /// The start offset of the first checkpointed epoch.
-    pub first_epoch_start: Option<Offset>,
-    /// The offsets before the first segment that neither retention nor DeleteRecords has removed.
-    pub(super) missing_at_start: Option<Range<Offset>>,
-    /// The last checkpointed epoch and its start offset.
-    pub latest_epoch: Option<(LeaderEpoch, Offset)>,
-    pub counts: Counts,
-    /// The number of files checked.
-    pub files: u64,
-    pub findings: Findings,
-}
-
-impl LogOutcome {
-    /// Recovery would restart such a log empty.
-    pub(super) fn ends_before_its_start(&self) -> bool {
-        self.end < self.start
-    }
-
-    /// Whether recovery would discard information that exists only in other files: the offsets of a log that it
-    /// restarts empty, or the epochs of records in Kafka's remote storage, which it would then delete.
-    pub(super) fn is_unrepairable(&self) -> bool {
-        self.ends_before_its_start() || (self.is_tiered && (!self.has_own_tier || self.first_base.is_none()))
-    }
-
-    /// Where the log started before it lost its first segments.
-    pub(super) fn start_before_losses(&self) -> Offset {
-        self.missing_at_start.as_ref().map_or(self.start, |lost| lost.start)
-    }
 }
 
 impl LogCheck {
@@ -549,55 +491,4 @@ fn has_lost_topic(metadata: &KnownMetadata, id: Uuid) -> bool {
         && metadata.claimed.len() == 1
         && metadata.brokers.values().all(|broker| broker.directories.len() == 1)
         && metadata.topics.values().all(|topic| topic.id != id)
-}
-
-fn plan_all_units(context: &Context) -> io::Result<Vec<Unit>> {
-    let mut units = Vec::new();
-    (0..context.segments.len()).try_for_each(|slot| plan_units(context, slot, &mut units))?;
-    Ok(units)
-}
-
-/// Splits a segment into units, at positions from its offset index.
-fn plan_units(context: &Context, slot: usize, units: &mut Vec<Unit>) -> io::Result<()> {
-    let SegmentFile { base, bytes } = context.segments[slot];
-    let whole = Unit {
-        slot,
-        start: 0,
-        end: bytes,
-        file_end: bytes,
-        entries: (0, u64::MAX),
-        first_last_offset: None,
-        due: None,
-        skips_entries: false,
-    };
-    let index = if bytes < 2 * UNIT_BYTES {
-        None
-    } else {
-        OffsetEntries::open(&*context.disk, &context.path(base, Suffix::OffsetIndex), base)?
-    };
-    let Some(mut index) = index else {
-        units.push(whole);
-        return Ok(());
-    };
-    let mut unit = whole;
-    loop {
-        let goal = unit.start + UNIT_BYTES;
-        let cut = index.partition_point(|entry| entry.position < goal)?;
-        index.seek(cut);
-        let entry = index
-            .peek()?
-            .filter(|entry| entry.position + UNIT_BYTES / 2 < bytes && entry.position > unit.start);
-        let Some(entry) = entry else {
-            units.push(unit);
-            return Ok(());
-        };
-        let next = Unit {
-            start: entry.position,
-            entries: (cut, u64::MAX),
-            first_last_offset: Some(entry.offset),
-            ..unit.clone()
-        };
-        units.push(Unit { end: entry.position, entries: (unit.entries.0, cut), ..unit });
-        unit = next;
-    }
 }

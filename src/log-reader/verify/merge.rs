@@ -13,9 +13,10 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::context::Context;
 use super::entries::TimeEntry;
 use super::finding::{Finding, Findings, Remedy, Severity};
+use super::plan_units::Unit;
 use super::producers::{End, Event, ProducerAnomaly, Producers};
 use super::transactions::{MarkerFindings, Transactions};
-use super::unit::{Counts, EpochTally, ScanBuffers, Unit, UnitReport, WrongEpoch, read_unit};
+use super::unit::{Counts, EpochTally, ScanBuffers, UnitReport, WrongEpoch, read_unit};
 use crate::{CleanupPolicy, GapDetector, GapVerdict, State};
 
 #[derive(Debug, Default)]

@@ -26,6 +26,8 @@ mod losses;
 mod merge;
 mod names;
 mod order;
+mod outcome;
+mod plan_units;
 mod producers;
 mod quorum;
 mod regular;
@@ -41,13 +43,13 @@ pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
 pub use info::{
     DirectoryInfo, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, compaction_state,
 };
-pub use log::{LogCheck, LogOutcome};
+pub use log::LogCheck;
 pub use losses::Losses;
+pub use outcome::LogOutcome;
 pub use producers::read_marker;
 pub use regular::RegularFiles;
 pub use repair::{
     Lack, LogCopy, MatchedCopy, RepairAction, RepairTarget, Taken, check_repair_space, repair_checkpoints,
-    repair_directory_files, repair_partition,
+    repair_directory_files, repair_partition, repair_time_ranges,
 };
-pub use time_ranges::repair_time_ranges;
 pub use unit::{Counts, ScanBuffers};

@@ -21,6 +21,7 @@ use super::context::Context;
 use super::finding::{Finding, Findings, Remedy};
 use super::index_check::{IndexCheck, IndexReport};
 use super::order::{Misplaced, Order};
+use super::plan_units::Unit;
 use super::producers::{Event, ProducerEvents};
 use super::time_ranges::TimeRangeCheck;
 use crate::State;
@@ -33,34 +34,6 @@ const LEGACY_LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 64
 const WINDOW_BYTES: usize = 128 << 10;
 /// Progress is reported about once per this many bytes.
 const PROGRESS_BYTES: u64 = 1 << 20;
-
-#[derive(Debug, Clone)]
-pub(super) struct Unit {
-    /// The index of the segment.
-    pub(super) slot: usize,
-    pub(super) start: u64,
-    pub(super) end: u64,
-    /// The segment's size when the units were planned.
-    pub(super) file_end: u64,
-    /// The slots of the offset index that point into this unit.
-    pub(super) entries: (u64, u64),
-    /// The last offset of the unit's first batch according to the index; `None` at the start of a segment.
-    pub(super) first_last_offset: Option<Offset>,
-    /// The expected base offset of its first batch, if known.
-    pub(super) due: Option<Offset>,
-    /// Ignore the index entries before `start`, because they point into a corrupt range.
-    pub(super) skips_entries: bool,
-}
-
-impl Unit {
-    pub(super) fn is_first(&self) -> bool {
-        self.start == 0
-    }
-
-    pub(super) fn is_last(&self) -> bool {
-        self.end == self.file_end
-    }
-}
 
 /// Buffers that a thread reuses across units.
 #[derive(Debug, Default)]

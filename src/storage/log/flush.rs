@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use klamm_types::Offset;
 
-use super::Log;
 use super::recovery_snapshots::PendingSnapshot;
+use super::{FlushKind, Log};
 use crate::checkpoint::PARTITION_METADATA_FILE;
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
@@ -20,17 +20,6 @@ use crate::offset_checkpoints::{Generation, LogCheckpoint};
 
 /// A ticket keeps the files of its segments open, and any number may have rolled during a slow flush.
 const TICKET_SEGMENTS_MAX: usize = 4;
-
-/// Why a log is to be flushed. Each kind also serves for those before it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum FlushKind {
-    /// The entries of the partition's directory, but no records: see [`Log::directory_ticket`].
-    Directory,
-    /// Nobody waits for it, as after a roll.
-    Background,
-    /// An acknowledgement waits for it.
-    Awaited,
-}
 
 /// The files that a flush must sync. Holds no lock. A log may have only one ticket in progress, and none while its
 /// directory is renamed, because the ticket writes the leader epoch checkpoint by path.

@@ -42,7 +42,7 @@ use std::sync::{Arc, Weak};
 pub use append::Appended;
 pub use clean::Dirtiness;
 pub(super) use clean::{LastRecord, SourceSegment};
-pub use flush::{FlushKind, FlushTicket};
+pub use flush::FlushTicket;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use lifecycle::{LogDirContext, dir_name_for_delete, dir_name_for_stray};
 pub use mirror::{CopyMode, PROMOTION_EPOCH_STEP};
@@ -64,6 +64,17 @@ use super::producer_state::ProducerStateManager;
 use super::recovery::KnownLosses;
 use super::segment::Segment;
 use super::time_ranges::PendingRanges;
+
+/// Why a log is to be flushed. Each kind also serves for those before it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum FlushKind {
+    /// The entries of the partition's directory, but no records: see [`Log::directory_ticket`].
+    Directory,
+    /// Nobody waits for it, as after a roll.
+    Background,
+    /// An acknowledgement waits for it.
+    Awaited,
+}
 
 #[derive(Debug)]
 pub struct Log {

@@ -23,7 +23,6 @@ mod losses;
 mod preview;
 mod replay;
 mod resume;
-mod swaps;
 mod transactions;
 
 use std::cell::OnceCell;

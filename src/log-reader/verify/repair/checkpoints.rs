@@ -16,7 +16,7 @@ use klamm_types::{METADATA_TOPIC, Offset, TopicPartition};
 use super::RepairAction;
 use crate::verify::finding::{Finding, Remedy};
 use crate::verify::info::{DirectoryInfo, KnownMetadata, Offsets};
-use crate::verify::log::LogOutcome;
+use crate::verify::outcome::LogOutcome;
 
 /// A log after the repair. Each method takes its old entry in one checkpoint, and returns the new one.
 struct CheckedLog<'a> {

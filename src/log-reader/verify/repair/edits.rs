@@ -11,37 +11,12 @@ use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::{CopyFile, Demand, Reserve, StorageError};
 use klamm_types::{Offset, Order as _};
 
-use super::RepairAction;
 use super::transactions::Replacements;
+use super::{Hole, RepairAction};
 use crate::verify::finding::{Finding, Remedy};
 
 /// The position of the leader epoch in a batch.
 const LEADER_EPOCH_AT: u64 = 12;
-
-/// Bytes to remove, and the offsets of the batches that replace them.
-#[derive(Debug, Clone)]
-pub(super) struct Hole {
-    pub(super) bytes: Range<u64>,
-    pub(super) offsets: Range<Offset>,
-}
-
-impl Hole {
-    /// The hole that a finding's remedy makes. That of a truncation has no offsets, and starts at the first lost one.
-    pub(super) fn of(disk: &dyn Disk, finding: &Finding) -> io::Result<Option<Self>> {
-        let Some(position) = finding.position else { return Ok(None) };
-        Ok(match finding.remedy {
-            Remedy::RemoveRange { end, first, last } => {
-                Some(Self { bytes: position..end, offsets: first..last.next() })
-            }
-            Remedy::Truncate => {
-                let stat = disk.stat(&finding.file)?;
-                let first = finding.offset.unwrap_or_default();
-                stat.map(|stat| Self { bytes: position..stat.len, offsets: first..first })
-            }
-            _ => None,
-        })
-    }
-}
 
 /// Fails if the remedy of `finding` does not fit on the disk. A repair asks before its first change.
 pub fn check_repair_space(disk: &dyn Disk, finding: &Finding) -> Result<(), StorageError> {

@@ -25,6 +25,7 @@ mod transactions;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -32,20 +33,50 @@ use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::render_partition_metadata;
 use klamm_storage::disk::{Disk, replace_file};
 use klamm_storage::kept::rename_to_kept;
-use klamm_storage::log_files::UNFINISHED_REPAIR_FILE;
-use klamm_storage::source::PartitionFiles;
-use klamm_storage::{Log, LogDirContext, LogOptions, OpenHints, PartitionDir, StorageError, Tiering};
-use klamm_types::{Offset, TopicPartition};
+use klamm_storage::log_files::{Suffix, UNFINISHED_REPAIR_FILE};
+use klamm_storage::source::{PartitionFiles, bases_in};
+use klamm_storage::time_ranges::{INDEXED_BYTES_MIN, LogId, TimeRangeIndex};
+use klamm_storage::{
+    DirKind, Log, LogDirContext, LogOptions, OpenHints, PartitionDir, StorageError, Tiering, time_ranges,
+};
+use klamm_types::{METADATA_TOPIC, Offset, TopicPartition, plural};
 
 pub use self::checkpoints::repair_checkpoints;
 pub use self::copy::{Lack, LogCopy, MatchedCopy, RepairTarget, Taken};
-use self::edits::Hole;
 pub use self::edits::check_repair_space;
 use self::transactions::{Holes, Replacements};
-use super::finding::{Finding, Remedy};
+use super::finding::{Finding, Remedy, Severity};
 use super::info::DirectoryInfo;
-use super::log::LogOutcome;
-use crate::{LogReader, State};
+use super::outcome::LogOutcome;
+use crate::{LogReader, SegmentSource as _, State};
+
+/// A writer leaves less than this of the active segment to the next one.
+const UNINDEXED_BYTES_MAX: u64 = 4 * INDEXED_BYTES_MIN;
+
+/// Bytes to remove, and the offsets of the batches that replace them.
+#[derive(Debug, Clone)]
+struct Hole {
+    bytes: Range<u64>,
+    offsets: Range<Offset>,
+}
+
+impl Hole {
+    /// The hole that a finding's remedy makes. That of a truncation has no offsets, and starts at the first lost one.
+    fn of(disk: &dyn Disk, finding: &Finding) -> io::Result<Option<Self>> {
+        let Some(position) = finding.position else { return Ok(None) };
+        Ok(match finding.remedy {
+            Remedy::RemoveRange { end, first, last } => {
+                Some(Self { bytes: position..end, offsets: first..last.next() })
+            }
+            Remedy::Truncate => {
+                let stat = disk.stat(&finding.file)?;
+                let first = finding.offset.unwrap_or_default();
+                stat.map(|stat| Self { bytes: position..stat.len, offsets: first..first })
+            }
+            _ => None,
+        })
+    }
+}
 
 /// One change that a repair made.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -243,4 +274,47 @@ fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec
         }
     }
     Ok(done)
+}
+
+/// Builds the indexes that are missing, incomplete or among the log's `findings`, and removes those without a segment. The caller
+/// holds the directory's lock.
+pub fn repair_time_ranges(
+    disk: &Arc<dyn Disk>,
+    log: &LogOutcome,
+    findings: &[&Finding],
+) -> Result<Option<RepairAction>, StorageError> {
+    let files = PartitionFiles::new(Arc::clone(disk), &log.dir);
+    let is_searched = log
+        .partition
+        .as_ref()
+        .is_some_and(|it| !it.topic.is_internal() && it.topic.as_str() != METADATA_TOPIC);
+    let is_intact = findings.iter().all(|it| it.severity == Severity::Note);
+    let Some(id) = LogId::of(&files).filter(|_| is_searched && is_intact && log.kind == DirKind::Current)
+    else {
+        return Ok(None);
+    };
+    let failed = |error: io::Error| StorageError::io("write a time range index in", &log.dir)(error);
+    let mut orphans = bases_in(&files.file_names()?, Suffix::TimeRanges);
+    let mut changed = 0_usize;
+    for segment in files.segments()? {
+        let path = files.path(segment.base, Suffix::TimeRanges);
+        let index =
+            orphans.remove(&segment.base).then(|| TimeRangeIndex::load(&files, segment.base, id)).flatten();
+        let unindexed = segment.bytes.saturating_sub(index.map_or(0, |it| it.covered_bytes()));
+        let is_active = log.last_segment.is_some_and(|(base, _)| base == segment.base);
+        let is_stale = findings.iter().any(|it| it.file == path);
+        if is_stale || unindexed >= if is_active { UNINDEXED_BYTES_MAX } else { INDEXED_BYTES_MIN } {
+            changed += usize::from(
+                time_ranges::rebuild(disk, &log.dir, segment.base, id).map_err(failed)? || is_stale,
+            );
+        }
+    }
+    for base in &orphans {
+        disk.remove_file(&files.path(*base, Suffix::TimeRanges)).map_err(failed)?;
+    }
+    changed += orphans.len();
+    Ok((changed > 0).then(|| RepairAction {
+        file: log.dir.clone(),
+        what: format!("time range index updated for {}", plural(changed, "segment")),
+    }))
 }

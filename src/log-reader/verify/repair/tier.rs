@@ -6,7 +6,7 @@ use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::{StorageError, producer_snapshot};
 
 use crate::LogReader;
-use crate::verify::log::LogOutcome;
+use crate::verify::outcome::LogOutcome;
 
 /// Recovery rebuilds the leader epochs and the producer state from the local segments. Only the tier knows what came before.
 pub(super) fn restore_state(disk: &dyn Disk, log: &LogOutcome, tier: &LogReader) -> Result<(), StorageError> {

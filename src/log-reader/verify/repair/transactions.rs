@@ -15,10 +15,9 @@ use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome, Transa
 use klamm_storage::source::PartitionFiles;
 use klamm_types::{LeaderEpoch, Offset, Order as _};
 
-use super::edits::Hole;
-use super::{PartitionRepair, RepairAction};
+use super::{Hole, PartitionRepair, RepairAction};
 use crate::verify::finding::{Finding, Remedy};
-use crate::verify::log::LogOutcome;
+use crate::verify::outcome::LogOutcome;
 use crate::verify::text;
 
 /// The holes of each `.log`.

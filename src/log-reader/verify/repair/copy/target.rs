@@ -14,8 +14,8 @@ use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 use super::LogCopy;
 use super::parts::Parts;
 use crate::verify::info::{DirectoryInfo, KnownMetadata, compaction_state};
-use crate::verify::log::LogOutcome;
 use crate::verify::losses::Losses;
+use crate::verify::outcome::LogOutcome;
 use crate::{CompactionState, LogReader, SegmentFile, State};
 
 #[derive(Debug, Clone)]

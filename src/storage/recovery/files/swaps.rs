@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_types::Offset;
 
-use super::files::{Files, remove_indexes};
+use super::{Files, remove_indexes};
 use crate::disk::Access;
 use crate::error::StorageError;
 use crate::kept::rename_to_kept;

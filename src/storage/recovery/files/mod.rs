@@ -1,6 +1,8 @@
 //! The first step of recovery: lists a partition's files, removes temporary ones, and completes interrupted cleaner
 //! swaps.
 
+mod swaps;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
@@ -8,7 +10,7 @@ use std::path::Path;
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader, BatchRef};
 use klamm_types::Offset;
 
-use super::swaps::{Swaps, complete_swaps};
+use self::swaps::{Swaps, complete_swaps};
 use crate::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use crate::copy_space::{Demand, Reserve};
 use crate::disk::{Access, Rewriter};
