@@ -3,7 +3,7 @@
 use std::collections::HashSet;
 
 use crate::difference::{Difference, Sides};
-use crate::json::compatibility::Policy;
+use crate::json::changes::Policy;
 use crate::{Invalid, Kind, avro, json, protobuf};
 
 #[derive(Debug, Clone)]

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use fancy_regex::{Regex, RegexBuilder};
 
-use super::compatibility::{Changes, Policy};
+use super::changes::{Changes, Policy};
 use super::load::{Additional, Array, Criterion, Model, Node, Object};
 use super::{keywords, matching, standard};
 use crate::budget::Budget;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::compatibility::Changes;
+use super::changes::Changes;
 use super::load::{Array, Number, Object, Text};
 
 /// The error types for a new bound and for a tightened one.

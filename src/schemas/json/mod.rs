@@ -1,6 +1,7 @@
 //! JSON Schema, drafts 4 to 2020-12: the model of a schema ([`load`]), [`compatibility`], and validation of records
 //! ([`Validator`]).
 
+pub mod changes;
 mod check;
 mod compare;
 pub mod compatibility;

@@ -6,16 +6,8 @@
 use std::collections::{HashMap, HashSet};
 
 use super::Document;
-use super::symbols::{Id, Symbols};
+use super::symbols::{Groups, Id, Symbols};
 use super::tree::{Field, Syntax};
-
-#[derive(Debug, Default)]
-pub(super) struct Groups {
-    /// The full names of the fields.
-    fields: HashSet<String>,
-    /// The files for which they are known.
-    files: HashSet<String>,
-}
 
 impl Symbols {
     pub(super) fn declare_groups(&self, by_file: HashMap<String, Vec<String>>) {

@@ -6,12 +6,19 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::{Arc, OnceLock};
 
-use super::groups::Groups;
 use super::layout::{EnumLayout, Layout};
 use super::tree::{Declarations, Enum, Field, File, Message, Type};
 
 /// For the fully qualified name of a package, message or enum. The normalized text repeats it in every field.
 const NAME_BYTES_MAX: usize = 1_024;
+
+#[derive(Debug, Default)]
+pub(super) struct Groups {
+    /// The full names of the fields.
+    pub(super) fields: HashSet<String>,
+    /// The files for which they are known.
+    pub(super) files: HashSet<String>,
+}
 
 /// A type's name that many fields may repeat. One that is too long to be defined is shortened.
 pub(super) fn repeatable(name: &str) -> String {

@@ -6,9 +6,9 @@ use serde_json::{Value, json};
 
 use super::requests::{Decision, Request};
 use super::settings::Settings;
-use super::state::{State, Version};
+use super::state::Version;
 use super::submission::Candidate;
-use super::{ApiError, Stored, Subject, metadata};
+use super::{ApiError, State, Stored, Subject, metadata};
 use crate::difference::{Difference, Sides};
 use crate::parsed::Parsed;
 

@@ -2,39 +2,14 @@
 
 use std::cell::OnceCell;
 
-use klamm_types::Uuid;
-use md5::{Digest as _, Md5};
-use serde_json::Value;
-
 use super::read::FoundVersion;
 use super::requests::{Decision, Request};
-use super::state::{SchemaEntry, Version};
+use super::state::Version;
+use super::stored::{Fingerprint, SchemaEntry};
 use super::submission::Candidate;
 use super::{ApiError, State, Stored, Subject, metadata};
 use crate::Kind;
 use crate::parsed::Parsed;
-
-/// Hashes of a schema that are equal for texts with the same meaning.
-#[derive(Debug)]
-pub(super) struct Fingerprint {
-    exact: Uuid,
-    /// With numbers as earlier versions of klamm stored them: rounded to doubles.
-    rounded: Option<Uuid>,
-}
-
-impl Fingerprint {
-    /// For Avro, it ignores the order of properties, and whether types are referenced or written out.
-    fn of(parsed: &Parsed, text: impl FnOnce() -> String, is_legacy: bool) -> Self {
-        let hash = |text: &str| Uuid(Md5::digest(text).into());
-        let text = parsed.written_out().unwrap_or_else(text);
-        let rounded = is_legacy.then(|| serde_json::from_str::<Value>(&text).ok()).flatten();
-        Self { exact: hash(&text), rounded: rounded.map(|value| hash(&value.to_string())) }
-    }
-
-    fn matches(&self, other: &Self) -> bool {
-        self.exact == other.exact || self.rounded.is_some() && self.rounded == other.rounded
-    }
-}
 
 /// Compares one candidate with the versions of a subject.
 pub(super) struct Search<'a> {

@@ -27,11 +27,28 @@ mod tags;
 #[cfg(test)]
 mod tests;
 
+use std::collections::{BTreeMap, BTreeSet};
+
 pub use error::ApiError;
 pub use index::SubjectIndex;
+use modes::Mode;
 pub use names::Subject;
 pub use records::{Key, Record};
 pub use requests::{Decision, Method, Request};
 pub use settings::Level;
-pub use state::State;
+use settings::Settings;
+use state::{Ids, Version};
 pub use stored::{Reference, Stored};
+
+/// The registry's state as of one offset of `_schemas`.
+#[derive(Debug, Clone, Default)]
+pub struct State {
+    subjects: BTreeMap<String, BTreeMap<i32, Version>>,
+    /// By context, as [`Subject::context`] has it.
+    ids: BTreeMap<String, Ids>,
+    /// `None` is the global configuration.
+    settings: BTreeMap<Option<String>, Settings>,
+    modes: BTreeMap<Option<String>, Mode>,
+    /// Contexts besides the default one, as `.NAME`.
+    contexts: BTreeSet<String>,
+}

@@ -6,8 +6,8 @@ use serde_json::{Map, Value, json};
 
 use super::names::has_prefix;
 use super::requests::Request;
-use super::state::{IdEntry, State, Version};
-use super::{ApiError, Reference, Stored, Subject, metadata, rules};
+use super::state::{IdEntry, Version};
+use super::{ApiError, Reference, State, Stored, Subject, metadata, rules};
 use crate::prefix::{guid_of_text, guid_text};
 
 /// A version as clients write it; -1 is the latest.

@@ -21,7 +21,7 @@ use klamm_types::Uuid;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use super::state::SchemaEntry;
+use super::stored::SchemaEntry;
 use super::{Reference, Stored, Subject};
 use crate::Kind;
 use crate::prefix::{guid_of_text, guid_text};

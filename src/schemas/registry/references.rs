@@ -3,8 +3,9 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::state::{IdEntry, SchemaEntry, State};
-use super::{ApiError, Reference, Stored, Subject};
+use super::state::IdEntry;
+use super::stored::SchemaEntry;
+use super::{ApiError, Reference, State, Stored, Subject};
 use crate::parsed::{Parsed, Referenced};
 use crate::{Invalid, REFERENCES_MAX};
 

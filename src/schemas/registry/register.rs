@@ -8,10 +8,10 @@ use super::lookup::Search;
 use super::records::schema_record;
 use super::requests::{Decision, Request};
 use super::settings::Settings;
-use super::state::{SchemaEntry, State, Version};
-use super::stored::integer;
+use super::state::Version;
+use super::stored::{SchemaEntry, integer};
 use super::submission::{Candidate, RequestedVersion};
-use super::{ApiError, Key, Record, Stored, Subject, metadata};
+use super::{ApiError, Key, Record, State, Stored, Subject, metadata};
 use crate::prefix::guid_text;
 use crate::{Kind, protobuf};
 

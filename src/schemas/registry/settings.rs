@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 use super::names::scopes;
 use super::requests::{Decision, Method, Request};
 use super::{ApiError, Key, Record, State, Subject, metadata, rules};
-use crate::json::compatibility::Policy;
+use crate::json::changes::Policy;
 
 /// A compatibility level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

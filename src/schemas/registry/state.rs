@@ -1,43 +1,16 @@
-//! The registry's state as of one offset of `_schemas`.
+//! Applies the records of `_schemas` to the registry's state, and looks up its versions and IDs.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Deref;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use klamm_types::Uuid;
 use serde_json::Value;
 
-use super::lookup::Fingerprint;
 use super::modes::Mode;
 use super::records::{Key, SchemaValue, is_cleared_by, last_deleted_version};
 use super::settings::Settings;
-use super::{Stored, Subject};
-
-/// A stored schema with its GUID.
-#[derive(Debug)]
-pub(super) struct SchemaEntry {
-    pub(super) stored: Stored,
-    /// [`Stored::guid`], unless the record names another one.
-    pub(super) guid: Uuid,
-    /// Whether an earlier version of klamm may have written it, which printed some schemas differently.
-    pub(super) is_legacy: bool,
-    /// Computed by the first lookup that needs it.
-    pub(super) fingerprint: OnceLock<Fingerprint>,
-}
-
-impl SchemaEntry {
-    pub(super) fn new(stored: Stored) -> Self {
-        Self { guid: stored.guid(), stored, is_legacy: false, fingerprint: OnceLock::new() }
-    }
-}
-
-impl Deref for SchemaEntry {
-    type Target = Stored;
-
-    fn deref(&self) -> &Stored {
-        &self.stored
-    }
-}
+use super::stored::SchemaEntry;
+use super::{State, Stored, Subject};
 
 /// A schema at its place in a subject.
 #[derive(Debug, Clone)]
@@ -74,18 +47,6 @@ pub(super) struct IdEntry {
     pub(super) former_guids: Vec<Uuid>,
     /// Sorted.
     pub(super) versions: Vec<(String, i32)>,
-}
-
-#[derive(Debug, Clone, Default)]
-pub struct State {
-    pub(super) subjects: BTreeMap<String, BTreeMap<i32, Version>>,
-    /// By context, as [`Subject::context`] has it.
-    pub(super) ids: BTreeMap<String, Ids>,
-    /// `None` is the global configuration.
-    pub(super) settings: BTreeMap<Option<String>, Settings>,
-    pub(super) modes: BTreeMap<Option<String>, Mode>,
-    /// Contexts besides the default one, as `.NAME`.
-    pub(super) contexts: BTreeSet<String>,
 }
 
 impl State {

@@ -1,11 +1,15 @@
 //! A schema as the registry stores it, and its GUID.
 
+use std::ops::Deref;
+use std::sync::OnceLock;
+
 use klamm_types::Uuid;
 use md5::{Digest as _, Md5};
 use serde_json::{Map, Value, json};
 
 use super::{metadata, rules};
 use crate::Kind;
+use crate::parsed::Parsed;
 
 /// A schema that another one mentions.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -109,5 +113,53 @@ impl Stored {
             object.insert("groups".into(), json!(groups));
         }
         object.insert("schema".into(), json!(self.text));
+    }
+}
+
+/// A stored schema with its GUID.
+#[derive(Debug)]
+pub(super) struct SchemaEntry {
+    pub(super) stored: Stored,
+    /// [`Stored::guid`], unless the record names another one.
+    pub(super) guid: Uuid,
+    /// Whether an earlier version of klamm may have written it, which printed some schemas differently.
+    pub(super) is_legacy: bool,
+    /// Computed by the first lookup that needs it.
+    pub(super) fingerprint: OnceLock<Fingerprint>,
+}
+
+impl SchemaEntry {
+    pub(super) fn new(stored: Stored) -> Self {
+        Self { guid: stored.guid(), stored, is_legacy: false, fingerprint: OnceLock::new() }
+    }
+}
+
+impl Deref for SchemaEntry {
+    type Target = Stored;
+
+    fn deref(&self) -> &Stored {
+        &self.stored
+    }
+}
+
+/// Hashes of a schema that are equal for texts with the same meaning.
+#[derive(Debug)]
+pub(super) struct Fingerprint {
+    exact: Uuid,
+    /// With numbers as earlier versions of klamm stored them: rounded to doubles.
+    rounded: Option<Uuid>,
+}
+
+impl Fingerprint {
+    /// For Avro, it ignores the order of properties, and whether types are referenced or written out.
+    pub(super) fn of(parsed: &Parsed, text: impl FnOnce() -> String, is_legacy: bool) -> Self {
+        let hash = |text: &str| Uuid(Md5::digest(text).into());
+        let text = parsed.written_out().unwrap_or_else(text);
+        let rounded = is_legacy.then(|| serde_json::from_str::<Value>(&text).ok()).flatten();
+        Self { exact: hash(&text), rounded: rounded.map(|value| hash(&value.to_string())) }
+    }
+
+    pub(super) fn matches(&self, other: &Self) -> bool {
+        self.exact == other.exact || self.rounded.is_some() && self.rounded == other.rounded
     }
 }

@@ -3,7 +3,8 @@
 
 use klamm_schemas::difference::Sides;
 use klamm_schemas::exact::Json;
-use klamm_schemas::json::compatibility::{Policy, differences_under};
+use klamm_schemas::json::changes::Policy;
+use klamm_schemas::json::compatibility::differences_under;
 use klamm_schemas::json::{Document, Validator};
 use serde_json::{Value, json};
 
