@@ -21,7 +21,6 @@ mod skipping;
 #[cfg(test)]
 mod tests;
 mod transaction_wait;
-mod truncation;
 mod validation;
 
 use std::ops::Range;

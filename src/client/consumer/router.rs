@@ -8,7 +8,7 @@ use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, task};
 use tokio::sync::mpsc;
 
-use super::fetcher::{self, FetchContext};
+use super::fetcher::{self, FetchContext, keeps_trying};
 use super::partition_state::{PartitionState, TopicMatch};
 use super::{Assignment, ConsumeError, ConsumerEvent};
 use crate::address::Bootstrap;
@@ -175,10 +175,6 @@ async fn check_failures(context: &FetchContext, state: &mut PartitionState) -> O
         delay(context, state, error).await;
     }
     None
-}
-
-pub(super) fn keeps_trying(context: &FetchContext, state: &PartitionState) -> bool {
-    context.options.retries_forever && state.assignment.end.is_none()
 }
 
 fn broker_error(state: &PartitionState, code: ErrorCode) -> ClientError {

@@ -21,7 +21,6 @@ use klamm_protocol::{ErrorCode, Request, Str};
 use klamm_types::{Boxed, BrokerId, TopicName, TopicPartition, Uuid};
 
 use super::ConsumerGroupMetadata;
-use super::renewal::Commits;
 use crate::cluster::coordinator::{Coordinator, Kind, leading_code};
 use crate::cluster::{Changed, Channel, Cluster};
 use crate::error::{BrokerError, ClientError};
@@ -37,6 +36,24 @@ pub(crate) const FETCH_SEVERAL_FROM: i16 = 8;
 const FETCH_ALL_FROM: i16 = 2;
 const FETCH_STABLE_FROM: i16 = 7;
 const REBALANCE_WAIT: Duration = Duration::from_secs(5);
+
+/// The commits of a [`Group`] and its clones.
+#[derive(Default)]
+pub(super) struct Commits {
+    /// The partitions with a commit since the last renewal began. It is locked during each commit, so that a renewal
+    /// cannot overwrite one with the offset that it has fetched before.
+    pub(super) changed: tokio::sync::Mutex<BTreeSet<TopicPartition>>,
+    pub(super) last: parking_lot::Mutex<BTreeMap<TopicPartition, LastCommit>>,
+}
+
+/// A commit that the coordinator has acknowledged.
+#[derive(Debug, Clone)]
+pub struct LastCommit {
+    pub committed: Committed,
+    /// Zero if unknown.
+    pub topic_id: Uuid,
+    pub time_ms: i64,
+}
 
 /// A committed offset, like Kafka's `OffsetAndMetadata`.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

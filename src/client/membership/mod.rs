@@ -24,12 +24,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-pub use group::{Committed, CommittedOffsets, Group};
+pub use group::{Committed, CommittedOffsets, Group, LastCommit};
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{TopicPartition, task};
 use parking_lot::Mutex;
 use regex::Regex;
-pub use renewal::LastCommit;
 pub use subscription::{read_assignment, read_subscribed_topics};
 use thiserror::Error;
 use tokio::sync::mpsc;

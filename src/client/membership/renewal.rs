@@ -11,6 +11,7 @@ use klamm_protocol::ErrorCode;
 use klamm_types::{Boxed, TopicName, TopicPartition, Uuid};
 use tokio::sync::MutexGuard;
 
+use super::group::LastCommit;
 use super::{Committed, ConsumerGroupMetadata, Group, MembershipEvent};
 use crate::error::{BrokerError, ClientError};
 use crate::metadata::Topics;
@@ -20,24 +21,6 @@ const INTERVAL_MS: u64 = 3_600_000;
 const PAUSE_MS: u64 = 5_000;
 /// How long the last renewal may delay leaving.
 const LAST_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// The commits of a [`Group`] and its clones.
-#[derive(Default)]
-pub(super) struct Commits {
-    /// The partitions with a commit since the last renewal began. It is locked during each commit, so that a renewal
-    /// cannot overwrite one with the offset that it has fetched before.
-    changed: tokio::sync::Mutex<BTreeSet<TopicPartition>>,
-    last: parking_lot::Mutex<BTreeMap<TopicPartition, LastCommit>>,
-}
-
-/// A commit that the coordinator has acknowledged.
-#[derive(Debug, Clone)]
-pub struct LastCommit {
-    pub committed: Committed,
-    /// Zero if unknown.
-    pub topic_id: Uuid,
-    pub time_ms: i64,
-}
 
 impl Group {
     /// The last commit or renewal through this handle or its clones.

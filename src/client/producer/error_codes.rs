@@ -3,8 +3,24 @@
 use klamm_protocol::ErrorCode;
 use klamm_protocol::phrases::{BEING_PROMOTED, BEING_RESTORED, DISK_FULL, has_any};
 
-use super::queue::Outcome;
 use crate::config::Acks;
+
+/// The result of one attempt.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    /// It is in the log.
+    Written,
+    /// A retriable error.
+    Retry { maybe_written: bool, why: String },
+    /// The broker expects a different sequence number, or does not know the producer.
+    WrongSequence { why: String },
+    /// The batch exceeds the broker's size limit.
+    TooLarge,
+    /// The batch had invalid records, and has been rebuilt. It may be empty now.
+    Revised { is_shorter: bool },
+    /// A non-retriable error.
+    Rejected { maybe_written: bool },
+}
 
 pub(super) fn classify(code: ErrorCode, message: Option<&str>, acks: Acks) -> Outcome {
     let why = || format!("{} ({})", message.unwrap_or(code.message()), code.name());

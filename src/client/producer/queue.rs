@@ -32,6 +32,7 @@ use klamm_record::{
 use klamm_types::{Backoff, ProducerEpoch, ProducerId};
 
 use super::delivery::{DuplicateCause, Tags};
+use super::error_codes::Outcome;
 use super::pool::Pool;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -107,23 +108,6 @@ impl Batch {
     fn end_id(&self) -> u64 {
         self.id + self.records.max(1) as u64
     }
-}
-
-/// The result of one attempt.
-#[derive(Debug)]
-pub(super) enum Outcome {
-    /// It is in the log.
-    Written,
-    /// A retriable error.
-    Retry { maybe_written: bool, why: String },
-    /// The broker expects a different sequence number, or does not know the producer.
-    WrongSequence { why: String },
-    /// The batch exceeds the broker's size limit.
-    TooLarge,
-    /// The batch had invalid records, and has been rebuilt. It may be empty now.
-    Revised { is_shorter: bool },
-    /// A non-retriable error.
-    Rejected { maybe_written: bool },
 }
 
 #[derive(Debug)]

@@ -11,75 +11,11 @@ use klamm_protocol::messages::sasl_handshake_request::SaslHandshakeRequest;
 use klamm_protocol::messages::sasl_handshake_response::SaslHandshakeResponse;
 use klamm_protocol::{ErrorCode, Request};
 use klamm_security::client::{ClientCredentials, Exchange};
-use klamm_security::{Mechanism, jwt};
-use klamm_types::{Clock, random};
+use klamm_types::random;
 
 use super::connection::Connection;
 use super::error::ConnectionError;
-use super::token::{TokenError, TokenSource};
-
-/// The credentials of a client.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Login {
-    /// Name and password, or a token that does not change.
-    By(ClientCredentials),
-    /// A token from an identity provider, a command or a file.
-    Token(Arc<TokenSource>),
-    /// An unsigned token with these claims, for brokers that accept one.
-    Unsecured { claims: Vec<(String, String)>, lifetime: Duration, extensions: Vec<(String, String)> },
-}
-
-impl Login {
-    pub fn mechanism(&self) -> Mechanism {
-        match self {
-            Self::By(proof) => proof.mechanism(),
-            Self::Token(_) | Self::Unsecured { .. } => Mechanism::OAuthBearer,
-        }
-    }
-
-    /// The user and the mechanism, for messages.
-    pub fn described(&self) -> String {
-        let mechanism = self.mechanism();
-        match self {
-            Self::By(ClientCredentials::Plain(login)) => format!("as {} by {mechanism}", login.user),
-            Self::By(ClientCredentials::Scram { user, .. }) => format!("as {user} by {mechanism}"),
-            Self::Token(source) => format!("by {mechanism} with {source}"),
-            Self::By(ClientCredentials::Bearer { .. }) | Self::Unsecured { .. } => format!("by {mechanism}"),
-        }
-    }
-
-    /// The user of the connection, if the credentials name one. A delegation token authenticates its owner.
-    pub fn user(&self) -> Option<&str> {
-        match self {
-            Self::By(ClientCredentials::Plain(login)) => Some(&login.user),
-            Self::By(ClientCredentials::Scram { user, by_token: false, .. }) => Some(user),
-            _ => None,
-        }
-    }
-
-    /// Does what is slow about the first login, so that it does not count toward the timeout of a connection.
-    pub async fn prepare(&self, clock: &Arc<dyn Clock>) {
-        if let Self::Token(source) = self {
-            source.prepare(clock).await;
-        }
-    }
-
-    /// The current credentials.
-    pub async fn credentials(&self, clock: &Arc<dyn Clock>) -> Result<ClientCredentials, TokenError> {
-        match self {
-            Self::By(proof) => Ok(proof.clone()),
-            Self::Token(source) => Ok(ClientCredentials::Bearer {
-                token: source.token(clock).await?,
-                extensions: source.extensions.clone(),
-            }),
-            Self::Unsecured { claims, lifetime, extensions } => {
-                let lifetime_ms = i64::try_from(lifetime.as_millis()).unwrap_or(i64::MAX);
-                let token = jwt::unsecured(claims, clock.now_ms(), lifetime_ms);
-                Ok(ClientCredentials::Bearer { token, extensions: extensions.clone() })
-            }
-        }
-    }
-}
+use super::options::Login;
 
 /// One SASL exchange, independent of the transport: SaslHandshake, then SaslAuthenticate until it is complete.
 #[derive(Debug)]

@@ -8,8 +8,7 @@ use rcgen::{
     KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SignatureAlgorithm, date_time_ymd,
 };
 
-use super::TlsError;
-use super::{leaf, pem};
+use super::{TlsError, pem, rejection};
 
 /// A broker signs once per connection. That takes a millisecond with P-384, and a fortieth of that with P-256.
 static KEYS: &SignatureAlgorithm = &PKCS_ECDSA_P256_SHA256;
@@ -69,7 +68,7 @@ impl Authority {
         let key = KeyPair::generate_for(KEYS)?;
         // The clock may be wrong, so the certificate is also valid whenever its authority is.
         let own = certificates(&self.certificate);
-        if let Some(Ok(own)) = own.first().map(|der| leaf::parse(der)) {
+        if let Some(Ok(own)) = own.first().map(|der| rejection::parse(der)) {
             params.not_before = params.not_before.min(own.validity().not_before.to_datetime());
             params.not_after = params.not_after.max(own.validity().not_after.to_datetime());
         }

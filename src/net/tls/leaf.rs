@@ -16,9 +16,9 @@ use webpki::{
     EndEntityCert, ExtendedKeyUsageValidator, KeyPurposeId, KeyPurposeIdIter, KeyUsage,
     RequiredEkuNotFoundContext,
 };
-use x509_parser::prelude::{FromDer as _, X509Certificate, X509Version};
+use x509_parser::prelude::{X509Certificate, X509Version};
 
-use super::rejection::{self, NEW_KEY, SIGN_WITHOUT_EXTENSIONS};
+use super::rejection::{self, NEW_KEY, SIGN_WITHOUT_EXTENSIONS, parse};
 
 const VERSION_3: &[u8] = b"\xa0\x03\x02\x01\x02";
 const BASIC_CONSTRAINTS: &[u8] = b"\x06\x03\x55\x1d\x13";
@@ -39,11 +39,6 @@ struct Rewritten {
     certificate: CertificateDer<'static>,
     /// Its TBSCertificate, the part that a signature covers.
     body: Vec<u8>,
-}
-
-pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, Error> {
-    let (_, parsed) = X509Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding)?;
-    Ok(parsed)
 }
 
 impl<'a> Leaf<'a> {

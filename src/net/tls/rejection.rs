@@ -15,8 +15,6 @@ use x509_parser::oid_registry::{
 use x509_parser::prelude::{FromDer as _, X509Certificate, X509Version};
 use x509_parser::public_key::PublicKey;
 
-use super::leaf::parse;
-
 pub(super) const SUPPORTED_KEYS: &str = "RSA with 2048 bits or more, P-256, P-384, P-521 or Ed25519";
 pub(super) const NEW_KEY: &str =
     "request a certificate for a new key: openssl req -new -newkey rsa:3072 -keyout NEW.key -out NEW.csr";
@@ -179,4 +177,9 @@ fn unfit_issuer(
         issued = issuer;
     }
     None
+}
+
+pub(super) fn parse(der: &[u8]) -> Result<X509Certificate<'_>, Error> {
+    let (_, parsed) = X509Certificate::from_der(der).map_err(|_| CertificateError::BadEncoding)?;
+    Ok(parsed)
 }

@@ -10,8 +10,7 @@ use rustls::sign::{CertifiedKey, Signer, SigningKey, SingleCertAndKey, public_ke
 use rustls::{Error, SignatureAlgorithm, SignatureScheme};
 
 use super::TlsError;
-use super::leaf::parse;
-use super::rejection::{NEW_KEY, rsa_bits, unsupported_key};
+use super::rejection::{NEW_KEY, parse, rsa_bits, unsupported_key};
 use super::stores::{Identity, unusable};
 
 /// The sizes that ring signs with.

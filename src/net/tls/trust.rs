@@ -16,8 +16,8 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use webpki::KeyUsage;
 
-use super::leaf::{Leaf, parse};
-use super::rejection::{self, may_issue};
+use super::leaf::Leaf;
+use super::rejection::{self, may_issue, parse};
 
 #[derive(Debug)]
 pub(super) struct Trust {

@@ -6,7 +6,7 @@ use x509_parser::prelude::X509Certificate;
 use x509_parser::time::ASN1Time;
 
 use super::authority::AUTHORITY_NAME;
-use super::leaf::parse;
+use super::rejection::parse;
 
 /// An expiry is announced this long before.
 const NOTICE_SECONDS: u64 = 30 * 86_400;

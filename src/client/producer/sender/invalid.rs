@@ -5,7 +5,8 @@ use std::sync::Arc;
 use klamm_protocol::ErrorCode;
 
 use super::super::delivery::{Delivery, DeliveryCause, DeliveryError, ProducerNotice};
-use super::super::queue::{Content, Outcome};
+use super::super::error_codes::Outcome;
+use super::super::queue::Content;
 use super::super::revision::{Revision, clock_skew};
 use super::Sender;
 

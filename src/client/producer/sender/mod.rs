@@ -14,7 +14,7 @@ mod request_limit;
 mod responses;
 mod routes;
 mod throttle;
-mod transaction;
+pub(super) mod transaction;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -36,14 +36,14 @@ use request_limit::RequestLimit;
 use throttle::{ResumesAt, Throttling, resumed};
 use tokio::sync::{mpsc, oneshot, watch};
 pub(super) use transaction::FlushResult;
-use transaction::Transaction;
+use transaction::{PartitionAdder, Transaction};
 
 use super::budget::Budget;
 use super::delivery::{Delivery, DeliveryCause, ProducerNotice};
+use super::error_codes::Outcome;
 use super::pool::Pool;
-use super::queue::{Batch, Outcome, ProducerIdAndEpoch, Queue, Rules};
+use super::queue::{Batch, ProducerIdAndEpoch, Queue, Rules};
 use super::revision::InvalidRecords;
-use super::transactions::PartitionAdder;
 use crate::cluster::{Channel, Cluster};
 use crate::config::{Acks, ProducerOptions};
 use crate::error::ClientError;

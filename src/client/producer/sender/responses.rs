@@ -11,8 +11,8 @@ use klamm_protocol::phrases::DISK_FULL;
 use klamm_types::{BrokerId, duration_of_ms};
 
 use super::super::delivery::{Delivered, Delivery, DeliveryCause, DeliveryError};
-use super::super::error_codes::{classify, is_being_restored, is_disk_full, is_stale_metadata};
-use super::super::queue::{Batch, Outcome};
+use super::super::error_codes::{Outcome, classify, is_being_restored, is_disk_full, is_stale_metadata};
+use super::super::queue::Batch;
 use super::halt::Halt;
 use super::{Sender, Topic};
 use crate::address::Bootstrap;

@@ -1,13 +1,21 @@
 //! The sender's transaction state: the producer id and epoch, the partitions added to the transaction, and the failure
 //! that dooms the remaining batches.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+
+use klamm_protocol::messages::add_partitions_to_txn_request::{
+    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
+};
+use klamm_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResponse;
+use klamm_protocol::{ErrorCode, Str};
+use klamm_types::Uuid;
 
 use super::super::delivery::{DeliveryCause, DeliveryError};
 use super::super::queue::ProducerIdAndEpoch;
-use super::super::transactions::PartitionAdder;
 use super::{Event, Sender};
-use crate::error::ClientError;
+use crate::cluster::coordinator::Coordinator;
+use crate::error::{BrokerError, ClientError};
+use crate::transaction_versions::ADD_PARTITIONS_MAX;
 
 pub(super) struct Transaction {
     identity: ProducerIdAndEpoch,
@@ -138,4 +146,54 @@ impl Sender {
             }
         }
     }
+}
+
+/// Sends AddPartitionsToTxn.
+#[derive(Clone)]
+pub(in crate::producer) struct PartitionAdder {
+    pub(in crate::producer) coordinator: Coordinator,
+}
+
+impl PartitionAdder {
+    pub(super) async fn add(
+        &self,
+        identity: ProducerIdAndEpoch,
+        partitions: &[(String, i32)],
+    ) -> Result<(), ClientError> {
+        let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
+        for (topic, partition) in partitions {
+            topics.entry(topic).or_default().push(*partition);
+        }
+        let topic = |(name, partitions): (&str, Vec<i32>)| AddPartitionsToTxnTopic {
+            name: name.into(),
+            partitions,
+            ..Default::default()
+        };
+        let topics: Vec<AddPartitionsToTxnTopic> = topics.into_iter().map(topic).collect();
+        let request = |_| AddPartitionsToTxnRequest {
+            v3_and_below_transactional_id: self.coordinator.key().into(),
+            v3_and_below_producer_id: identity.id.0,
+            v3_and_below_producer_epoch: identity.epoch.0,
+            v3_and_below_topics: topics.clone(),
+            ..Default::default()
+        };
+        let named: Vec<_> =
+            partitions.iter().map(|(topic, index)| (topic.as_str(), *index, Uuid::ZERO)).collect();
+        let code = |response: &AddPartitionsToTxnResponse| rejected(response).1;
+        let response = self.coordinator.call_about(&named, request, ADD_PARTITIONS_MAX, code).await?;
+        let (about, code) = rejected(&response);
+        Ok(BrokerError::check(code, || format!("{}: {about}", self.coordinator.about()), None)?)
+    }
+}
+
+/// The topic and error code of the first partition that caused a failure. The others have OPERATION_NOT_ATTEMPTED.
+fn rejected(response: &AddPartitionsToTxnResponse) -> (Str, i16) {
+    let all = response.results_by_topic_v3_and_below.iter();
+    let mut all = all.flat_map(|topic| {
+        topic.results_by_partition.iter().map(|one| (topic.name.clone(), one.partition_error_code))
+    });
+    let is_to_blame = |(_, code): &(Str, i16)| {
+        *code != 0 && ErrorCode::from_wire(*code) != ErrorCode::OperationNotAttempted
+    };
+    all.find(is_to_blame).unwrap_or_default()
 }

@@ -14,12 +14,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::add_offsets_to_txn_request::AddOffsetsToTxnRequest;
 use klamm_protocol::messages::add_offsets_to_txn_response::AddOffsetsToTxnResponse;
-use klamm_protocol::messages::add_partitions_to_txn_request::{
-    AddPartitionsToTxnRequest, AddPartitionsToTxnTopic,
-};
-use klamm_protocol::messages::add_partitions_to_txn_response::AddPartitionsToTxnResponse;
 use klamm_protocol::messages::end_txn_request::EndTxnRequest;
 use klamm_protocol::messages::end_txn_response::EndTxnResponse;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
@@ -28,7 +25,6 @@ use klamm_protocol::messages::txn_offset_commit_request::{
     TxnOffsetCommitRequest, TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
 };
 use klamm_protocol::messages::txn_offset_commit_response::TxnOffsetCommitResponse;
-use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{ProducerEpoch, ProducerId, TopicName, TopicPartition, Uuid};
 use thiserror::Error;
 
@@ -36,12 +32,13 @@ use super::Producer;
 use super::delivery::DeliveryError;
 use super::queue::ProducerIdAndEpoch;
 use super::sender::Event;
+use super::sender::transaction::PartitionAdder;
 use crate::cluster::coordinator::{Coordinator, leading_code};
 use crate::cluster::{Attempts, Cluster};
 use crate::config::ProducerOptions;
 use crate::error::{BrokerError, ClientError};
 use crate::membership::{Committed, ConsumerGroupMetadata, Group};
-use crate::transaction_versions::{ADD_PARTITIONS_MAX, END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
+use crate::transaction_versions::{END_EXPLICIT_MAX, FEATURE, IMPLICIT_FROM};
 
 /// The last TxnOffsetCommit version to use below transaction.version 2.
 const COMMIT_EXPLICIT_MAX: i16 = 4;
@@ -132,12 +129,6 @@ struct PendingOffsets {
     group: Group,
     offsets: BTreeMap<TopicPartition, Committed>,
     topic_ids: BTreeMap<TopicName, Uuid>,
-}
-
-/// Sends AddPartitionsToTxn.
-#[derive(Clone)]
-pub(super) struct PartitionAdder {
-    coordinator: Coordinator,
 }
 
 impl Transactions {
@@ -416,50 +407,6 @@ fn topics_of(
 
 fn first_error(response: &TxnOffsetCommitResponse) -> i16 {
     leading_code(response.topics.iter().flat_map(|topic| &topic.partitions).map(|one| one.error_code))
-}
-
-impl PartitionAdder {
-    pub(super) async fn add(
-        &self,
-        identity: ProducerIdAndEpoch,
-        partitions: &[(String, i32)],
-    ) -> Result<(), ClientError> {
-        let mut topics: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-        for (topic, partition) in partitions {
-            topics.entry(topic).or_default().push(*partition);
-        }
-        let topic = |(name, partitions): (&str, Vec<i32>)| AddPartitionsToTxnTopic {
-            name: name.into(),
-            partitions,
-            ..Default::default()
-        };
-        let topics: Vec<AddPartitionsToTxnTopic> = topics.into_iter().map(topic).collect();
-        let request = |_| AddPartitionsToTxnRequest {
-            v3_and_below_transactional_id: self.coordinator.key().into(),
-            v3_and_below_producer_id: identity.id.0,
-            v3_and_below_producer_epoch: identity.epoch.0,
-            v3_and_below_topics: topics.clone(),
-            ..Default::default()
-        };
-        let named: Vec<_> =
-            partitions.iter().map(|(topic, index)| (topic.as_str(), *index, Uuid::ZERO)).collect();
-        let code = |response: &AddPartitionsToTxnResponse| rejected(response).1;
-        let response = self.coordinator.call_about(&named, request, ADD_PARTITIONS_MAX, code).await?;
-        let (about, code) = rejected(&response);
-        Ok(BrokerError::check(code, || format!("{}: {about}", self.coordinator.about()), None)?)
-    }
-}
-
-/// The topic and error code of the first partition that caused a failure. The others have OPERATION_NOT_ATTEMPTED.
-fn rejected(response: &AddPartitionsToTxnResponse) -> (Str, i16) {
-    let all = response.results_by_topic_v3_and_below.iter();
-    let mut all = all.flat_map(|topic| {
-        topic.results_by_partition.iter().map(|one| (topic.name.clone(), one.partition_error_code))
-    });
-    let is_to_blame = |(_, code): &(Str, i16)| {
-        *code != 0 && ErrorCode::from_wire(*code) != ErrorCode::OperationNotAttempted
-    };
-    all.find(is_to_blame).unwrap_or_default()
 }
 
 /// These methods do nothing unless [`ProducerOptions::transactional_id`] is set.

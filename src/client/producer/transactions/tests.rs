@@ -3,8 +3,9 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use klamm_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnRequest;
 use klamm_protocol::messages::add_partitions_to_txn_response::{
-    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnTopicResult,
+    AddPartitionsToTxnPartitionResult, AddPartitionsToTxnResponse, AddPartitionsToTxnTopicResult,
 };
 use klamm_protocol::messages::api_versions_response::FinalizedFeatureKey;
 use klamm_protocol::messages::describe_transactions_response::{

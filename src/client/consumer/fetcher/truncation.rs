@@ -9,12 +9,12 @@ use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_record::BatchHeader;
 use klamm_types::BrokerId;
 
-use super::fetcher::{
+use super::{
     ConsumerClosed, FetchContext, Next, fail, is_recreated, reroute, retry_elsewhere, rewind, rewind_to,
 };
-use super::partition_state::PartitionState;
-use super::recent::RecentBatches;
 use crate::admin::{EpochEnd, EpochQuery};
+use crate::consumer::partition_state::PartitionState;
+use crate::consumer::recent::RecentBatches;
 use crate::error::{ClientError, optional};
 use crate::fetch::{DIVERGENCE_FROM, FetchPosition};
 

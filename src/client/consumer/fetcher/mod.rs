@@ -1,5 +1,7 @@
 //! The task that fetches from one broker, one request ahead of the caller.
 
+mod truncation;
+
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,11 +16,8 @@ use klamm_types::{BrokerId, duration_of_ms};
 use tokio::sync::mpsc;
 
 use super::fetched::Fetched;
-use super::legacy;
 use super::partition_state::{PartitionState, TopicMatch};
-use super::router::keeps_trying;
-use super::{ConsumeError, ConsumerEvent};
-use super::{truncation, validation};
+use super::{ConsumeError, ConsumerEvent, legacy, validation};
 use crate::admin::{EARLIEST, LATEST};
 use crate::cluster::Cluster;
 use crate::config::{ConsumerOptions, IsolationLevel, OffsetReset};
@@ -499,4 +498,8 @@ pub(super) async fn fail(
 
 async fn emit(context: &FetchContext, pulled: ConsumerEvent) -> Result<(), ConsumerClosed> {
     context.events.send(pulled).await.map_err(|_| ConsumerClosed)
+}
+
+pub(super) fn keeps_trying(context: &FetchContext, state: &PartitionState) -> bool {
+    context.options.retries_forever && state.assignment.end.is_none()
 }
