@@ -10,8 +10,7 @@ use klamm_protocol::messages::sync_group_request::SyncGroupRequest;
 use klamm_protocol::{ErrorCode, Str};
 
 use super::api::{Client, Response, Token};
-use super::group::state::State;
-use super::group::{ClassicGroup, Group, Join, join_error, sync_error};
+use super::group::{ClassicGroup, Group, Join, State, join_error, sync_error};
 use super::partition::is_group_id;
 use super::records::GroupRecord;
 use super::step::Step;

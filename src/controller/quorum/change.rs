@@ -8,7 +8,7 @@ use klamm_types::Offset;
 use super::leader::encoded;
 use super::log::{LogFailure, QuorumLog};
 use super::message::{Request, Response, UpdateVoter};
-use super::role::Role;
+use super::role::{Change, Kind, Role, Stage};
 use super::voters::{Endpoint, ReplicaKey, Voter, VoterSet};
 use super::{CallFailure, Quorum};
 
@@ -31,36 +31,6 @@ pub enum VoterChangeRequest {
     },
     /// RemoveRaftVoter (81).
     Remove { key: ReplicaKey },
-}
-
-/// The change in progress.
-#[derive(Debug)]
-pub(super) struct Change {
-    /// The waiting request; `None` if the response was already sent.
-    token: Option<u64>,
-    kind: Kind,
-    stage: Stage,
-    deadline_ms: i64,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Kind {
-    Change,
-    Update,
-}
-
-#[derive(Debug)]
-enum Stage {
-    /// Waiting for the new voter's ApiVersions response.
-    CheckingVersions { voter: Voter, ack_when_committed: bool },
-    /// Waiting for the high watermark to reach `end_offset`.
-    Committing { end_offset: Offset },
-}
-
-impl Change {
-    pub(super) fn deadline_ms(&self) -> i64 {
-        self.deadline_ms
-    }
 }
 
 /// The error for a rejected change.

@@ -5,10 +5,9 @@ use klamm_protocol::ErrorCode;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::Quorum;
-use super::leader::DelayedFetch;
 use super::log::{LogFailure, QuorumLog};
 use super::message::{Content, Fetch, FetchSnapshot, Fetched, Request, Response, SnapshotId};
-use super::role::Role;
+use super::role::{DelayedFetch, Role};
 
 impl<L: QuorumLog> Quorum<L> {
     /// Responds immediately, or delays the fetch until there are new records or a new high watermark.

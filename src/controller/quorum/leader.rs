@@ -6,13 +6,12 @@ use klamm_protocol::messages::kraft_version_record::KRaftVersionRecord;
 use klamm_protocol::messages::leader_change_message::{LeaderChangeMessage, Voter as LeaderVoter};
 use klamm_protocol::{ErrorCode, Message, encode_to_bytes};
 use klamm_record::{BatchBuilder, Compression, ControlType};
-use klamm_types::{Offset, Order as _};
+use klamm_types::Offset;
 
 use super::Quorum;
-use super::change::Change;
 use super::log::{LogFailure, QuorumLog};
-use super::message::{BeginEpoch, Fetch, Fetched, Leadership, Request, Response};
-use super::role::{Role, agreed};
+use super::message::{BeginEpoch, Fetched, Leadership, Request, Response};
+use super::role::{DelayedFetch, LeaderState, ReplicaProgress, Role, agreed};
 use super::voters::{ReplicaKey, Voter, VoterSet};
 
 /// An observer is forgotten after this long without a fetch.
@@ -20,70 +19,6 @@ const OBSERVER_SESSION_MS: i64 = 300_000;
 
 /// A leader resigns if no majority fetches within 1.5 fetch timeouts (KAFKA-15489).
 const CHECK_QUORUM_HALVES: i64 = 3;
-
-/// The leader's view of one replica.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ReplicaProgress {
-    pub key: ReplicaKey,
-    /// The log end offset that it last reported.
-    pub offset: Offset,
-    pub last_fetch_ms: i64,
-    /// When it last reached the leader's log end offset.
-    pub last_caught_up_ms: i64,
-}
-
-/// The leader's state for one epoch.
-#[derive(Debug)]
-pub(super) struct LeaderState {
-    /// The offset of the epoch's first record.
-    pub epoch_start: Offset,
-    pub began_ms: i64,
-    pub replicas: BTreeMap<ReplicaKey, ReplicaProgress>,
-    /// When each voter was last sent BeginQuorumEpoch.
-    pub notified_ms: BTreeMap<i32, i64>,
-    /// A majority must fetch before this time.
-    pub quorum_deadline_ms: i64,
-    pub heard: std::collections::BTreeSet<i32>,
-    pub delayed: Vec<DelayedFetch>,
-    pub change: Option<Change>,
-    /// The static voters as they have described themselves in this epoch.
-    pub described: BTreeMap<i32, Voter>,
-    /// When the next BeginQuorumEpoch is due.
-    pub notify_due_ms: i64,
-}
-
-/// A fetch that waits for new records or a new high watermark.
-#[derive(Debug)]
-pub(super) struct DelayedFetch {
-    pub token: u64,
-    pub fetch: Fetch,
-    pub deadline_ms: i64,
-}
-
-impl LeaderState {
-    pub(super) fn deadline_ms(&self, now_ms: i64) -> i64 {
-        let delayed = self.delayed.iter().map(|delayed| delayed.deadline_ms);
-        let change = self.change.as_ref().map(Change::deadline_ms);
-        let due = delayed.chain(change).min().unwrap_or(i64::MAX);
-        due.min(self.quorum_deadline_ms).min(self.notify_due_ms.max(now_ms + 1))
-    }
-
-    /// The progress that a voter reported most recently.
-    pub(super) fn progress(&self, voter: &ReplicaKey) -> Option<&ReplicaProgress> {
-        let known = self.replicas.values().filter(|progress| voter.matches(&progress.key));
-        known.max_by_key(|progress| progress.last_fetch_ms)
-    }
-
-    /// The other voters, by descending log end offset.
-    pub(super) fn voters_by_progress(&self, voters: &VoterSet, local: &ReplicaKey) -> Vec<ReplicaKey> {
-        let mut keys: Vec<ReplicaKey> =
-            voters.iter().map(|voter| voter.key).filter(|key| key.id != local.id).collect();
-        let offset =
-            |key: &ReplicaKey| self.progress(key).map_or(Offset::UNKNOWN, |progress| progress.offset);
-        keys.order_by_key(|key| std::cmp::Reverse(offset(key)));
-        keys
-    }
-}
 
 impl<L: QuorumLog> Quorum<L> {
     /// Starts the epoch with a LeaderChange record, which must be committed before the high watermark advances.

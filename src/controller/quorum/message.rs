@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 use klamm_protocol::ErrorCode;
-use klamm_types::{LeaderEpoch, Offset, Uuid};
+use klamm_types::{LeaderEpoch, Offset};
 
 use super::voters::{Endpoint, ReplicaKey, Voter};
 
@@ -242,6 +242,3 @@ impl Fetched {
         }
     }
 }
-
-/// The directory id of static voters and in old request versions.
-pub(super) const NO_DIRECTORY: Uuid = Uuid::ZERO;

@@ -25,12 +25,12 @@ pub mod wire;
 pub use change::VoterChangeRequest;
 use klamm_protocol::ErrorCode;
 use klamm_types::{LeaderEpoch, Offset};
-pub use leader::ReplicaProgress;
 pub use log::{AppendRejected, ElectionState, LogFailure, QuorumLog, SnapshotPart};
 pub use message::{
     AddVoter, BeginEpoch, Content, EndEpoch, EpochEnd, Fetch, FetchSnapshot, Fetched, Leadership, Request,
     Response, SnapshotId, UpdateVoter, Vote,
 };
+pub use role::ReplicaProgress;
 use role::{Calls, Role, SeededRandom};
 pub use voters::{Endpoint, Membership, ReplicaKey, Voter, VoterSet};
 

@@ -10,11 +10,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use klamm_types::Offset;
+use klamm_types::{Offset, Order as _};
 
-use super::leader::LeaderState;
-use super::message::SnapshotId;
-use super::voters::{Endpoint, ReplicaKey};
+use super::message::{Fetch, SnapshotId};
+use super::voters::{Endpoint, ReplicaKey, Voter, VoterSet};
 
 #[derive(Debug)]
 pub(super) enum Role {
@@ -205,6 +204,100 @@ impl Calls {
 pub(super) fn agreed(mut offsets: Vec<Offset>, majority: usize) -> Option<Offset> {
     offsets.sort_unstable_by(|left, right| right.cmp(left));
     offsets.get(majority.checked_sub(1)?).copied()
+}
+
+/// The change in progress.
+#[derive(Debug)]
+pub(super) struct Change {
+    /// The waiting request; `None` if the response was already sent.
+    pub(super) token: Option<u64>,
+    pub(super) kind: Kind,
+    pub(super) stage: Stage,
+    pub(super) deadline_ms: i64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    Change,
+    Update,
+}
+
+#[derive(Debug)]
+pub(super) enum Stage {
+    /// Waiting for the new voter's ApiVersions response.
+    CheckingVersions { voter: Voter, ack_when_committed: bool },
+    /// Waiting for the high watermark to reach `end_offset`.
+    Committing { end_offset: Offset },
+}
+
+impl Change {
+    pub(super) fn deadline_ms(&self) -> i64 {
+        self.deadline_ms
+    }
+}
+
+/// The leader's view of one replica.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReplicaProgress {
+    pub key: ReplicaKey,
+    /// The log end offset that it last reported.
+    pub offset: Offset,
+    pub last_fetch_ms: i64,
+    /// When it last reached the leader's log end offset.
+    pub last_caught_up_ms: i64,
+}
+
+/// The leader's state for one epoch.
+#[derive(Debug)]
+pub(super) struct LeaderState {
+    /// The offset of the epoch's first record.
+    pub epoch_start: Offset,
+    pub began_ms: i64,
+    pub replicas: BTreeMap<ReplicaKey, ReplicaProgress>,
+    /// When each voter was last sent BeginQuorumEpoch.
+    pub notified_ms: BTreeMap<i32, i64>,
+    /// A majority must fetch before this time.
+    pub quorum_deadline_ms: i64,
+    pub heard: BTreeSet<i32>,
+    pub delayed: Vec<DelayedFetch>,
+    pub change: Option<Change>,
+    /// The static voters as they have described themselves in this epoch.
+    pub described: BTreeMap<i32, Voter>,
+    /// When the next BeginQuorumEpoch is due.
+    pub notify_due_ms: i64,
+}
+
+/// A fetch that waits for new records or a new high watermark.
+#[derive(Debug)]
+pub(super) struct DelayedFetch {
+    pub token: u64,
+    pub fetch: Fetch,
+    pub deadline_ms: i64,
+}
+
+impl LeaderState {
+    pub(super) fn deadline_ms(&self, now_ms: i64) -> i64 {
+        let delayed = self.delayed.iter().map(|delayed| delayed.deadline_ms);
+        let change = self.change.as_ref().map(Change::deadline_ms);
+        let due = delayed.chain(change).min().unwrap_or(i64::MAX);
+        due.min(self.quorum_deadline_ms).min(self.notify_due_ms.max(now_ms + 1))
+    }
+
+    /// The progress that a voter reported most recently.
+    pub(super) fn progress(&self, voter: &ReplicaKey) -> Option<&ReplicaProgress> {
+        let known = self.replicas.values().filter(|progress| voter.matches(&progress.key));
+        known.max_by_key(|progress| progress.last_fetch_ms)
+    }
+
+    /// The other voters, by descending log end offset.
+    pub(super) fn voters_by_progress(&self, voters: &VoterSet, local: &ReplicaKey) -> Vec<ReplicaKey> {
+        let mut keys: Vec<ReplicaKey> =
+            voters.iter().map(|voter| voter.key).filter(|key| key.id != local.id).collect();
+        let offset =
+            |key: &ReplicaKey| self.progress(key).map_or(Offset::UNKNOWN, |progress| progress.offset);
+        keys.order_by_key(|key| std::cmp::Reverse(offset(key)));
+        keys
+    }
 }
 
 #[cfg(test)]

@@ -11,7 +11,8 @@ use klamm_protocol::{Decoder, Message};
 use klamm_record::{BatchRef, ControlKey, ControlType, DecompressionLimits, Scratch, batches};
 use klamm_types::{Offset, Uuid};
 
-use super::message::NO_DIRECTORY;
+/// The directory id of static voters and in old request versions.
+pub(super) const NO_DIRECTORY: Uuid = Uuid::ZERO;
 
 /// A node and its metadata directory. The same node with another directory is a different replica.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]

@@ -6,8 +6,7 @@ use klamm_protocol::messages::group_metadata_key::GroupMetadataKey;
 use klamm_protocol::messages::list_groups_response::ListedGroup;
 use klamm_protocol::{ApiError, ErrorCode, Str};
 
-use super::state::State;
-use super::{ClassicState, Group};
+use super::{ClassicState, Group, State};
 use crate::api::{Response, Token};
 use crate::records::GroupRecord;
 use crate::step::Step;

@@ -12,12 +12,25 @@ mod share;
 pub(crate) mod state;
 mod streams;
 
+use std::collections::HashMap;
+
 pub use classic::{ClassicGroup, ClassicMember, ClassicProtocol, ClassicState, InitialDelay};
 pub(super) use classic::{Join, join_error, sync_error};
 pub use consumer::ConsumerGroup;
 use klamm_protocol::Str;
+use offsets::Offsets;
 pub use share::ShareGroup;
 pub use streams::{MISSING_INTERNAL_TOPICS, StreamsGroup, summarize};
+
+/// A shard's groups and offsets.
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    pub(crate) groups: HashMap<Str, Group>,
+    pub(crate) offsets: Offsets,
+    /// The highest epoch of a deleted share group. New groups start above it, which fences a partition leader that
+    /// still has the state of a deleted group with the same id.
+    pub(crate) deleted_share_epoch: i32,
+}
 
 /// Boxed, so that a group that only commits offsets stays small.
 #[derive(Debug)]

@@ -1,26 +1,15 @@
-//! A shard's groups and offsets. They change by applying records, whether newly written or replayed from the log. As in
+//! Changes a shard's groups and offsets by applying records, whether newly written or replayed from the log. As in
 //! Kafka, only a classic group's join state is not stored in records.
-
-use std::collections::HashMap;
 
 use klamm_protocol::Str;
 use klamm_protocol::messages::offset_commit_key::OffsetCommitKey;
 use klamm_protocol::messages::offset_commit_value::OffsetCommitValue;
 use klamm_types::ProducerId;
 
-use super::offsets::{NEWEST, Offsets};
-use super::{ClassicGroup, ConsumerGroup, Group};
+use super::offsets::NEWEST;
+use super::{ClassicGroup, ConsumerGroup, Group, State};
 use crate::records::GroupRecord;
 use crate::step::Step;
-
-#[derive(Debug, Default)]
-pub(crate) struct State {
-    pub(crate) groups: HashMap<Str, Group>,
-    pub(crate) offsets: Offsets,
-    /// The highest epoch of a deleted share group. New groups start above it, which fences a partition leader that
-    /// still has the state of a deleted group with the same id.
-    pub(crate) deleted_share_epoch: i32,
-}
 
 impl State {
     /// Applies a record and queues it for the log.

@@ -16,9 +16,8 @@ use klamm_protocol::messages::add_partitions_to_txn_response::{
 use klamm_protocol::{ErrorCode, Str};
 use klamm_types::OFFSETS_TOPIC;
 
-use super::api::Partition;
 use super::state::{State, Step};
-use super::transaction::{Status, TRANSACTION_V2, Transaction};
+use super::transaction::{Partition, Status, TRANSACTION_V2, Transaction};
 
 /// From this version on the request comes from brokers and may batch several transactions.
 const BROKER_REQUESTS_FROM: i16 = 4;

@@ -19,11 +19,9 @@ use klamm_protocol::{ErrorCode, Str};
 use klamm_types::{ProducerEpoch, ProducerId};
 
 use super::records::TransactionRecord;
+use super::transaction::Partition;
 use crate::api::{Client, Token};
 use crate::step::Now;
-
-/// A topic name and a partition.
-pub type Partition = (Str, i32);
 
 /// The inputs of a call.
 pub struct StepContext<'a> {

@@ -10,9 +10,8 @@ use bytes::Bytes;
 use klamm_protocol::Str;
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
 
-use super::api::Partition;
 use super::records::TransactionRecord;
-use super::transaction::{Status, TRANSACTION_V2, Transaction};
+use super::transaction::{Partition, Status, TRANSACTION_V2, Transaction};
 use crate::log::{LogError, read_batches};
 
 #[derive(Debug, Clone, PartialEq, Eq)]

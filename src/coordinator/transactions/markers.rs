@@ -6,9 +6,9 @@ use std::collections::BTreeSet;
 use klamm_protocol::Str;
 use klamm_types::{Order as _, ProducerEpoch, ProducerId};
 
-use super::api::{Marker, MarkerId, MarkerResponse, MarkerResult, Partition};
+use super::api::{Marker, MarkerId, MarkerResponse, MarkerResult};
 use super::state::{PendingMarkers, State, Step};
-use super::transaction::{Status, Transaction};
+use super::transaction::{Partition, Status, Transaction};
 
 /// The backoff before a failed marker is sent again.
 const RETRY_MS: i64 = 100;

@@ -49,8 +49,7 @@ mod tests;
 
 pub use add_partitions::{join_results, reject_partitions, split_request};
 pub use api::{
-    ClientRequest, Effects, Marker, MarkerId, MarkerResponse, MarkerResult, Partition, Request, Response,
-    StepContext,
+    ClientRequest, Effects, Marker, MarkerId, MarkerResponse, MarkerResult, Request, Response, StepContext,
 };
 pub use errors::append_error;
 pub use history::{TransactionHistory, Verdict};
@@ -58,7 +57,7 @@ pub use klamm_config::TransactionSettings;
 pub use log::{batches_of, replay};
 pub use records::{RecordError, TransactionRecord};
 pub use shard::Shard;
-pub use transaction::{Status, Transaction};
+pub use transaction::{Partition, Status, Transaction};
 
 use super::partition::group_partition;
 

@@ -5,9 +5,9 @@ use std::collections::{BTreeSet, HashMap};
 
 use klamm_protocol::Str;
 
-use super::api::{Effects, MarkerId, Partition, StepContext};
+use super::api::{Effects, MarkerId, StepContext};
 use super::records::TransactionRecord;
-use super::transaction::Transaction;
+use super::transaction::{Partition, Transaction};
 
 /// The feature that selects the record version and the fencing protocol.
 const TRANSACTION_VERSION: &str = "transaction.version";

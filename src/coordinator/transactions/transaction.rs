@@ -3,9 +3,8 @@
 
 use std::collections::BTreeSet;
 
+use klamm_protocol::Str;
 use klamm_protocol::messages::transaction_log_value::{PartitionsSchema, TransactionLogValue};
-
-use super::api::Partition;
 
 /// No producer id, or none yet.
 pub(super) const NO_ID: i64 = -1;
@@ -13,6 +12,9 @@ pub(super) const NO_ID: i64 = -1;
 pub(super) const LAST_EPOCH: i16 = i16::MAX - 1;
 /// The transaction version that bumps the epoch after every transaction (KIP-890).
 pub(super) const TRANSACTION_V2: i16 = 2;
+
+/// A topic name and a partition.
+pub type Partition = (Str, i32);
 
 /// The discriminants are those of the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]

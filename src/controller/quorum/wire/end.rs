@@ -1,12 +1,13 @@
 //! EndQuorumEpoch (54).
 
 use klamm_protocol::ErrorCode;
-use klamm_protocol::messages::end_quorum_epoch_request as end_request;
-use klamm_protocol::messages::end_quorum_epoch_response as end_response;
+use klamm_protocol::messages::{
+    end_quorum_epoch_request as end_request, end_quorum_epoch_response as end_response,
+};
 use klamm_types::LeaderEpoch;
 
-use super::super::message::{EndEpoch, Leadership, NO_DIRECTORY, Response};
-use super::super::voters::ReplicaKey;
+use super::super::message::{EndEpoch, Leadership, Response};
+use super::super::voters::{NO_DIRECTORY, ReplicaKey};
 
 pub fn request(end: &EndEpoch, cluster_id: &str) -> end_request::EndQuorumEpochRequest {
     let candidate = |key: &ReplicaKey| end_request::ReplicaInfo {

@@ -14,9 +14,8 @@ use super::heartbeat::{MemberLookup, check_instance};
 use super::member::{ClassicMetadata, Member, MemberState};
 use super::{ConsumerGroup, consumer_protocol};
 use crate::api::Client;
-use crate::group::ClassicProtocol;
 use crate::group::heartbeats::{check_record_size, sorted};
-use crate::group::state::State;
+use crate::group::{ClassicProtocol, State};
 use crate::step::Step;
 use crate::timers::Timer;
 

@@ -9,8 +9,7 @@ use klamm_protocol::{ErrorCode, Str};
 use super::ConsumerGroup;
 use super::member::Member;
 use crate::assignor::Partitions;
-use crate::group::Group;
-use crate::group::state::State;
+use crate::group::{Group, State};
 use crate::partition::is_group_id;
 use crate::step::Step;
 

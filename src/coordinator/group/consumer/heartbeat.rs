@@ -17,12 +17,11 @@ use super::regex_refresh::PatternChange;
 use super::{ConsumerGroup, records, regex};
 use crate::api::Client;
 use crate::assignor::Partitions;
-use crate::group::Group;
 use crate::group::heartbeats::{
     self, LEAVE, LEAVE_STATIC, LENGTH_BYTES_MAX, check_ids, check_instance_holder, check_record_size,
     invalid_request, sorted, unknown_member, unknown_state, unreleased_instance,
 };
-use crate::group::state::State;
+use crate::group::{Group, State};
 use crate::step::Step;
 use crate::timers::Timer;
 

@@ -1,12 +1,10 @@
 //! Members that leave a consumer group or are fenced by a timeout, and the group's timers.
 
-use klamm_protocol::Str;
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
-use klamm_protocol::messages::leave_group_request::LeaveGroupRequest;
-use klamm_protocol::messages::leave_group_request::MemberIdentity;
+use klamm_protocol::messages::leave_group_request::{LeaveGroupRequest, MemberIdentity};
 use klamm_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
-use klamm_protocol::{ApiError, ErrorCode};
+use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::Order as _;
 
 use super::heartbeat::{check_instance, not_a_consumer_group};
@@ -14,9 +12,8 @@ use super::member::MemberState;
 use super::owned::AssignedPartitions;
 use super::{ConsumerGroup, metadata_hash, records};
 use crate::assignor::Partitions;
-use crate::group::Group;
 use crate::group::heartbeats::{LEAVE_STATIC, cancel_timers};
-use crate::group::state::State;
+use crate::group::{Group, State};
 use crate::step::Step;
 use crate::timers::{Timer, TimerKey};
 

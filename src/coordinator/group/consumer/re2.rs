@@ -3,10 +3,14 @@
 
 use std::fmt::Write as _;
 
-use super::regex::InvalidPattern;
+use thiserror::Error;
 
 /// RE2 rejects larger repetition counts.
 const REPEAT_MAX: u32 = 1000;
+
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+#[error("{0}")]
+pub(crate) struct InvalidPattern(pub(super) String);
 
 pub(super) fn translate(pattern: &str) -> Result<String, InvalidPattern> {
     let mut rest = pattern;

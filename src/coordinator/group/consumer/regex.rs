@@ -3,9 +3,8 @@
 use klamm_metadata::Image;
 use klamm_protocol::Str;
 use regex::{Regex, RegexBuilder};
-use thiserror::Error;
 
-use super::re2::translate;
+use super::re2::{InvalidPattern, translate};
 
 /// The size limit of a compiled pattern; ample for topic names of up to 249 characters.
 const SIZE_MAX: usize = 1 << 20;
@@ -20,10 +19,6 @@ pub(crate) struct Resolved {
     /// When it was resolved, in milliseconds since the Unix epoch.
     pub(crate) timestamp_ms: i64,
 }
-
-#[derive(Debug, Clone, PartialEq, Eq, Error)]
-#[error("{0}")]
-pub(crate) struct InvalidPattern(pub(super) String);
 
 /// Compiles a pattern that matches whole names.
 pub(super) fn compile(pattern: &str) -> Result<Regex, InvalidPattern> {

@@ -8,7 +8,7 @@ use klamm_security::authorization::{Operation, ResourceType};
 use super::member::Member;
 use super::regex::{Resolved, matching};
 use super::{ConsumerGroup, metadata_hash, records};
-use crate::group::state::State;
+use crate::group::State;
 use crate::step::Step;
 use crate::timers::Timer;
 

@@ -6,8 +6,7 @@ use klamm_protocol::Str;
 use tracing::info;
 
 use super::CommittedOffset;
-use crate::group::state::State;
-use crate::group::{ClassicGroup, ClassicState, Group};
+use crate::group::{ClassicGroup, ClassicState, Group, State};
 use crate::step::Step;
 
 /// The start of an offset's retention period.

@@ -22,8 +22,7 @@ use klamm_protocol::{ApiError, ErrorCode, Str};
 use klamm_types::Uuid;
 
 use super::CommittedOffset;
-use crate::group::state::State;
-use crate::group::{ClassicState, Group};
+use crate::group::{ClassicState, Group, State};
 use crate::partition::is_group_id;
 use crate::records::GroupRecord;
 use crate::step::Step;

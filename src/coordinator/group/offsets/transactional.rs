@@ -7,8 +7,7 @@ use klamm_protocol::messages::offset_commit_response::OffsetCommitResponse;
 
 use super::requests::{commit_response, commit_size, offset_record};
 use crate::api::TransactionalCommit;
-use crate::group::state::State;
-use crate::group::{ClassicState, Group};
+use crate::group::{ClassicState, Group, State};
 use crate::step::Step;
 
 /// From this TxnOffsetCommit version on, GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH replace ILLEGAL_GENERATION.

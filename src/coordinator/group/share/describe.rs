@@ -10,7 +10,7 @@ use klamm_protocol::mirror::mark;
 use super::Member;
 use super::offsets::check_id;
 use crate::assignor::simple;
-use crate::group::state::State;
+use crate::group::State;
 
 impl State {
     pub(crate) fn describe_share_group(&mut self, image: &Image, group_id: Str) -> DescribedGroup {

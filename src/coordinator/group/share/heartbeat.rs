@@ -12,10 +12,10 @@ use klamm_protocol::{ApiError, ErrorCode, Str};
 use super::{CurrentAssignment, MemberMetadata, ShareGroup, records};
 use crate::api::Client;
 use crate::assignor::Partitions;
+use crate::group::State;
 use crate::group::heartbeats::{
     LEAVE, LENGTH_BYTES_MAX, check_record_size, sorted, unknown_member, until_next_target_ms,
 };
-use crate::group::state::State;
 use crate::step::Step;
 use crate::timers::{Timer, TimerKey};
 

@@ -37,10 +37,9 @@ use state_tasks::{PendingTask, Retry};
 
 use super::counts::Counts;
 use super::heartbeats::group_overrides;
-use super::{Group, metadata_hash};
+use super::{Group, State, metadata_hash};
 use crate::assignor::Partitions;
 use crate::group::memory;
-use crate::group::state::State;
 use crate::step::Step;
 
 /// Fields that are stored in records change only by applying records.

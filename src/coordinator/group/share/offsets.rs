@@ -22,8 +22,8 @@ use klamm_types::Uuid;
 
 use super::ShareGroup;
 use crate::api::{Response, Token};
+use crate::group::State;
 use crate::group::admin::{deletion, has_members};
-use crate::group::state::State;
 use crate::partition::is_group_id;
 use crate::state_task::{Changes, StateChange};
 use crate::step::Step;

@@ -8,9 +8,8 @@ use klamm_protocol::mirror::is_marked;
 
 use super::{CurrentAssignment, MemberMetadata, PartitionMetadata, ShareGroup, records};
 use crate::assignor::Partitions;
-use crate::group::Group;
 use crate::group::heartbeats::sorted;
-use crate::group::state::State;
+use crate::group::{Group, State};
 use crate::records::GroupRecord;
 use crate::step::Step;
 

@@ -15,7 +15,7 @@ use tracing::warn;
 use super::ShareGroup;
 use super::offsets::PendingResponse;
 use crate::api::Token;
-use crate::group::state::State;
+use crate::group::State;
 use crate::state_task::{Changes, StateChange, StateReport, StateTask};
 use crate::step::Step;
 use crate::timers::Timer;

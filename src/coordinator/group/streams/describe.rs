@@ -13,8 +13,8 @@ use super::StreamsGroup;
 use super::member::{Member, TaskOffsets};
 use super::tasks::Tasks;
 use super::topology::Topology;
+use crate::group::State;
 use crate::group::heartbeats::sorted;
-use crate::group::state::State;
 use crate::partition::is_group_id;
 
 impl State {

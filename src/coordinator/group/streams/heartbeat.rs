@@ -23,8 +23,7 @@ use super::validation::{Accepted, Heartbeat};
 use super::{NOT_VALIDATED, StreamsGroup, records};
 use crate::api::{Client, Response};
 use crate::group::heartbeats::{LEAVE, LEAVE_STATIC, until_next_target_ms};
-use crate::group::state::State;
-use crate::group::{ClassicState, Group};
+use crate::group::{ClassicState, Group, State};
 use crate::step::Step;
 use crate::timers::Timer;
 

@@ -34,6 +34,7 @@ mod reconcile;
 mod records;
 mod replay;
 mod response;
+mod status;
 mod tasks;
 mod topology;
 mod validation;
@@ -48,14 +49,13 @@ use klamm_protocol::messages::streams_group_metadata_value::StreamsGroupMetadata
 use klamm_protocol::{ApiError, ErrorCode, Str};
 use member::Member;
 use partition_counts::ConfiguredTopology;
-pub use response::{MISSING_INTERNAL_TOPICS, summarize};
+pub use status::{MISSING_INTERNAL_TOPICS, summarize};
 use tasks::{Role, Task, Tasks};
 use topology::Topology;
 
-use super::Group;
 use super::heartbeats::group_overrides;
+use super::{Group, State};
 use crate::group::memory;
-use crate::group::state::State;
 use crate::step::Step;
 
 /// The validated topology epoch of a group that is not ready.

@@ -9,7 +9,7 @@ use klamm_protocol::messages::streams_group_heartbeat_response::Status;
 use klamm_protocol::messages::streams_group_topology_value::{Subtopology, TopicInfo};
 use klamm_protocol::{ApiError, Str};
 
-use super::response::{
+use super::status::{
     INCORRECTLY_PARTITIONED_TOPICS, MISSING_INTERNAL_TOPICS, MISSING_SOURCE_TOPICS, status, summarize,
 };
 use super::topology::{Topology, copartitioned, inputs, internal_topics, invalid_topology, names};

@@ -6,8 +6,7 @@ use klamm_protocol::Str;
 use super::member::{Member, Progress};
 use super::topology::Topology;
 use super::{StreamsGroup, records};
-use crate::group::Group;
-use crate::group::state::State;
+use crate::group::{Group, State};
 use crate::records::GroupRecord;
 use crate::step::Step;
 

@@ -1,46 +1,28 @@
 //! The response to a heartbeat: statuses, the member's tasks, and the partitions of all endpoints.
 
 use std::collections::BTreeSet;
-use std::fmt::Display;
 
 use klamm_config::StreamsGroupSettings;
 use klamm_metadata::Image;
 use klamm_protocol::messages::streams_group_heartbeat_response::{
     Endpoint, EndpointToPartitions, Status, StreamsGroupHeartbeatResponse, TaskIds, TopicPartition,
 };
-use klamm_types::abbreviated_to;
 
 use super::StreamsGroup;
 use super::member::Member;
 use super::partition_counts::existing_count;
+use super::status::{
+    ASSIGNMENT_DELAYED, MISSING_CLIENT_TAGS, SHUTDOWN_APPLICATION, STALE_TOPOLOGY, status, summarize,
+};
 use super::tasks::TaskList;
 use super::topology::inputs;
 use super::validation::Heartbeat;
 
-const STALE_TOPOLOGY: i8 = 0;
-pub(super) const MISSING_SOURCE_TOPICS: i8 = 1;
-pub(super) const INCORRECTLY_PARTITIONED_TOPICS: i8 = 2;
-/// The status code of a streams group whose internal topics are yet to be created.
-pub const MISSING_INTERNAL_TOPICS: i8 = 3;
-const SHUTDOWN_APPLICATION: i8 = 4;
-const ASSIGNMENT_DELAYED: i8 = 5;
-const MISSING_CLIENT_TAGS: i8 = 6;
 /// The first version whose clients know [`MISSING_CLIENT_TAGS`].
 const TAGS_STATUS_FROM: i16 = 1;
 
-/// How many items a status detail names.
-const NAMED_MAX: usize = 3;
 /// How long a member may report other tasks than it was told before it is told again.
 const REPEAT_TASKS_AFTER_MS: i64 = 5000;
-
-pub(super) fn status(status_code: i8, detail: String) -> Status {
-    Status { status_code, status_detail: detail.into(), ..Status::default() }
-}
-
-/// The first few items, and the number of the others, for a status detail.
-pub fn summarize(items: impl ExactSizeIterator<Item = impl Display>) -> String {
-    abbreviated_to(NAMED_MAX, items)
-}
 
 /// What a heartbeat has brought about.
 pub(super) struct Outcome {

@@ -22,6 +22,6 @@ mod shard;
 mod wire;
 
 pub use api::{Operation, Request, Response, State, StateError, StepContext};
-pub use records::{Change, StateRecord, batches_of, replay};
-pub use shard::Shard;
+pub use records::{Change, StateRecord, batches_of};
+pub use shard::{Shard, replay};
 pub use wire::{StateApi, TopicIdPartition};

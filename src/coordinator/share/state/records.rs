@@ -8,14 +8,11 @@ use klamm_protocol::messages::share_update_key::ShareUpdateKey;
 use klamm_protocol::messages::share_update_value::ShareUpdateValue;
 use klamm_protocol::{DecodeError, EncodeError, Message, Str};
 use klamm_record::{Compression, ProducerState};
-use klamm_types::Offset;
 use thiserror::Error;
-use tracing::warn;
 
 use super::api::{State, StateError};
 use super::fields::WireBatch;
-use super::shard::Shard;
-use crate::log::{LogError, build_batches, read_batches};
+use crate::log::{LogError, build_batches};
 use crate::records::{prefix, read, write};
 use crate::share::{Progress, ShareKey};
 
@@ -51,7 +48,7 @@ pub enum Change {
 }
 
 #[derive(Debug, Error)]
-enum RecordError {
+pub(super) enum RecordError {
     #[error("its key or its value is truncated")]
     Truncated,
     #[error("its type {0} is unknown")]
@@ -68,7 +65,7 @@ impl StateRecord {
         FRAME_BYTES + key.group.len() + state_batches * STATE_BATCH_BYTES
     }
 
-    fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Self, RecordError> {
+    pub(super) fn decode(key: &Bytes, value: Option<&Bytes>) -> Result<Self, RecordError> {
         let prefix = |bytes| prefix(bytes).ok_or(RecordError::Truncated);
         let change = match (prefix(key)?, value) {
             (SNAPSHOT, None) => Change::Tombstone,
@@ -153,25 +150,4 @@ pub fn batches_of(
 ) -> Result<Vec<Bytes>, LogError> {
     let encoded = records.iter().map(StateRecord::encode);
     build_batches(ProducerState::NONE, encoded, now_ms, compression, batch_bytes_max)
-}
-
-/// Applies the complete batches at or after `from` to a shard, and returns the offset after the last. A malformed
-/// record is logged and skipped.
-pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
-    read_batches(
-        bytes,
-        from,
-        |_| false,
-        |header, record| {
-            if header.is_control() {
-                return;
-            }
-            match StateRecord::decode(&record.key.unwrap_or_default(), record.value.as_ref()) {
-                Ok(decoded) => shard.apply(record.offset, &decoded),
-                Err(error) => {
-                    warn!(offset = record.offset.0, "ignored a record of __share_group_state: {error}");
-                }
-            }
-        },
-    )
 }

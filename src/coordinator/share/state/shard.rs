@@ -6,12 +6,15 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use klamm_protocol::ErrorCode;
 use klamm_types::Offset;
+use tracing::warn;
 
 use super::api::{Operation, Request, Response, State, StateError, StepContext};
 use super::combining::combine;
 use super::records::{Change, StateRecord};
+use crate::log::{LogError, read_batches};
 use crate::share::{NO_OFFSET, Progress, ShareKey};
 
 /// Each step returns records that are already applied and must be appended in order.
@@ -320,4 +323,25 @@ fn check(context: &StepContext<'_>, key: &ShareKey, requested: &State) -> Result
         None if !fits(context, key, requested) => Err(StateError::Code(ErrorCode::MessageTooLarge)),
         None => Ok(()),
     }
+}
+
+/// Applies the complete batches at or after `from` to a shard, and returns the offset after the last. A malformed
+/// record is logged and skipped.
+pub fn replay(shard: &mut Shard, bytes: &Bytes, from: Offset) -> Result<Offset, LogError> {
+    read_batches(
+        bytes,
+        from,
+        |_| false,
+        |header, record| {
+            if header.is_control() {
+                return;
+            }
+            match StateRecord::decode(&record.key.unwrap_or_default(), record.value.as_ref()) {
+                Ok(decoded) => shard.apply(record.offset, &decoded),
+                Err(error) => {
+                    warn!(offset = record.offset.0, "ignored a record of __share_group_state: {error}");
+                }
+            }
+        },
+    )
 }
