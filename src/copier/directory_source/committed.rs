@@ -6,7 +6,8 @@ use klamm_log_reader::{OpenTransactions, ReadAhead, TransactionOutcome};
 use klamm_record::{Batch, BatchHeader, Codec, DecompressionLimits, OwnedRecords, Record};
 use klamm_types::{Offset, ProducerId};
 
-use super::log::{Batches, READ_BYTES, StoredLog};
+use super::READ_BYTES;
+use super::log::{Batches, StoredLog};
 use crate::ReadError;
 
 #[derive(Debug)]

@@ -12,10 +12,9 @@ use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome};
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
+use super::READ_BYTES;
 use super::survey::{GAP_MAX, Survey, with_epochs};
 use crate::ReadError;
-
-pub(super) const READ_BYTES: usize = 1 << 20;
 
 /// A partition directory, and the offsets that are read from it.
 #[derive(Debug, Clone)]

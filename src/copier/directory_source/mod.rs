@@ -15,6 +15,8 @@ pub use survey::GAP_MAX;
 
 use crate::{Bounds, Gap, Group, ReadError, Topic};
 
+const READ_BYTES: usize = 1 << 20;
+
 #[derive(Debug, Clone)]
 pub struct StoredTopic {
     /// With the name and the offsets that it is restored with.

@@ -10,8 +10,8 @@ use klamm_record::BatchError;
 use klamm_types::{Boxed, Offset, TargetFlags, TopicPartition};
 use parking_lot::Mutex;
 
-use super::log::{Batches, READ_BYTES, StoredLog};
-use super::{StoredTopic, merged_groups};
+use super::log::{Batches, StoredLog};
+use super::{READ_BYTES, StoredTopic, merged_groups};
 use crate::{
     Bounds, CopyError, Cursor, Description, PartitionError, Read, ReadError, ReadLimits, Source,
     old_format_remedy,

@@ -10,7 +10,7 @@ use klamm_storage::outcomes::{InterruptedTransaction, TransactionOutcome};
 use klamm_storage::{Damage, DamageKind, StorageError, epoch_at};
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::log::READ_BYTES;
+use super::READ_BYTES;
 
 /// A longer gap comes from a corrupt base offset or checkpoint: no segment spans that many offsets.
 pub const GAP_MAX: i64 = i32::MAX as i64;

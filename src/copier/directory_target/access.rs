@@ -4,18 +4,8 @@ use std::collections::BTreeSet;
 
 use klamm_log_reader::backup::Catalog;
 
-use super::store::Store;
-use super::topics::source_id;
+use super::Store;
 use crate::{Description, Notice};
-
-/// Marks the ACLs and quotas that the source has lost. It must precede adding the source's new topics, which hide the loss.
-pub(super) fn note_loss(catalog: &mut Catalog, source: &Description) {
-    let topic_ids = catalog.topics.values().filter_map(source_id).collect();
-    if source.has_lost_all(&topic_ids, &catalog.acls, &catalog.quotas) {
-        catalog.lost_acls.clone_from(&catalog.acls);
-        catalog.lost_quotas.clone_from(&catalog.quotas);
-    }
-}
 
 impl Store {
     pub(super) fn follow_access(&mut self, catalog: &mut Catalog, source: &Description) {

@@ -10,8 +10,8 @@ use klamm_storage::gaps::is_filler;
 use klamm_storage::{Demand, Reserve};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
+use super::Store;
 use super::logs::Slot;
-use super::store::Store;
 use crate::{Context as _, CopyError, LastBatch, PartitionError, Position, Run};
 
 /// Bounds what a power cut loses, and what the next run validates again after a kill.

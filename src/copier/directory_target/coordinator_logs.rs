@@ -21,8 +21,8 @@ use klamm_protocol::messages::share_group_state_partition_metadata_value::{
 use klamm_record::{BatchBuilder, Compression, DecompressionLimits, Scratch, batches};
 use klamm_types::{LeaderEpoch, OFFSETS_TOPIC, SHARE_STATE_TOPIC, TopicName, TopicPartition, Uuid, random};
 
-use super::logs::Slot;
-use super::store::{Store, partitions_of};
+use super::Store;
+use super::logs::{Slot, partitions_of};
 use crate::{Context as _, CopyError};
 
 const OFFSETS_SETTINGS: [(&str, &str); 3] =

@@ -6,9 +6,9 @@ use klamm_record::assign_offsets;
 use klamm_storage::fillers::new_marker;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition};
 
+use super::Store;
 use super::append::beginning_of;
 use super::logs::Slot;
-use super::store::Store;
 use crate::{CopyError, Cut, CutCause, Description, Run, SkippedItem, SkippedKind};
 
 impl Store {

@@ -5,16 +5,15 @@ use std::sync::Arc;
 use std::thread;
 
 use klamm_log_reader::backup::{Catalog, Run};
-use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
-use klamm_storage::backup::log_options;
+use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader, backup as lists};
+use klamm_storage::backup::{CATALOG_FILE, log_options};
 use klamm_storage::{
     Checkpoint, DamageKind, Log, LogCheckpoint, LogDirectory, LogOptions, OpenHints, StorageError,
 };
-use klamm_types::{Offset, TopicPartition, Uuid};
+use klamm_types::{Offset, TopicName, TopicPartition, Uuid};
 
 use super::Settings;
-use super::store::partitions_of;
-use crate::CopyError;
+use crate::{Context as _, CopyError};
 
 pub(super) struct Slot {
     pub(super) log: Log,
@@ -316,4 +315,10 @@ fn in_parallel(
             .into_iter()
             .try_for_each(|worker| Ok(worker?.join().map_err(|_| CopyError::SyncPanicked)??))
     })
+}
+
+/// The partitions of a topic of the catalog.
+pub(super) fn partitions_of(name: &str, topic: &lists::Topic) -> Result<Vec<TopicPartition>, CopyError> {
+    let name = TopicName::new(name).context(|| format!("{CATALOG_FILE} is damaged"))?;
+    Ok((0..topic.partitions).map(|number| TopicPartition::new(name.clone(), number)).collect())
 }

@@ -29,15 +29,22 @@ mod timing;
 mod topics;
 mod unchanged;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::ready;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use coordinator_logs::CoordinatorLogs;
+use groups::Groups;
 use klamm_bucket::BucketDirectory;
-use klamm_storage::{Disk, NoSpace, disk_full_hint};
+use klamm_log_reader::backup::Catalog;
+use klamm_storage::backup::Marker;
+use klamm_storage::{Disk, LogDirectory, NoSpace, disk_full_hint};
 use klamm_types::{Boxed, TopicName, TopicPartition};
-use store::Store;
+use logs::Logs;
+use runs::Runs;
+use timing::Timing;
 pub use timing::is_in_future;
 
 use crate::{
@@ -276,4 +283,37 @@ impl Target for DirectoryTarget {
     fn expired_records(&self) -> Option<u64> {
         self.store.as_ref().map(|store| store.expired_records)
     }
+}
+
+/// An open backup: its lock, its logs and its lists.
+struct Store {
+    settings: Settings,
+    directory: Arc<LogDirectory>,
+    marker: Marker,
+    /// As on disk.
+    catalog: Catalog,
+    logs: Logs,
+    groups: Groups,
+    coordinator_logs: CoordinatorLogs,
+    runs: Runs,
+    /// The topics that the last run of an earlier process was to copy.
+    last_selection: Option<Selection>,
+    /// The number and the time of the last run that has succeeded.
+    last_success: Option<(u64, i64)>,
+    /// That of the last run.
+    last_timing: Option<Timing>,
+    /// That of the current round.
+    timing: Timing,
+    /// `--prune` vouches for the clock only until the first run has ended.
+    trusts_clock: bool,
+    expired_records: u64,
+    /// The time of the current round, as if the clock had not jumped back.
+    now_ms: i64,
+    /// Gaps that are in the catalog, but in no list of an earlier process.
+    unreported_gaps: Vec<Gap>,
+    /// The partitions that are not continued, with the reasons.
+    stopped: BTreeMap<TopicPartition, String>,
+    /// The notices that every round would repeat.
+    standing_notices: BTreeSet<String>,
+    notices: Vec<Notice>,
 }

@@ -16,9 +16,8 @@ use super::coordinator_logs::CoordinatorLogs;
 use super::groups::Groups;
 use super::logs::Logs;
 use super::runs::Runs;
-use super::store::Store;
 use super::timing::Timing;
-use super::{Settings, metadata, unchanged};
+use super::{Settings, Store, metadata, unchanged};
 use crate::{Context as _, CopyError, Gap, Selection};
 
 /// Returns the marker, or `None` for a directory that is missing or empty.

@@ -12,8 +12,8 @@ use klamm_storage::cleaner::{CleanError, Cleaning, Progress};
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Offset, TopicName, TopicPartition, random};
 
-use super::logs::Slot;
-use super::store::{Store, partitions_of};
+use super::Store;
+use super::logs::{Slot, partitions_of};
 use crate::directory_source::StoredLog;
 use crate::positions::for_each_committed;
 use crate::{Checkpoint, CopyError, Description, HeldExpiry, Notice};

@@ -5,9 +5,8 @@ use std::ops::Range;
 
 use klamm_types::TopicPartition;
 
-use super::store::Store;
-use crate::losses;
-use crate::{CopyError, Cut, CutCause, Description, Notice};
+use super::Store;
+use crate::{CopyError, Cut, CutCause, Description, Notice, losses};
 
 impl Store {
     pub(super) fn check_for_losses(&mut self, description: &Description) -> Result<(), CopyError> {

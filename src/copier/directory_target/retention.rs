@@ -8,11 +8,10 @@ use klamm_record::BatchHeader;
 use klamm_storage::StorageError;
 use klamm_types::{Offset, TopicName, TopicPartition};
 
-use super::Settings;
-use super::logs::Slot;
-use super::store::{Store, partitions_of};
+use super::logs::{Slot, partitions_of};
 use super::tails::batches_before;
 use super::timing::is_in_future;
+use super::{Settings, Store};
 use crate::{Checkpoint, CopyError, Description, HeldExpiry, Notice, SourceLoss};
 
 /// How often the work that reads logs is done within the time to keep.

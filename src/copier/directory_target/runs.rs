@@ -8,7 +8,8 @@ use klamm_storage::Disk;
 use klamm_storage::backup::run_file_name;
 use klamm_storage::disk::{Access, replace_file};
 
-use super::store::{Store, partitions_of};
+use super::Store;
+use super::logs::partitions_of;
 use super::timing::{Timing, is_in_future};
 use crate::{Checkpoint, Context as _, CopyError, Description, SkippedItem, SkippedKind};
 

@@ -1,62 +1,20 @@
-//! An open backup: its lock, its logs and its lists.
+//! Writes the catalog of an open backup, and commits and closes its runs.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
 
-use klamm_log_reader::backup::{self as lists, Catalog};
-use klamm_storage::backup::{CATALOG_FILE, Marker};
+use klamm_log_reader::backup::Catalog;
+use klamm_storage::Disk;
+use klamm_storage::backup::CATALOG_FILE;
 use klamm_storage::disk::{read_small, replace_file};
-use klamm_storage::{Disk, LogDirectory};
-use klamm_types::{TopicName, TopicPartition};
 
-use super::coordinator_logs::CoordinatorLogs;
-use super::groups::Groups;
-use super::logs::Logs;
-use super::runs::Runs;
-use super::timing::Timing;
-use super::{Settings, metadata};
-use crate::{
-    Checkpoint, Context as _, CopyError, Description, Gap, Notice, Selection, SkippedItem, SkippedKind,
-};
+use super::{Store, metadata};
+use crate::{Checkpoint, Context as _, CopyError, Description, Gap, Notice, SkippedItem, SkippedKind};
 
 /// The distance that the next producer ID keeps from those in the logs. The source has also given out IDs that are in no
 /// log yet, and their producers may turn to a served backup.
 const PRODUCER_ID_MARGIN: i64 = 1_000_000_000;
 /// Likewise for leader epochs: a client ignores metadata with an epoch below one that it has seen.
 const LEADER_EPOCH_MARGIN: i32 = 1_000;
-
-pub(super) struct Store {
-    pub(super) settings: Settings,
-    pub(super) directory: Arc<LogDirectory>,
-    pub(super) marker: Marker,
-    /// As on disk.
-    pub(super) catalog: Catalog,
-    pub(super) logs: Logs,
-    pub(super) groups: Groups,
-    pub(super) coordinator_logs: CoordinatorLogs,
-    pub(super) runs: Runs,
-    /// The topics that the last run of an earlier process was to copy.
-    pub(super) last_selection: Option<Selection>,
-    /// The number and the time of the last run that has succeeded.
-    pub(super) last_success: Option<(u64, i64)>,
-    /// That of the last run.
-    pub(super) last_timing: Option<Timing>,
-    /// That of the current round.
-    pub(super) timing: Timing,
-    /// `--prune` vouches for the clock only until the first run has ended.
-    pub(super) trusts_clock: bool,
-    pub(super) expired_records: u64,
-    /// The time of the current round, as if the clock had not jumped back.
-    pub(super) now_ms: i64,
-    /// Gaps that are in the catalog, but in no list of an earlier process.
-    pub(super) unreported_gaps: Vec<Gap>,
-    /// The partitions that are not continued, with the reasons.
-    pub(super) stopped: BTreeMap<TopicPartition, String>,
-    /// The notices that every round would repeat.
-    pub(super) standing_notices: BTreeSet<String>,
-    pub(super) notices: Vec<Notice>,
-}
 
 impl Store {
     pub(super) fn disk(&self) -> &dyn Disk {
@@ -158,10 +116,4 @@ impl Store {
         self.directory.mark_clean(-1, None)?;
         Ok(std::mem::take(&mut self.unreported_gaps))
     }
-}
-
-/// The partitions of a topic of the catalog.
-pub(super) fn partitions_of(name: &str, topic: &lists::Topic) -> Result<Vec<TopicPartition>, CopyError> {
-    let name = TopicName::new(name).context(|| format!("{CATALOG_FILE} is damaged"))?;
-    Ok((0..topic.partitions).map(|number| TopicPartition::new(name.clone(), number)).collect())
 }

@@ -13,9 +13,8 @@ use klamm_storage::kept::copy_range;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_types::{Offset, TopicName, TopicPartition, random};
 
-use super::logs::Slot;
-use super::metadata;
-use super::store::{Store, partitions_of};
+use super::logs::{Slot, partitions_of};
+use super::{Store, metadata};
 use crate::{Context as _, CopyError, Cut, CutCause, Notice};
 
 const READ_BYTES: usize = 1 << 20;

@@ -9,8 +9,8 @@ use klamm_record::Batch;
 use klamm_storage::gaps::is_filler;
 use klamm_types::{Offset, TopicPartition};
 
+use super::Store;
 use super::logs::Slot;
-use super::store::Store;
 use crate::{Bounds, CopyError, Description, Notice, Prepared, SkippedItem, SkippedKind, Topic, Uploaded};
 
 const READ_BYTES: usize = 1 << 20;

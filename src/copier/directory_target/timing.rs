@@ -5,7 +5,7 @@
 
 use klamm_log_reader::backup::{Catalog, ClockJump, Run};
 
-use super::store::Store;
+use super::Store;
 
 /// Monthly runs are never late.
 const LATE_MS_MIN: i64 = 40 * 24 * 3_600_000;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use klamm_log_reader::backup as lists;
+use klamm_log_reader::backup::Catalog;
 use klamm_types::{TopicName, Uuid, random};
 
-use super::access;
-use super::store::Store;
+use super::Store;
 use crate::description::DELETE_RETENTION_MS;
 use crate::{CopyError, Description, Notice, PartitionError, SkippedKind, Topic, kafka_default};
 
@@ -21,7 +21,7 @@ impl Store {
         }
         let mut catalog = self.catalog.clone();
         self.correct_future_times(&mut catalog);
-        access::note_loss(&mut catalog, description);
+        note_loss(&mut catalog, description);
         let has_metadata =
             !description.skipped.iter().any(|it| it.kind == SkippedKind::Setting && it.name.is_empty());
         for topic in &description.topics {
@@ -166,4 +166,13 @@ fn follow_settings(copy: &mut lists::Topic, topic: &Topic, is_new: bool) {
 
 fn partition_count(topic: &Topic) -> i32 {
     i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
+}
+
+/// Marks the ACLs and quotas that the source has lost. It must precede adding the source's new topics, which hide the loss.
+pub(super) fn note_loss(catalog: &mut Catalog, source: &Description) {
+    let topic_ids = catalog.topics.values().filter_map(source_id).collect();
+    if source.has_lost_all(&topic_ids, &catalog.acls, &catalog.quotas) {
+        catalog.lost_acls.clone_from(&catalog.acls);
+        catalog.lost_quotas.clone_from(&catalog.quotas);
+    }
 }

@@ -5,7 +5,6 @@
 
 use anyhow::bail;
 use bytes::Bytes;
-use klamm_copier::backup_source::LocalBatch;
 use klamm_copier::directory_source::GAP_MAX;
 use klamm_copier::{Bounds, Cursor, EpochEnd, PartitionError, Read};
 use klamm_log_reader::{LogCursor, LogReader};
@@ -14,12 +13,8 @@ use klamm_storage::outcomes::InterruptedTransaction;
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Offset, TopicPartition};
 
-use super::round::Round;
 use crate::findings::{Finding, Severity, in_one_line};
 use crate::reader::{AbsenceReason, Directory};
-
-/// Each has a file open. Without one, a read lists the partition's segments again.
-const CURSORS_MAX: usize = 128;
 
 pub(super) struct SourceLog {
     pub(super) reader: LogReader,
@@ -28,79 +23,17 @@ pub(super) struct SourceLog {
     /// Where the files ended at the last look, with a torn batch and without a lost end.
     file_end: Offset,
     lost_ends: Vec<Damage>,
-    cursor: Option<LogCursor>,
+    pub(super) cursor: Option<LogCursor>,
     /// Read at the first loss.
     interrupted: Option<Vec<InterruptedTransaction>>,
 }
 
-impl Round {
-    pub(super) fn read_all(
-        &mut self,
-        cursors: &[Cursor],
-        bytes_max: usize,
-    ) -> Vec<Result<Read, PartitionError>> {
-        let mut room = bytes_max.max(1);
-        let mut reads = Vec::new();
-        for cursor in cursors {
-            let read = self.read(cursor, room);
-            if let Ok(Read::Batches { bytes, .. }) = &read {
-                room = room.saturating_sub(bytes.len());
-            }
-            reads.push(read);
-        }
-        let open = self.logs.values_mut().flatten().flatten().filter(|log| log.cursor.is_some());
-        open.skip(CURSORS_MAX).for_each(|log| log.cursor = None);
-        reads
-    }
-
-    fn read(&mut self, cursor: &Cursor, bytes_max: usize) -> Result<Read, PartitionError> {
-        let partition = &cursor.partition;
-        if matches!(self.logs.get(partition), Some(Ok(None) | Err(PartitionError::Transient(_)))) {
-            self.open_log(partition);
-        }
-        let log = match self.logs.get_mut(partition) {
-            Some(Ok(Some(log))) => log,
-            Some(Ok(None)) if cursor.offset == 0 => {
-                return Ok(Read::Batches { bytes: Bytes::new(), bounds: Bounds::default() });
-            }
-            Some(Err(error)) => return Err(error.clone()),
-            Some(Ok(None)) | None => {
-                return Err(PartitionError::Transient("the source no longer has the topic".to_owned()));
-            }
-        };
-        let read = log.read(&self.directory, cursor, bytes_max);
-        // Checked last, so that nothing of a new topic with this name is returned.
-        let ids = cursor.topic_id.zip(log.reader.topic_id().ok().flatten());
-        if ids.is_some_and(|(copied, found)| copied != found) && self.directory.intact_image().is_some() {
-            let why = "the source's topic was deleted and created again during the copy";
-            return Err(PartitionError::Transient(why.to_owned()));
-        }
-        if matches!(read, Ok(Read::Diverged(_))) && !self.directory.has_partition_dir(partition) {
-            return Err(PartitionError::Transient("the source no longer has the topic".to_owned()));
-        }
-        read.map_err(|error| classified(&self.directory, partition, &error))
-    }
-
-    pub(super) fn local_batch(
-        &self,
-        partition: &TopicPartition,
-        offset: Offset,
-    ) -> anyhow::Result<LocalBatch> {
-        let local = LogReader::in_dir(self.directory.location().disk(), &self.directory.path_of(partition));
-        let bytes = local.cursor(offset).read(1, offset.next())?;
-        if offset < local.log_start_offset()? {
-            return Ok(LocalBatch::OnlyInTier);
-        }
-        Ok(bytes
-            .as_deref()
-            .map(BatchHeader::parse)
-            .transpose()?
-            .map_or(LocalBatch::Absent, LocalBatch::Found))
-    }
-}
-
 /// An error passes if a writer has just deleted or moved the partition, or if it is the tier's.
-fn classified(directory: &Directory, partition: &TopicPartition, error: &anyhow::Error) -> PartitionError {
+pub(super) fn classified(
+    directory: &Directory,
+    partition: &TopicPartition,
+    error: &anyhow::Error,
+) -> PartitionError {
     let may_pass = match error.downcast_ref() {
         Some(StorageError::Io { source, .. }) => {
             source.kind() == std::io::ErrorKind::NotFound
@@ -158,7 +91,12 @@ impl SourceLog {
         Ok(Some(Self { reader, bounds, file_end, lost_ends, cursor: None, interrupted: None }))
     }
 
-    fn read(&mut self, directory: &Directory, cursor: &Cursor, bytes_max: usize) -> anyhow::Result<Read> {
+    pub(super) fn read(
+        &mut self,
+        directory: &Directory,
+        cursor: &Cursor,
+        bytes_max: usize,
+    ) -> anyhow::Result<Read> {
         let partition = &cursor.partition;
         let copied_end = cursor.copied.map_or(cursor.offset, |copied| copied.end.max(cursor.offset));
         if copied_end >= self.bounds.end && cursor.until.is_none() {
