@@ -19,7 +19,7 @@ use klamm_storage::{Checkpoint, DirectoryError, Disk, LogDirectories, LogDirecto
 use klamm_types::{plural, suggest};
 use tracing::warn;
 
-use super::metadata::enforcing;
+use super::enforcing;
 use crate::error::StartError;
 
 /// A backup that is ready to be served.

@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::listeners::controller_endpoints;
 use super::quorum::member_options;
-use super::{Prepared, backup, topic_defaults};
+use super::{Prepared, backup, enforcing, topic_defaults};
 use crate::error::StartError;
 use crate::lifecycle::Registration;
 
@@ -160,24 +160,4 @@ fn adopted(config: BrokerConfig) -> BrokerConfig {
         );
     }
     config
-}
-
-/// If the cluster has ACLs, they are enforced unless the configuration explicitly turns the authorizer off.
-pub(super) fn enforcing(config: BrokerConfig, acls: usize) -> BrokerConfig {
-    if acls == 0 || config.authorizer.is_some() {
-        return config;
-    }
-    match config.with_unknown_authorizer() {
-        Some(config) => {
-            warn!(
-                "the cluster has {acls} ACLs, and they are enforced. Name the super users with \
-                --set super.users=User:NAME"
-            );
-            config
-        }
-        None => {
-            warn!("the cluster has {acls} ACLs, and they are not enforced: authorizer.class.name is not set");
-            config
-        }
-    }
 }

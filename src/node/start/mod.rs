@@ -30,6 +30,7 @@ use klamm_types::{Boxed, Clock, SystemClock};
 pub(crate) use listeners::{endpoint_address, host_name};
 pub use review::StartReview;
 use tokio::task::spawn_blocking;
+use tracing::warn;
 
 use self::cluster_id::ClusterIdDiscovery;
 use self::directories::Validated;
@@ -216,4 +217,24 @@ async fn run_controller(
         tokio::join!(waiting, observing, authenticator.refresh_keys(), certificates, settings);
     };
     Ok(RunningController::start(registration, controller, background, listener, &clock, metrics_listener))
+}
+
+/// If the cluster has ACLs, they are enforced unless the configuration explicitly turns the authorizer off.
+fn enforcing(config: BrokerConfig, acls: usize) -> BrokerConfig {
+    if acls == 0 || config.authorizer.is_some() {
+        return config;
+    }
+    match config.with_unknown_authorizer() {
+        Some(config) => {
+            warn!(
+                "the cluster has {acls} ACLs, and they are enforced. Name the super users with \
+                --set super.users=User:NAME"
+            );
+            config
+        }
+        None => {
+            warn!("the cluster has {acls} ACLs, and they are not enforced: authorizer.class.name is not set");
+            config
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! DescribeCluster (60), versions 0 to 2: the cluster id, the brokers and the controller.
 
-use klamm_metadata::Authorization;
+use klamm_metadata::{Authorization, Image};
 use klamm_net::Reply;
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_cluster_response::{DescribeClusterBroker, DescribeClusterResponse};
@@ -8,7 +8,6 @@ use klamm_protocol::{DecodeError, ErrorCode, Str, programs};
 use klamm_security::authorization::acl::CLUSTER_NAME;
 use klamm_security::authorization::{Operation, ResourceType};
 
-use super::metadata::controller_id;
 use crate::core::Core;
 use crate::request::call::{Call, text};
 
@@ -98,4 +97,10 @@ fn fill(response: &mut DescribeClusterResponse, core: &Core, call: &Call, reques
     response.brokers = described.collect();
     response.unknown_tags =
         programs::other_nodes_tags(&request.unknown_tags, || core.controller.nodes_of_other_programs());
+}
+
+/// The broker that clients should treat as the controller. Any unfenced broker will do, because it forwards.
+pub(crate) fn controller_id(core: &Core, image: &Image) -> i32 {
+    let mut serving = image.brokers().values().filter(|broker| !broker.fenced).map(|broker| broker.id);
+    if serving.clone().any(|id| id == core.id.0) { core.id.0 } else { serving.next().unwrap_or(-1) }
 }

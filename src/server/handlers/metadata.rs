@@ -13,7 +13,7 @@ use klamm_protocol::{DecodeError, ErrorCode, Str};
 use klamm_security::authorization::{Operation, ResourceType};
 use klamm_types::{Order as _, TopicName};
 
-use super::cluster::cluster_operations;
+use super::cluster::{cluster_operations, controller_id};
 use super::partition_state::PartitionStates;
 use super::topics;
 use crate::core::Core;
@@ -139,12 +139,6 @@ fn omit_unavailable(partition: &mut MetadataResponsePartition, brokers: &[Metada
     }
     partition.replica_nodes.retain(is_listed);
     partition.isr_nodes.retain(is_listed);
-}
-
-/// The broker that clients should treat as the controller. Any unfenced broker will do, because it forwards.
-pub(crate) fn controller_id(core: &Core, image: &Image) -> i32 {
-    let mut serving = image.brokers().values().filter(|broker| !broker.fenced).map(|broker| broker.id);
-    if serving.clone().any(|id| id == core.id.0) { core.id.0 } else { serving.next().unwrap_or(-1) }
 }
 
 /// The unfenced brokers, with their endpoints on the listener that the request came in on.

@@ -2,9 +2,11 @@
 //! once, so that the cost per record does not depend on the batch size.
 
 use std::collections::{HashMap, VecDeque};
+use std::io;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use klamm_config::MemoryLimit;
 use klamm_record::{
     BATCH_HEADER_SIZE, BatchHeader, BatchRef, Codec, DecompressionLimits, Excerpt, RecordPositions, Scratch,
@@ -13,9 +15,8 @@ use klamm_record::{
 use klamm_replication::Partition;
 use klamm_storage::Region;
 use klamm_types::Uuid;
+use klamm_workers::wait_for_disk;
 use parking_lot::Mutex;
-
-use super::reader::read;
 
 /// The size of the cache. Only compressed batches take more than 1 % of their size.
 const KEPT_BYTES_MAX: usize = 64 << 20;
@@ -124,4 +125,9 @@ impl Opened {
             + self.landmarks.size()
             + self.inflated.as_ref().map_or(0, |records| records.len())
     }
+}
+
+/// If the data is not in the page cache, another thread takes over the runtime while this one waits for the disk.
+pub(super) fn read(region: &Region) -> io::Result<Bytes> {
+    region.read_cached().unwrap_or_else(|| wait_for_disk(|| region.read()))
 }

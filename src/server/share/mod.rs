@@ -5,31 +5,26 @@
 //! |---|---|
 //! | `sessions` | share sessions, and the share partitions that they use |
 //! | `slot` | one share partition behind its lock |
-//! | `keeper` | its task: loading, persisting, expiring locks |
-//! | `reader`, `excerpts` | reading its log, and parts of large batches |
-//! | `dead_letters` | the dead-letter queue |
+//! | `sessions/keeper` | its task: loading, persisting, expiring locks |
+//! | `slot/reader`, `excerpts` | reading its log, and parts of large batches |
+//! | `sessions/dead_letters` | the dead-letter queue |
 //! | `coordinator` | the share coordinator, which stores the state of share partitions |
 //! | `persister` | the client of the share coordinators |
 //! | `offsets` | start offsets and lag, for admin requests and metrics |
 
 mod coordinator;
-mod dead_letters;
 mod excerpts;
-mod keeper;
 mod offsets;
 mod persister;
-mod reader;
 mod sessions;
 mod slot;
 
 pub use coordinator::ShareCoordinator;
 pub use offsets::ShareOffsets;
 pub use persister::Persister;
-pub use reader::ResponseSpace;
-pub use sessions::{
-    CLOSING_EPOCH, OPENING_EPOCH, PartitionId, SessionRequest, ShareConnection, SharePartitionManager,
-};
-pub use slot::{Receipt, ShareSlot};
+pub use sessions::{CLOSING_EPOCH, OPENING_EPOCH, PartitionId, ShareConnection, SharePartitionManager};
+pub use slot::reader::ResponseSpace;
+pub use slot::{Receipt, SessionRequest, ShareSlot};
 
 use crate::core::Core;
 

@@ -1,12 +1,9 @@
 //! SASL authentication: the mechanisms that each listener offers, and how credentials are verified. The per-connection
 //! state machine is `request::sasl`.
 
-mod calls;
 pub(crate) mod exchange;
-mod key_endpoint;
 mod keys;
 pub(crate) mod rules;
-mod tokens;
 
 use std::sync::Arc;
 
@@ -14,9 +11,9 @@ use klamm_controller::Controller;
 use klamm_types::Clock;
 use tokio::task::JoinSet;
 
-pub(crate) use self::calls::login as login_to;
+use self::exchange::DelegationTokenCache;
+pub(crate) use self::rules::login as login_to;
 pub use self::rules::{SaslConfig, SaslConfigError};
-use self::tokens::DelegationTokenCache;
 
 /// What all SASL exchanges of a node share.
 pub struct Authenticator {

@@ -1,23 +1,24 @@
 //! The SASL configuration, validated at startup: the mechanisms of each listener, and what each verifies credentials
-//! against. Passwords come from Kafka's JAAS configuration.
+//! against. The passwords of users, and the one with which this node authenticates to other nodes, come from
+//! Kafka's JAAS configuration.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_config::{BrokerConfig, ListenerSasl, NODE_USER, SaslMechanism};
+use klamm_config::{
+    BrokerConfig, CONTROLLER_MECHANISM, INTER_BROKER_MECHANISM, ListenerSasl, NODE_USER, SaslMechanism,
+};
 use klamm_net::outgoing::Login;
 use klamm_security::client::ClientCredentials;
 use klamm_security::jaas::{self, Entry, JaasError, Module};
 use klamm_security::scram::{Credential, Hash, ITERATIONS};
-use klamm_security::{Mechanism, Secret, jwt};
+use klamm_security::{Mechanism, Secret, jwt, plain};
 use klamm_types::{Clock, duration_of_ms, random};
 use thiserror::Error;
 use tracing::warn;
 
-use super::calls;
-use super::key_endpoint::KeyEndpoint;
-use super::keys::{Keys, KeysError};
+use super::keys::{KeyEndpoint, Keys, KeysError};
 
 const KERBEROS: &str = "GSSAPI";
 
@@ -242,7 +243,7 @@ impl MechanismRules {
 /// `None` if brokers use other credentials. Invalid ones are reported when the outgoing connections are configured.
 fn credential_of_nodes(config: &BrokerConfig) -> Option<(Hash, Credential)> {
     let listener = config.replication.inter_broker_listener.as_deref()?;
-    match &*calls::login(config, listener).ok()?? {
+    match &*login(config, listener).ok()?? {
         Login::By(ClientCredentials::Scram { hash, user, password, by_token: false })
             if user == NODE_USER =>
         {
@@ -314,4 +315,42 @@ fn tokens(
         clock_skew_ms: option("AllowableClockSkewMs").and_then(|ms| ms.parse().ok()).unwrap_or(0),
         ..default
     }))
+}
+
+/// The credentials for the listener of this name; `None` if it does not use SASL.
+pub(crate) fn login(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<Login>>, SaslConfigError> {
+    let Some(settings) = config.sasl_client.get(listener) else { return Ok(None) };
+    let is_of_controllers = config.controller_listener.as_deref() == Some(listener);
+    let key = if is_of_controllers { CONTROLLER_MECHANISM } else { INTER_BROKER_MECHANISM };
+    let proof = proof(listener, settings, key);
+    let proof = proof.map_err(|why| SaslConfigError { listener: listener.to_owned(), why })?;
+    Ok(Some(Arc::new(Login::By(proof))))
+}
+
+fn proof(
+    listener: &str,
+    settings: &SaslMechanism,
+    key: &'static str,
+) -> Result<ClientCredentials, SaslConfigProblem> {
+    let (mechanism, module, class) = match Mechanism::from_name(&settings.name) {
+        Some(it @ Mechanism::Plain) => (it, Module::Plain, "plain.PlainLoginModule"),
+        Some(it @ Mechanism::Scram(_)) => (it, Module::Scram, "scram.ScramLoginModule"),
+        _ => return Err(SaslConfigProblem::NotAmongNodes { key, mechanism: settings.name.clone() }),
+    };
+    let lines = jaas_of(listener, settings)?;
+    let line = lines.iter().find(|line| line.module == module);
+    let option = |name: &str| line.and_then(|line| line.option(name)).cloned();
+    let (Some(user), Some(password)) = (option("username"), option("password")) else {
+        return Err(SaslConfigProblem::NoName {
+            key: own_key(listener, settings, "sasl.jaas.config"),
+            module: class,
+        });
+    };
+    let user = user.reveal().to_owned();
+    Ok(match mechanism {
+        Mechanism::Scram(hash) => {
+            ClientCredentials::Scram { hash, user, password, by_token: line.is_some_and(Entry::is_by_token) }
+        }
+        _ => ClientCredentials::Plain(plain::Credentials { user, password }),
+    })
 }

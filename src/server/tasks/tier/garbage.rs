@@ -10,27 +10,6 @@ use crate::core::remote::TierError;
 
 /// Garbage is looked for this often even if nothing has expired: a request of a former writer may arrive at any time.
 const COLLECTION_INTERVAL_MAX: Duration = Duration::from_secs(6 * 3600);
-/// The requests of earlier uploads have long ended.
-const FAILED_UPLOADS_MAX: usize = 16;
-
-/// What a leader knows of the objects that are not in its manifest.
-#[derive(Default)]
-pub(super) struct Garbage {
-    /// When it was last collected, unless some may have been left since.
-    pub(super) collected_at: Option<Duration>,
-    /// The manifest's end offset, if objects had to be kept then.
-    kept_at_end: Option<i64>,
-    /// The segment IDs of the uploads that have failed, or whose manifest has.
-    failed_uploads: Vec<String>,
-}
-
-impl Garbage {
-    pub(super) fn note_failed_upload(&mut self, id: String) {
-        self.failed_uploads.drain(..(self.failed_uploads.len() + 1).saturating_sub(FAILED_UPLOADS_MAX));
-        self.failed_uploads.push(id);
-        self.collected_at = None;
-    }
-}
 
 impl Round<'_> {
     /// Segments that were retired up to this time may be deleted.

@@ -13,9 +13,30 @@ use klamm_types::{LeaderEpoch, Offset, duration_of_ms};
 use tracing::{debug, info};
 
 use super::Shared;
-use super::garbage::Garbage;
 use crate::core::Core;
 use crate::core::remote::TierError;
+
+/// The requests of earlier uploads have long ended.
+pub(super) const FAILED_UPLOADS_MAX: usize = 16;
+
+/// What a leader knows of the objects that are not in its manifest.
+#[derive(Default)]
+pub(super) struct Garbage {
+    /// When it was last collected, unless some may have been left since.
+    pub(super) collected_at: Option<Duration>,
+    /// The manifest's end offset, if objects had to be kept then.
+    pub(super) kept_at_end: Option<i64>,
+    /// The segment IDs of the uploads that have failed, or whose manifest has.
+    pub(super) failed_uploads: Vec<String>,
+}
+
+impl Garbage {
+    pub(super) fn note_failed_upload(&mut self, id: String) {
+        self.failed_uploads.drain(..(self.failed_uploads.len() + 1).saturating_sub(FAILED_UPLOADS_MAX));
+        self.failed_uploads.push(id);
+        self.collected_at = None;
+    }
+}
 
 /// What is kept from one round to the next.
 #[derive(Default)]

@@ -1,4 +1,6 @@
-//! A running share partition: its lock, and the requests that wait for records or for a write. Its task is in `keeper`.
+//! A running share partition: its lock, and the requests that wait for records or for a write. Its task is in `sessions/keeper`.
+
+pub(super) mod reader;
 
 use std::sync::Arc;
 
@@ -13,13 +15,37 @@ use klamm_storage::{Log, Region};
 use klamm_types::LeaderEpoch;
 use klamm_workers::DiskMutex;
 use parking_lot::MutexGuard;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, oneshot, watch};
 
+use self::reader::{Reader, ResponseSpace};
 use super::excerpts::Excerpts;
-use super::reader::{Reader, ResponseSpace};
-use super::sessions::SessionRequest;
 use crate::coordinators::now_of;
 use crate::core::Core;
+
+/// One request of a session.
+pub struct SessionRequest {
+    pub group: Arc<str>,
+    pub member: Arc<str>,
+    pub settings: DeliverySettings,
+    /// The number of earlier fetches in the session.
+    pub fetches: usize,
+    /// If the request closes the session, released records keep their delivery count.
+    pub is_uncounted: bool,
+    pub(super) turns: watch::Receiver<()>,
+}
+
+impl SessionRequest {
+    /// Whether the session has ended, or has a newer request.
+    pub fn is_over(&self) -> bool {
+        self.turns.has_changed().unwrap_or(true)
+    }
+
+    /// Resolves when [`SessionRequest::is_over`] becomes true.
+    pub async fn over(&self) {
+        // An error means that the session has ended.
+        let _ = self.turns.clone().changed().await;
+    }
+}
 
 /// One group's share partition, for one leader epoch.
 pub struct ShareSlot {

@@ -13,9 +13,8 @@ use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::task;
 use tracing::warn;
 
-use super::dead_letters;
-use super::sessions::SharePartitionManager;
-use super::slot::ShareSlot;
+use super::{SharePartitionManager, dead_letters};
+use crate::share::slot::ShareSlot;
 
 /// The backoff while the share coordinator is unavailable.
 const RETRY: Duration = Duration::from_millis(200);

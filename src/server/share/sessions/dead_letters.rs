@@ -16,10 +16,10 @@ use klamm_protocol::{ApiError, ErrorCode};
 use klamm_record::{BATCH_HEADER_SIZE, BatchBuilder, Compression, HeaderRef, Record};
 use tracing::{error, warn};
 
-use super::reader::{Reader, ResponseSpace};
-use super::sessions::SharePartitionManager;
-use super::slot::ShareSlot;
+use super::SharePartitionManager;
 use crate::inter_broker::internal_producer::ensure_topic;
+use crate::share::slot::ShareSlot;
+use crate::share::slot::reader::{Reader, ResponseSpace};
 
 /// The backoff after a retriable error, and after one that an operator must fix.
 const RETRY: Duration = Duration::from_millis(500);

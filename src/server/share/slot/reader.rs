@@ -19,7 +19,8 @@ use klamm_storage::{AbortedTransaction, Log, ReadSlice, ReadStart, Region};
 use klamm_types::Offset;
 use klamm_workers::wait_for_disk;
 
-use super::slot::ShareSlot;
+use super::ShareSlot;
+use crate::share::excerpts::read;
 
 /// How much of a segment is requested from the log at a time.
 const STRETCH_BYTES: usize = 4 << 20;
@@ -37,7 +38,7 @@ pub struct ResponseSpace {
 
 impl ResponseSpace {
     /// For a reader that builds no response.
-    pub(super) const NONE: Self = Self { bytes: 0, is_empty: false };
+    pub(in crate::share) const NONE: Self = Self { bytes: 0, is_empty: false };
 
     /// The space left after adding `batches`.
     pub fn after(self, batches: &Region) -> Self {
@@ -45,7 +46,7 @@ impl ResponseSpace {
     }
 }
 
-pub(super) struct Reader<'a> {
+pub(in crate::share) struct Reader<'a> {
     slot: &'a ShareSlot,
     reads_committed: bool,
     room: ResponseSpace,
@@ -79,7 +80,7 @@ struct Stretch {
 }
 
 impl<'a> Reader<'a> {
-    pub(super) fn new(
+    pub(in crate::share) fn new(
         slot: &'a ShareSlot,
         reads_committed: bool,
         room: ResponseSpace,
@@ -305,11 +306,6 @@ impl Stretch {
         let own = || later.iter().find(|aborted| aborted.producer_id == header.producer_id);
         header.is_transactional() && own().is_some_and(|aborted| aborted.first_offset <= header.base_offset)
     }
-}
-
-/// If the data is not in the page cache, another thread takes over the runtime while this one waits for the disk.
-pub(super) fn read(region: &Region) -> io::Result<Bytes> {
-    region.read_cached().unwrap_or_else(|| wait_for_disk(|| region.read()))
 }
 
 fn unreadable(error: &io::Error) -> ApiError {

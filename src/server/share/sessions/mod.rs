@@ -6,6 +6,9 @@
 //!
 //! A share partition's lock is held while its log is read from disk, so it is never acquired under the lock of all groups.
 
+mod dead_letters;
+mod keeper;
+
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
@@ -22,9 +25,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::excerpts::Excerpts;
-use super::keeper;
 use super::persister::Persister;
-use super::slot::ShareSlot;
+use super::slot::{SessionRequest, ShareSlot};
 use crate::core::Core;
 use crate::inter_broker::internal_producer::InternalProducer;
 
@@ -78,31 +80,6 @@ struct ShareSession {
 /// Held by a connection that has opened share sessions. Dropping it closes them.
 #[derive(Debug)]
 pub struct ShareConnection(Weak<SharePartitionManager>);
-
-/// One request of a session.
-pub struct SessionRequest {
-    pub group: Arc<str>,
-    pub member: Arc<str>,
-    pub settings: DeliverySettings,
-    /// The number of earlier fetches in the session.
-    pub fetches: usize,
-    /// If the request closes the session, released records keep their delivery count.
-    pub is_uncounted: bool,
-    turns: watch::Receiver<()>,
-}
-
-impl SessionRequest {
-    /// Whether the session has ended, or has a newer request.
-    pub fn is_over(&self) -> bool {
-        self.turns.has_changed().unwrap_or(true)
-    }
-
-    /// Resolves when [`SessionRequest::is_over`] becomes true.
-    pub async fn over(&self) {
-        // An error means that the session has ended.
-        let _ = self.turns.clone().changed().await;
-    }
-}
 
 impl SharePartitionManager {
     pub fn new(core: &Arc<Core>, persister: Arc<Persister>) -> Arc<Self> {
