@@ -13,8 +13,9 @@ use klamm_storage::disk::ReadFile;
 use klamm_storage::log_files::Suffix;
 use klamm_types::Offset;
 
+use crate::dump_segment::LIMITS;
 use crate::dump_segment::coverage::{Coverage, LogSummary};
-use crate::dump_segment::files::{Dump, DumpError, LIMITS};
+use crate::dump_segment::dump::{Dump, DumpError};
 use crate::dump_segment::lines::{BatchLine, Target};
 use crate::dump_segment::restore::SkipReason;
 use crate::dump_segment::schemas::Schemas;
@@ -38,8 +39,11 @@ pub(super) fn log(
         }
     }
     let file = target.open(&*dump.disk)?;
-    let mut walk =
-        LogWalk::new(&*file, first_position(dump, target, &*file), dump.max_bytes.unwrap_or(u64::MAX))?;
+    let mut walk = LogWalk::new(
+        &*file,
+        first_position(dump, target, &*file),
+        dump.request.max_bytes.unwrap_or(u64::MAX),
+    )?;
     if let Some((dir, base)) = coverage.partition_dir_of(target) {
         walk = walk.within(base, dir.logs_after(base).next());
     }
@@ -54,7 +58,7 @@ pub(super) fn log(
         has_repeats: false,
     };
     while let Some(step) = walk.next()? {
-        if log.dump.position.is_some_and(|first| step.bytes().end <= first) {
+        if log.dump.request.position.is_some_and(|first| step.bytes().end <= first) {
             continue;
         }
         match step {
@@ -65,7 +69,7 @@ pub(super) fn log(
             Step::Unreadable(bytes) => log.unreadable(&bytes, &*file)?,
         }
     }
-    if log.dump.has_heading {
+    if log.dump.file.has_heading {
         log.dump.lines.end(log.dump.output, target).map_err(DumpError::Output)?;
     }
     let Log { order, seen, .. } = log;
@@ -84,7 +88,7 @@ pub(super) fn log(
 fn first_position(dump: &Dump<'_>, target: &Target, file: &dyn ReadFile) -> u64 {
     let find = || {
         let base = target.segment()?;
-        let first = dump.range.first_offset()?;
+        let first = dump.file.range.first_offset()?;
         let index = target.open_sibling(&*dump.disk, base, Suffix::OffsetIndex).ok()?;
         let index = OffsetIndexFile::read(&*index, base).ok()?;
         let position = index.position_before(first);
@@ -124,7 +128,7 @@ impl Log<'_, '_> {
         if target.is_preallocated(&self.dump.disk, file, bytes) {
             return Ok(());
         }
-        if bytes.is_torn() && self.dump.max_bytes.is_none() && self.shows_unreadable() {
+        if bytes.is_torn() && self.dump.request.max_bytes.is_none() && self.shows_unreadable() {
             self.dump.heading(self.target).map_err(DumpError::Output)?;
             self.dump.lines.trailing(self.dump.output, target, bytes.count).map_err(DumpError::Output)?;
         }
@@ -137,13 +141,13 @@ impl Log<'_, '_> {
 
     /// Whether unreadable bytes get a line on stdout too. They begin a file's output only if they may have held offsets of the range.
     fn shows_unreadable(&self) -> bool {
-        let wanted = self.dump.range.offsets();
+        let wanted = self.dump.file.range.offsets();
         let start = self.order.last_of_batch.map(Offset::next).or(self.target.segment());
         let next_segment =
             self.coverage.partition_dir_of(self.target).and_then(|(dir, base)| dir.logs_after(base).next());
         let is_after = start.is_some_and(|start| wanted.end <= start);
         let is_before = next_segment.is_some_and(|end| end <= wanted.start);
-        self.dump.has_heading || !(is_after || is_before)
+        self.dump.file.has_heading || !(is_after || is_before)
     }
 
     /// Reports bytes in which no records can be read.
@@ -228,8 +232,8 @@ impl Log<'_, '_> {
         scratch: &mut Scratch,
     ) -> Result<Result<(), BatchError>, DumpError> {
         let BatchLine { position, batch, is_valid } = *line;
-        let is_hidden = is_valid && self.dump.range.hides(&batch, scratch);
-        let is_requested = self.dump.range.may_touch(&batch.header) && !is_hidden;
+        let is_hidden = is_valid && self.dump.file.range.hides(&batch, scratch);
+        let is_requested = self.dump.file.range.may_touch(&batch.header) && !is_hidden;
         if is_requested {
             self.dump.heading(self.target).map_err(DumpError::Output)?;
             self.dump.lines.batch(self.dump.output, self.target, line).map_err(DumpError::Output)?;
@@ -243,7 +247,7 @@ impl Log<'_, '_> {
                 return Ok(Ok(()));
             }
         }
-        if !is_requested || !self.dump.deep {
+        if !is_requested || !self.dump.request.shows_records {
             // Records that are passed over are no gap.
             self.order.last_record = None;
             return Ok(Ok(()));
@@ -273,7 +277,7 @@ impl Log<'_, '_> {
             self.order.record(record.offset);
             self.seen.has_record_without_key |= record.key.is_none() && self.dump.restore.is_some();
             match skip_reason {
-                _ if !self.dump.range.has_record(record.offset, record.timestamp_ms) => {}
+                _ if !self.dump.file.range.has_record(record.offset, record.timestamp_ms) => {}
                 Some(why) => _ = self.omit(why, (!batch.header.is_control()).into()),
                 None => self.record(line, &record)?,
             }
@@ -352,7 +356,7 @@ impl Log<'_, '_> {
         if is_valid {
             self.seen.legacy(self.target.segment().unwrap_or(message.offset), message.offset);
         }
-        let is_requested = self.dump.range.has_legacy(message, scratch);
+        let is_requested = self.dump.file.range.has_legacy(message, scratch);
         if is_requested {
             self.dump.heading(self.target).map_err(DumpError::Output)?;
             self.dump
@@ -363,12 +367,15 @@ impl Log<'_, '_> {
         if !is_valid {
             self.damage(format_args!("position {position}: CRC-32 mismatch"));
         }
-        if !is_requested || !self.dump.deep || (!is_valid && self.omit(SkipReason::Corrupt, 1)) {
+        if !is_requested
+            || !self.dump.request.shows_records
+            || (!is_valid && self.omit(SkipReason::Corrupt, 1))
+        {
             return Ok(Ok(()));
         }
         let mut printed = Ok(());
         let read = message.for_each(&LIMITS, scratch, |inner| {
-            if printed.is_ok() && self.dump.range.has_record(inner.offset, inner.timestamp_ms) {
+            if printed.is_ok() && self.dump.file.range.has_record(inner.offset, inner.timestamp_ms) {
                 printed = self.dump.lines.legacy_record(self.dump.output, self.target, inner);
             }
         });

@@ -12,9 +12,11 @@ use klamm_storage::source::PartitionFiles;
 use klamm_storage::time_ranges::{LogId, TimeRangeIndex};
 use klamm_types::{Offset, suggest};
 
-use crate::dump_segment::files::{Dump, DumpError, LIMITS};
+use crate::dump_segment::LIMITS;
+use crate::dump_segment::dump::{Dump, DumpError};
 use crate::dump_segment::lines::{Field, Target};
 use crate::dump_segment::offsets::first_legacy_since;
+use crate::dump_segment::request::IndexCheck;
 
 const PASSED: &str = "passed sanity check";
 
@@ -24,7 +26,7 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
     if index.is_empty() {
         return dump.lines.remark(dump.output, target, "is empty").map_err(DumpError::Output);
     }
-    if dump.index_sanity_check {
+    if dump.request.index_check == Some(IndexCheck::Sanity) {
         return sanity(dump, target, index.sanity_error());
     }
     let file = open_log(dump, target, base);
@@ -49,7 +51,7 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
                 ));
             }
         }
-        if !dump.verify_index_only {
+        if dump.request.index_check.is_none() {
             dump.print(
                 target,
                 &[
@@ -69,7 +71,7 @@ pub(super) fn offset_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -
 /// also named the record that has this timestamp.
 pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
     let times = TimeIndexFile::read(&*target.open(&*dump.disk)?, base)?;
-    if dump.index_sanity_check {
+    if dump.request.index_check == Some(IndexCheck::Sanity) {
         return sanity(dump, target, times.sanity_error());
     }
     let offsets = target.open_sibling(&*dump.disk, base, Suffix::OffsetIndex);
@@ -92,7 +94,7 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
                 TimeIndexMatch::Broken(error) => findings.broken(entry.offset, &error),
             }
         }
-        if !dump.verify_index_only {
+        if dump.request.index_check.is_none() {
             dump.print(
                 target,
                 &[
@@ -110,7 +112,7 @@ pub(super) fn time_index(dump: &mut Dump<'_>, target: &Target, base: Offset) -> 
 /// A `.timerange`. Readers ignore the entries that are damaged or stale, so those are only a warning.
 pub(super) fn time_ranges(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Result<(), DumpError> {
     let mut index = TimeRangeIndex::read(&*target.open(&*dump.disk)?, base)?;
-    let is_printed = !dump.verify_index_only && !dump.index_sanity_check;
+    let is_printed = dump.request.index_check.is_none();
     for entry in index.entries.iter().filter(|_| is_printed) {
         let times_ms = entry.timestamps_ms.as_ref();
         dump.print(

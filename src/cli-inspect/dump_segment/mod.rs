@@ -2,10 +2,16 @@
 //!
 //! It never writes to them. Damage is reported on stderr with file and position, the dump continues, and the exit code
 //! is 3.
+//!
+//! 1. [`run`] turns the flags into a [`request`]. `--summary` and `--hex` go on in [`summary`] and [`hex`].
+//! 2. [`targets`] finds the files, and [`files`] passes each to [`batches`], [`indexes`] or [`small_files`].
+//! 3. Those print through [`lines`], which has an implementation for each view, such as [`text`] and [`json`].
+//! 4. [`coverage`] reports the offsets that are missing between the segments.
 
 mod batches;
 mod coverage;
 mod decode;
+mod dump;
 mod files;
 mod folder;
 mod format;
@@ -18,8 +24,10 @@ mod lines;
 mod next_intact;
 mod offsets;
 mod range;
+mod request;
 mod restore;
 mod schemas;
+mod small_files;
 mod summary;
 mod table;
 mod targets;
@@ -39,20 +47,24 @@ use klamm_cli_base::render::Conditions;
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::times::parse_window;
 use klamm_cli_base::zones::ZoneFlag;
+use klamm_record::DecompressionLimits;
 use klamm_storage::Disk;
 use klamm_types::{
     Clock, METADATA_TOPIC, OFFSETS_TOPIC, SHARE_STATE_TOPIC, SystemClock, TRANSACTION_STATE_TOPIC,
 };
 
+use self::dump::Dump;
 use crate::dump_segment::decode::{DecoderClass, RecordDecoder};
-use crate::dump_segment::files::{Dump, OutputOptions};
 use crate::dump_segment::format::FormatLines;
-use crate::dump_segment::lines::RecordOptions;
+use crate::dump_segment::json::JsonLines;
+use crate::dump_segment::lines::{Lines, RecordOptions};
 use crate::dump_segment::next_intact::NextIntact;
 use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::{Bound, Range};
+use crate::dump_segment::request::{IndexCheck, Request, View};
 use crate::dump_segment::schemas::Schemas;
 use crate::dump_segment::table::BatchTable;
+use crate::dump_segment::text::KafkaLines;
 use crate::verify::paths;
 
 const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
@@ -68,6 +80,9 @@ const RECORD_FLAGS: [&str; 8] = [
     "schema",
     "key_schema",
 ];
+/// Generous, because a batch that a broker accepted can be very large when decompressed. Memory is allocated for one
+/// record at a time.
+const LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 4 << 30, ratio: 1_000 };
 
 /// Print the contents of segments and other files of a log directory.
 ///
@@ -213,6 +228,33 @@ pub struct Args {
 }
 
 impl Args {
+    fn request(&self, records: RecordOptions, output: &mut Output) -> anyhow::Result<Request> {
+        let now_ms = SystemClock::new().now_ms();
+        let shows_records = self.kafka.deep_iteration || records.contents || self.format.is_some();
+        let view = if self.format.is_some() {
+            View::Format
+        } else if self.next_intact {
+            View::NextIntact
+        } else if self.batches {
+            View::Batches
+        } else if self.json && shows_records && records.skip_metadata {
+            View::ProduceInput
+        } else if self.json {
+            View::Json
+        } else {
+            View::Text
+        };
+        Ok(Request {
+            view,
+            shows_records,
+            index_check: self.kafka.index_check(),
+            range: self.range(now_ms, output)?,
+            offset_flag: self.offset_flag(now_ms)?,
+            position: self.position,
+            max_bytes: self.kafka.max_bytes,
+        })
+    }
+
     fn offset_flag(&self, now_ms: i64) -> anyhow::Result<Option<OffsetFlag>> {
         let parsed = (!self.offset.is_empty()).then(|| OffsetFlag::parse(&self.offset, now_ms));
         parsed.transpose().map_err(|error| usage(format!("'--offset': {error}")))
@@ -293,6 +335,16 @@ struct KafkaOptions {
 }
 
 impl KafkaOptions {
+    fn index_check(&self) -> Option<IndexCheck> {
+        if self.index_sanity_check {
+            Some(IndexCheck::Sanity)
+        } else if self.verify_index_only {
+            Some(IndexCheck::AgainstLog)
+        } else {
+            None
+        }
+    }
+
     fn decoder(&self) -> RecordDecoder {
         if self.offsets_decoder {
             RecordDecoder::Coordinator { family: GROUP_RECORDS }
@@ -333,51 +385,37 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.kafka.print_data_log |= args.decoding.has_files();
     let has_conditions = !args.conditions.is_empty();
     args.kafka.print_data_log |= has_conditions && !args.kafka.deep_iteration && args.format.is_none();
-    let now_ms = SystemClock::new().now_ms();
-    let range = args.range(now_ms, output)?;
-    let offset_flag = args.offset_flag(now_ms)?;
-    let names: Vec<PathBuf> = args.paths.into_iter().chain(args.files).collect();
+    let records = args.kafka.records(output.is_terminal() && !args.raw);
+    let request = args.request(records, output)?;
+    let names = [&args.paths[..], &args.files].concat();
     let (disk, paths) = paths::resolve(args.dir.as_slice(), &names, false, output)?;
     if paths.is_empty() {
         return Err(usage("nothing to dump: give files or directories, or a log directory with '-d DIR'"));
     }
-    let checks_indexes = args.kafka.verify_index_only || args.kafka.index_sanity_check;
-    if has_conditions && (checks_indexes || paths.iter().all(|path| is_index(path))) {
+    if has_conditions && (request.index_check.is_some() || paths.iter().all(|path| is_index(path))) {
         output.warn("'--where' selects the records of logs, and does not apply to indexes");
     }
     if args.summary {
         return summary::run(disk, &paths, args.json, output);
     }
     if args.hex {
-        return hex::run(
-            disk,
-            &paths,
-            hex::Requested { position: args.position, from: range.from },
-            offset_flag.as_ref(),
-            args.json,
-            args.whole,
-            output,
-        );
+        let batch = hex::Requested { position: request.position, from: request.range.from };
+        return hex::run(disk, &paths, batch, request.offset_flag.as_ref(), args.json, args.whole, output);
     }
-    let records = args.kafka.records(output.is_terminal() && !args.raw);
     let conditions = Conditions::compile(&args.conditions, args.lines.format()?.as_ref())?;
     let config = || Connection::to_cluster("", REGISTRY_TIMEOUT, &args.properties).client_config(output);
-    let schemas =
-        Schemas::new(args.registry, &args.decoding, !conditions.is_empty(), args.dir.as_deref(), config)?;
-    let mut dump =
-        Dump::new(disk, &args.kafka, OutputOptions { json: args.json, raw: args.raw }, range, output);
-    dump.position = args.position;
-    dump.offset_flag = offset_flag;
-    match &args.format {
-        Some(format) => dump.show_records(FormatLines::new(format, records)?),
-        None if args.next_intact => dump.show_batches(NextIntact::new(args.json)),
-        None if args.batches && !args.json => dump.show_batches(BatchTable::default()),
-        None if args.batches => dump.show_batches(json::JsonLines::new(records, false)),
-        None => {}
-    }
+    let schemas = Schemas::new(args.registry, &args.decoding, has_conditions, args.dir.as_deref(), config)?;
+    let lines: Box<dyn Lines> = match (request.view, &args.format) {
+        (_, Some(format)) => Box::new(FormatLines::new(format, records)?),
+        (View::NextIntact, _) => Box::new(NextIntact::new(args.json)),
+        _ if args.json => Box::new(JsonLines::new(records, request.shows_records)),
+        (View::Batches, _) => Box::new(BatchTable::default()),
+        _ => Box::new(KafkaLines::new(records)),
+    };
+    let mut dump = Dump::new(request, lines, disk, output);
     dump.selection.conditions = conditions;
     dump.schemas = schemas;
-    dump.run(&paths)
+    files::run(dump, &paths)
 }
 
 fn is_index(path: &Path) -> bool {
@@ -399,6 +437,12 @@ pub fn dump_all(disk: Arc<dyn Disk>, path: &Path, json: bool, output: &mut Outpu
         cluster_metadata_decoder: is_of(METADATA_TOPIC),
         ..KafkaOptions::default()
     };
-    Dump::new(disk, &options, OutputOptions { json, raw: false }, Range::default(), output)
-        .run(&[path.to_owned()])
+    let records = options.records(false);
+    let (view, lines): (_, Box<dyn Lines>) = if json {
+        (View::Json, Box::new(JsonLines::new(records, true)))
+    } else {
+        (View::Text, Box::new(KafkaLines::new(records)))
+    };
+    let request = Request { view, shows_records: true, ..Request::default() };
+    files::run(Dump::new(request, lines, disk, output), &[path.to_owned()])
 }

@@ -11,7 +11,7 @@ use klamm_record::{LegacyMessage, Scratch};
 use klamm_storage::Disk;
 use klamm_types::{Offset, Order as _, TopicPartition};
 
-use crate::dump_segment::files::LIMITS;
+use crate::dump_segment::LIMITS;
 use crate::dump_segment::lines::Target;
 use crate::dump_segment::range::{Bound, Range};
 use crate::dump_segment::targets::Discovered;

@@ -5,7 +5,7 @@ use klamm_cli_base::times::parse_utc;
 use klamm_record::{BatchHeader, BatchRef, LegacyMessage, Scratch};
 use klamm_types::Offset;
 
-use crate::dump_segment::files::LIMITS;
+use crate::dump_segment::LIMITS;
 
 /// One end of a range.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
