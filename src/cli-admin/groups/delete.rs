@@ -14,8 +14,7 @@ use klamm_protocol::ErrorCode;
 use klamm_types::TopicPartition;
 use serde_json::json;
 
-use super::show::views;
-use super::source::Source;
+use super::source::{Source, views};
 use super::undo::Before;
 
 /// Delete groups and their committed offsets.

@@ -7,8 +7,8 @@ use klamm_cli_base::selector::{self, TopicSelector};
 use serde_json::json;
 
 use super::csv::Row;
-use super::show::{GroupSelection, views};
-use super::source::Source;
+use super::show::GroupSelection;
+use super::source::{Source, views};
 
 /// Print the committed offsets of groups, for a backup or to copy them to another cluster.
 #[derive(Debug, clap::Args)]

@@ -14,8 +14,7 @@ use klamm_types::{Clock, SystemClock, print_duration};
 use serde_json::json;
 
 use super::blocked::name_transactions;
-use super::show::views;
-use super::source::Source;
+use super::source::{Source, views};
 
 /// Show the lag of groups, in records and in time.
 #[derive(Debug, clap::Args)]

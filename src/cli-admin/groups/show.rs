@@ -1,14 +1,14 @@
 //! `groups list`, `groups describe` and `groups members`.
 
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
+use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::groups::view::{GroupListing, GroupView, MemberView, Tasks};
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::format_partitions;
 
 use super::in_flight;
 use super::lag::progress_table;
-use super::source::Source;
+use super::source::{Source, views};
 
 /// Kafka's group types, and `simple` for offsets committed without group membership.
 const TYPES: [&str; 5] = ["classic", "consumer", "share", "streams", "simple"];
@@ -153,34 +153,6 @@ impl ListArgs {
         (self.state.is_empty() || self.state.iter().any(|state| group.state.eq_ignore_ascii_case(state)))
             && (self.kind.is_empty() || self.kind.iter().any(of_kind))
     }
-}
-
-/// Describes the selected groups. Reports missing groups and failed requests; the flag is true if there were any.
-pub(super) async fn views(
-    source: &Source,
-    named: &[String],
-    output: &mut Output,
-) -> anyhow::Result<(Vec<GroupView>, bool)> {
-    let (names, mut failed) = source.names(named, output).await;
-    let mut views = Vec::new();
-    let described = source.describe_all(&names).await;
-    for (name, described) in names.iter().zip(described) {
-        match described {
-            Ok(Some(view)) => views.push(view),
-            // A listed group may have been deleted since.
-            Ok(None) if named.is_empty() => {}
-            Ok(None) => {
-                failed = true;
-                let near = source.did_you_mean(name).await;
-                output.error(format_args!("group {name} does not exist{near}"));
-            }
-            Err(error) => {
-                failed = true;
-                output.error(in_one_line(&error));
-            }
-        }
-    }
-    Ok((views, failed))
 }
 
 pub(super) fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit> {

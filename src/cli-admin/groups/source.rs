@@ -467,3 +467,31 @@ fn progress_of(
         age: None,
     }
 }
+
+/// Describes the selected groups. Reports missing groups and failed requests; the flag is true if there were any.
+pub(super) async fn views(
+    source: &Source,
+    named: &[String],
+    output: &mut Output,
+) -> anyhow::Result<(Vec<GroupView>, bool)> {
+    let (names, mut failed) = source.names(named, output).await;
+    let mut views = Vec::new();
+    let described = source.describe_all(&names).await;
+    for (name, described) in names.iter().zip(described) {
+        match described {
+            Ok(Some(view)) => views.push(view),
+            // A listed group may have been deleted since.
+            Ok(None) if named.is_empty() => {}
+            Ok(None) => {
+                failed = true;
+                let near = source.did_you_mean(name).await;
+                output.error(format_args!("group {name} does not exist{near}"));
+            }
+            Err(error) => {
+                failed = true;
+                output.error(in_one_line(&error));
+            }
+        }
+    }
+    Ok((views, failed))
+}

@@ -4,7 +4,6 @@
 //! {"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3],"log_dirs":["any","any","any"]}]}
 //! ```
 
-use std::collections::BTreeMap;
 use std::path::Path;
 use std::str::FromStr;
 
@@ -16,10 +15,8 @@ use klamm_client::ClusterMetadata;
 use klamm_types::{Order as _, TopicName, TopicPartition};
 use serde::{Deserialize, Serialize};
 
+use super::Targets;
 use super::log_dirs::Directories;
-
-/// The target replicas of each partition, preferred leader first.
-pub(super) type Targets = BTreeMap<TopicPartition, Vec<i32>>;
 
 /// The only version of the JSON format.
 const VERSION: i32 = 1;

@@ -7,7 +7,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::Cluster;
 use klamm_types::{BrokerId, TopicPartition, plural, suggest};
 
-use super::assignment::Targets;
+use super::Targets;
 use super::snapshot::{Sizes, Snapshot};
 
 /// The requested path, by broker and partition.

@@ -23,10 +23,16 @@ mod throttle;
 mod throttle_removal;
 mod watch;
 
+use std::collections::BTreeMap;
+
 pub use assignment::parse as read_assignment;
 use clap::Subcommand;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
+use klamm_types::TopicPartition;
+
+/// The target replicas of each partition, preferred leader first.
+type Targets = BTreeMap<TopicPartition, Vec<i32>>;
 
 /// Move partitions between brokers: plan, run, watch, cancel.
 ///

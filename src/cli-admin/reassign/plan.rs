@@ -14,10 +14,10 @@ use klamm_client::planner::{self, Balance, Broker, CurrentAssignment, PlanOption
 use klamm_client::{ClientError, Cluster, ClusterMetadata, Topics};
 use klamm_types::{BrokerId, TopicPartition, plural};
 
-use super::assignment::{Targets, to_json};
+use super::assignment::to_json;
 use super::retention::warn_of_shorter;
 use super::snapshot::{Sizes, Snapshot};
-use super::{ids, redundancy, space, summary};
+use super::{Targets, ids, redundancy, space, summary};
 
 type Ongoing = BTreeMap<TopicPartition, Reassignment>;
 

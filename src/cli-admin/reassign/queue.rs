@@ -9,7 +9,7 @@ use klamm_cli_base::output::Output;
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_types::{BrokerId, Order as _, TopicPartition};
 
-use super::assignment::Targets;
+use super::Targets;
 use super::blockers::awaited;
 use super::log_dirs::Directories;
 use super::snapshot::{Snapshot, State};

@@ -8,7 +8,7 @@ use klamm_client::{Cluster, ClusterMetadata};
 use klamm_config::{CLEANUP_POLICY, RETENTION_KEYS, deletes_more};
 use klamm_types::{BrokerId, abbreviated_list, suggest};
 
-use super::assignment::Targets;
+use super::Targets;
 use crate::disks::RESPONSE_TIMEOUT;
 
 /// A topic, the leader of one of its partitions, and a broker that gets a replica of that partition.

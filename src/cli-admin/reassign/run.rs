@@ -15,7 +15,7 @@ use klamm_cli_base::text_file;
 use klamm_client::{ClientError, Cluster};
 use klamm_types::{TopicPartition, plural, suggest};
 
-use super::assignment::{self, RequestedAssignments, Source, Targets};
+use super::assignment::{self, RequestedAssignments, Source};
 use super::blockers::awaited;
 use super::queue::{Queue, moving};
 use super::retention::warn_of_shorter;
@@ -23,7 +23,7 @@ use super::snapshot::{Sizes, Snapshot, State};
 use super::throttle::Rate;
 use super::throttle_removal::ThrottleRemoval;
 use super::watch::Watch;
-use super::{ids, space};
+use super::{Targets, ids, space};
 
 /// Reassign partitions to other brokers, and wait for completion.
 ///

@@ -7,7 +7,7 @@ use klamm_client::admin::{LogDir, Reassignment};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, PartitionMetadata};
 use klamm_types::{BrokerId, TopicPartition};
 
-use super::assignment::Targets;
+use super::Targets;
 use crate::disks::{Disk, RESPONSE_TIMEOUT};
 
 /// Replica sizes from DescribeLogDirs.

@@ -8,7 +8,7 @@ use klamm_client::Cluster;
 use klamm_storage::disk::DiskSpace;
 use klamm_types::{BrokerId, ByteSize};
 
-use super::assignment::Targets;
+use super::Targets;
 use super::queue::moving;
 use super::snapshot::{Sizes, Snapshot};
 use crate::disks::Disk;

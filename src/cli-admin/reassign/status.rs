@@ -11,12 +11,12 @@ use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_types::{ByteSize, TopicPartition};
 use serde_json::json;
 
-use super::assignment::{RequestedAssignments, Source, Targets};
+use super::assignment::{RequestedAssignments, Source};
 use super::blockers::{self, Blocker};
-use super::ids;
 use super::snapshot::{Copied, Snapshot, State};
 use super::throttle::Throttles;
 use super::throttle_removal::report_remaining;
+use super::{Targets, ids};
 
 /// Show reassignments in progress, how much is left to copy, and what they are waiting for.
 #[derive(Debug, clap::Args)]

@@ -11,13 +11,11 @@ use klamm_client::{ClientError, Cluster};
 use klamm_types::{ByteSize, Clock, TopicPartition, plural, suggest};
 use serde_json::json;
 
-use super::assignment::Targets;
-use super::blockers;
-use super::ids;
 use super::queue::Queue;
 use super::snapshot::{Copied, Snapshot};
 use super::stalls::{Findings, STALL_THRESHOLD, Stalls};
 use super::throttle::Throttles;
+use super::{Targets, blockers, ids};
 
 const POLL_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const POLL_INTERVAL_MAX: Duration = Duration::from_secs(2);

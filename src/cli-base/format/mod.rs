@@ -139,3 +139,7 @@ pub fn seconds_warning(timestamp: i64) -> Option<String> {
         )
     })
 }
+
+pub fn write_decimal(number: i64, out: &mut Vec<u8>) {
+    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
+}

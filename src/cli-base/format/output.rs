@@ -516,10 +516,6 @@ pub(super) fn timestamp_type_name(timestamp_ms: i64, kind: TimestampType) -> &'s
     }
 }
 
-pub fn write_decimal(number: i64, out: &mut Vec<u8>) {
-    out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
-}
-
 #[cfg(test)]
 mod tests {
     use super::super::{BatchInfo, LogOffsets};

@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD, URL_SAFE_NO_PAD};
 
 use super::escape::escape;
+use super::write_decimal;
 
 /// The encoding of a byte field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -131,7 +132,7 @@ impl NumberForm {
     pub(super) fn write(self, number: i64, out: &mut Vec<u8>) -> Result<(), String> {
         match self {
             Self::Ascii | Self::Digits(_) => {
-                super::output::write_decimal(number, out);
+                write_decimal(number, out);
             }
             Self::Hex(None) => out.extend_from_slice(format!("{number:x}").as_bytes()),
             Self::Hex(Some(width)) => {

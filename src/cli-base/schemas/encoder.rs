@@ -9,8 +9,8 @@ use klamm_schemas::{FieldTypes, Parsed, VALUE_DEPTH_MAX, avro, json, protobuf};
 use serde_json::Value;
 
 use super::client::{OtherResponse, Registry, RegistryError, percent_encode};
-use super::fetch::on_deep_stack;
 use super::files::SchemaFile;
+use super::on_deep_stack;
 use crate::output::warn_directly;
 
 /// What an [`Encoder`] needs to know besides its subject.

@@ -5,10 +5,11 @@ use std::collections::HashMap;
 use anyhow::{Context as _, ensure};
 use klamm_schemas::prefix::SchemaId;
 use klamm_schemas::registry::Subject;
-use klamm_schemas::{Kind, Parsed, REFERENCES_MAX, Referenced, STACK_BYTES};
+use klamm_schemas::{Kind, Parsed, REFERENCES_MAX, Referenced};
 use serde_json::Value;
 
 use super::client::{Registry, RegistryError, percent_encode};
+use super::on_deep_stack;
 use crate::output::warn_directly;
 
 /// The registry's error code for an unknown schema id.
@@ -144,14 +145,6 @@ impl Registry {
             response => response,
         }
     }
-}
-
-/// Runs `work` on a thread whose stack is large enough for deeply nested schemas.
-pub(super) fn on_deep_stack<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
-    std::thread::scope(|scope| {
-        let builder = std::thread::Builder::new().name("schemas".to_owned()).stack_size(STACK_BYTES);
-        builder.spawn_scoped(scope, work)?.join().ok().context("the schema cannot be processed")
-    })
 }
 
 fn references(schema: &Value) -> impl Iterator<Item = (String, String, i64)> {

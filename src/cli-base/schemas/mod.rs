@@ -12,6 +12,7 @@ mod files;
 mod payload;
 mod side;
 
+use anyhow::Context as _;
 pub use client::{Registry, RegistryArgs, RegistryError, percent_encode};
 pub use cluster::RegistryConnection;
 pub use decoded::{Decoded, DecodedBy};
@@ -21,4 +22,13 @@ pub use directory::log_directory_of;
 pub use encoder::{Encoder, EncodingOptions};
 pub use files::{SchemaFile, has_source_extension};
 pub use klamm_schemas::FieldTypes;
+use klamm_schemas::STACK_BYTES;
 pub use side::{Side, may_have_schema};
+
+/// Runs `work` on a thread whose stack is large enough for deeply nested schemas.
+fn on_deep_stack<T: Send>(work: impl FnOnce() -> T + Send) -> anyhow::Result<T> {
+    std::thread::scope(|scope| {
+        let builder = std::thread::Builder::new().name("schemas".to_owned()).stack_size(STACK_BYTES);
+        builder.spawn_scoped(scope, work)?.join().ok().context("the schema cannot be processed")
+    })
+}

@@ -2,14 +2,16 @@
 //!
 //! Both clusters apply the topic's retention, each to its own segments, so a mirror may well start later than its source.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klamm_client::admin::ConfigResource;
 use klamm_client::{ClientError, Cluster, IsolationLevel, optional};
+use klamm_copier::Bounds;
 use klamm_copier::cluster_target::settings::{self, Described};
 use klamm_types::TopicPartition;
 
-use super::status::AllBounds;
+pub(super) type AllBounds = BTreeMap<TopicPartition, Result<Bounds, String>>;
 
 /// The partitions that start later than in the source, with the offsets in between.
 pub(super) fn later_starts<'a>(

@@ -1,7 +1,5 @@
 //! `klamm mirror status`: the state of the target's mirrors, and how far they are behind the source.
 
-use std::collections::BTreeMap;
-
 use anyhow::Context as _;
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::lag_limit::{Limit, parse_limit};
@@ -15,7 +13,7 @@ use klamm_copier::{Bounds, Selection};
 use klamm_types::{TopicName, TopicPartition, Uuid, duration_of_ms, plural, print_duration};
 use serde::Serialize;
 
-use super::starts::lost_starts;
+use super::starts::{AllBounds, lost_starts};
 use super::{Clusters, copies, unmirrored, warn_of_hidden_topics};
 use crate::copying::{lag_text, parse_pattern};
 
@@ -103,8 +101,6 @@ impl TopicStatus {
         }
     }
 }
-
-pub(super) type AllBounds = BTreeMap<TopicPartition, Result<Bounds, String>>;
 
 fn parse_topics(text: &str) -> Result<String, String> {
     TopicSelector::unless_plain(text)?.map_or_else(|| parse_pattern(text), |_| Ok(text.to_owned()))

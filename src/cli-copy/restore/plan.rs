@@ -3,73 +3,23 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use klamm_cli_base::args::Target;
 use klamm_client::Cluster;
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::{Mirrors, RestorePoint};
 use klamm_copier::cluster_target::access::{Access, Scope, acls_of_topic};
 use klamm_copier::cluster_target::replication::Replication;
-use klamm_copier::cluster_target::settings::{self, Settings};
-use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions};
+use klamm_copier::cluster_target::{ClusterTarget, Mode, TargetOptions, settings};
 use klamm_copier::directory_source::{StoredLog, StoredTopic};
-use klamm_copier::positions;
-use klamm_copier::producing_target::{Inspection, ProducingTarget};
-use klamm_copier::{Acl, Group};
-use klamm_types::shipping::POSITIONS_TOPIC;
-use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, Uuid, plural};
-use serde::Serialize;
-
-use super::target_state::{Present, TargetSnapshot};
-use super::{Args, Until, local_settings, retention};
-use klamm_cli_base::args::Target;
+use klamm_copier::producing_target::ProducingTarget;
+use klamm_copier::{Acl, Group, positions};
 use klamm_directory::contents::{Contents, GroupChoice};
 use klamm_directory::paths::shown;
-use klamm_types::suggest;
+use klamm_types::shipping::POSITIONS_TOPIC;
+use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, plural, suggest};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Action {
-    Create,
-    /// The topic exists and is empty.
-    Fill,
-    Resume,
-    /// An earlier restore has finished with fewer records, and nobody has written to the topic since.
-    TopUp,
-    /// All records are there, and the promotion was interrupted.
-    Promote,
-    /// An earlier restore has finished.
-    None,
-    /// The target has schemas of its own, and none were requested.
-    Skip,
-    Reject,
-}
-
-impl Action {
-    pub(super) fn writes_records(self) -> bool {
-        matches!(self, Self::Create | Self::Fill | Self::Resume | Self::TopUp)
-    }
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Step {
-    pub(super) stored: Arc<StoredTopic>,
-    pub(super) action: Action,
-    /// Why the topic is refused or skipped.
-    pub(super) reason: Option<String>,
-    /// `None` if the topic does not exist.
-    pub(super) present: Option<Present>,
-    pub(super) is_writable: bool,
-    pub(super) inspection: Inspection,
-    pub(super) replication_factor: i16,
-    /// All that the topic has in the end.
-    pub(super) settings: Settings,
-    pub(super) bytes: u64,
-}
-
-impl Step {
-    pub(super) fn present_id(&self) -> Uuid {
-        self.present.as_ref().map_or(Uuid::ZERO, |present| present.id)
-    }
-}
+use super::target_state::{Action, Present, Step, TargetSnapshot};
+use super::{Args, Until, local_settings, retention};
 
 pub(super) struct Plan {
     pub(super) cluster: Cluster,

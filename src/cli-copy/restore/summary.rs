@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::execution::Outcome;
 use super::how_to_continue;
-use super::plan::{Action, Plan, Step};
+use super::plan::Plan;
+use super::target_state::{Action, Step};
 use crate::copying::time_text;
 
 /// The messages that come before anything is written.

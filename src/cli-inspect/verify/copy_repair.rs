@@ -16,8 +16,9 @@ use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{OFFSETS_TOPIC, Offset, Uuid, abbreviated_list, suggest};
 
 use super::named_copy::{NamedCopy, may_be_same_topic};
+use super::paths::near;
 use super::repair_session::{Options, Session};
-use super::report::{self, near};
+use super::report;
 
 pub(super) struct Copies {
     list: Vec<NamedCopy>,

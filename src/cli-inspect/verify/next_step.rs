@@ -8,7 +8,7 @@ use klamm_log_reader::verify::{KnownMetadata, LogOutcome, Remedy, Severity};
 use klamm_storage::advice::{Loss, Place, Role, advice, for_tiered_partitions};
 use klamm_types::abbreviated_list;
 
-use super::report::near;
+use super::paths::near;
 use super::{Checked, Pass};
 
 /// The advice for each node with damage.

@@ -130,3 +130,14 @@ fn partition_dirs(location: &Location) -> Vec<PartitionDir> {
     dirs.order_by(|one, other| one.partition.cmp(&other.partition));
     dirs
 }
+
+/// The path relative to the working directory, if it is inside it.
+pub(super) fn near(path: &Path) -> PathBuf {
+    let here = std::env::current_dir().ok();
+    let below = here.and_then(|here| Some(path.strip_prefix(here).ok()?.to_owned()));
+    match below {
+        Some(below) if below.as_os_str().is_empty() => PathBuf::from("."),
+        Some(below) => below,
+        None => path.to_owned(),
+    }
+}

@@ -24,8 +24,8 @@ use klamm_types::{Clock, SystemClock};
 use crate::verify::copy_repair::Copies;
 use crate::verify::pass::{Checked, Pass};
 use crate::verify::repair_session::{LockedTarget, Options, Session, repairable_logs};
-use crate::verify::report;
 use crate::verify::tier_repair::Tiers;
+use crate::verify::{paths, report};
 
 /// A repaired metadata log can enable further repairs, so a second round may be needed.
 const ROUNDS_MAX: usize = 2;
@@ -126,7 +126,7 @@ fn repair_targets(
                 output.warn(format_args!(
                     "{}: no metadata log shows whether it has other replicas. If it has, take the lost records from one \
                      with '--from' before the broker starts",
-                    report::near(&log.dir).display()
+                    paths::near(&log.dir).display()
                 ));
             }
         }

@@ -12,6 +12,7 @@ use klamm_types::ByteSize;
 use serde_json::json;
 
 use crate::verify::pass::{Checked, Pass};
+use crate::verify::paths::near;
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ReportOptions {
@@ -176,17 +177,6 @@ pub(super) fn done(done: &[RepairAction], shown: ReportOptions, output: &mut Out
         }
     }
     Ok(())
-}
-
-/// The path relative to the working directory, if it is inside it.
-pub(super) fn near(path: &Path) -> PathBuf {
-    let here = std::env::current_dir().ok();
-    let below = here.and_then(|here| Some(path.strip_prefix(here).ok()?.to_owned()));
-    match below {
-        Some(below) if below.as_os_str().is_empty() => PathBuf::from("."),
-        Some(below) => below,
-        None => path.to_owned(),
-    }
 }
 
 fn as_json(finding: &Finding) -> serde_json::Value {

@@ -5,15 +5,14 @@ use std::path::Path;
 
 use klamm_bucket::{Location, PartitionKey, TIER_FOLDER, Tier, TierManifest};
 use klamm_directory::{Directory, Findings, first_difference};
-use klamm_log_reader::DirectoryReader;
-use klamm_log_reader::LogReader;
 use klamm_log_reader::verify::{Finding, Remedy, Severity};
+use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_metadata::TierUse;
 use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{DirKind, PartitionDir, RealDisk};
 use klamm_types::{Offset, suggest};
 
-use super::report::near;
+use super::paths::near;
 
 /// `metadata_dir` is the directory of the same node that has the metadata log. Fails if the tier cannot be read.
 pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec<Finding>> {

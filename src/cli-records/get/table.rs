@@ -12,8 +12,8 @@ use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_types::plural;
 
 use crate::read::follow;
+use crate::read::notices::PrintError;
 use crate::read::reader::{Next, Reader};
-use crate::read::sink::PrintError;
 use crate::read::source::Span;
 
 #[derive(Clone, Copy)]

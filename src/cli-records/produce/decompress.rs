@@ -14,8 +14,8 @@ use thiserror::Error;
 
 use super::args::Args;
 use super::encoding::HEAD_BYTES;
+use super::names;
 use super::parser::Syntax;
-use super::ship::names;
 use super::signatures::{Compressed, GZIP, ZIP};
 
 const BUFFER_BYTES: usize = 128 << 10;

@@ -12,8 +12,8 @@ use klamm_storage::disk::descriptor_budget;
 use super::args::Args;
 use super::decompress::{IfCompressed, check_format, check_zeros};
 use super::encoding::{reject_tar, reject_utf16};
+use super::names;
 use super::parser::Syntax;
-use super::ship::names;
 use super::signatures::Compressed;
 use super::source::Source;
 

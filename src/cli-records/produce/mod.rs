@@ -14,6 +14,7 @@ mod feed;
 mod inputs;
 mod interrupt;
 mod line_time;
+mod names;
 mod parser;
 mod schemas;
 mod sender;
@@ -21,15 +22,14 @@ mod session;
 mod ship;
 mod signatures;
 mod source;
-mod time_search;
 mod waker;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use args::AcksArg;
 pub use args::Args;
+use args::{AcksArg, CommitInterval};
 use decompress::IfCompressed;
 use feed::Feed;
 use inputs::CheckedInput;
@@ -52,9 +52,7 @@ use klamm_types::{Clock, SystemClock};
 use parser::{CsvOptions, Structure, Syntax, Types};
 use regex::bytes::Regex;
 use schemas::Schemas;
-use sender::{
-    CommitInterval, Due, Encoders, Fields, Fixed, Linger, SendOptions, Sender, SizeLimit, TransactionOptions,
-};
+use sender::{Due, Encoders, Fields, Fixed, Linger, SendOptions, Sender, SizeLimit, TransactionOptions};
 use session::{Session, connect_patiently, start_or_give_up};
 use ship::Shipping;
 

@@ -15,10 +15,10 @@ use klamm_record::batches;
 use super::backward::{GROWTH, Window};
 use super::buffer::RecordBuffer;
 use super::held::{PartitionId, id_of};
+use super::notices::PrintError;
 use super::pipeline::PIPE_BYTES;
 use super::progress::Direction;
 use super::reader::{Next, Reader};
-use super::sink::PrintError;
 use super::source::{Source, Span};
 
 /// The windows of one round share this much memory, within these limits for each.

@@ -7,15 +7,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::format::output::FormatError;
-use klamm_cli_base::output::Output;
-use klamm_cli_base::output::message_time;
+use klamm_cli_base::output::{Output, message_time};
 use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Skipped};
 use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Undecodable, may_have_schema};
 use klamm_client::{Fetched, Prefilter, ReadState};
 use klamm_query::QueryError;
-use klamm_record::{BatchError, RecordRef};
-use klamm_types::MessageLimit;
-use klamm_types::{Clock as _, SystemClock, plural};
+use klamm_record::RecordRef;
+use klamm_types::{Clock as _, MessageLimit, SystemClock, plural};
 use parking_lot::Mutex;
 
 use super::buffer::RecordBuffer;
@@ -23,6 +21,7 @@ use super::context::Context;
 use super::cursor_file::CursorFile;
 use super::decoding::Decoder;
 use super::held::{Added, Held};
+use super::notices::PrintError;
 use super::writer::{ChunkedWriter, Pause};
 use crate::audit_tally::Tally;
 
@@ -69,50 +68,6 @@ pub(crate) struct Progress {
     pub(crate) position: Option<(i64, i32)>,
     /// Whether printing paused at `position`, so that records may remain.
     pub(crate) has_paused: bool,
-}
-
-#[derive(Debug)]
-pub(crate) enum PrintError {
-    Damaged {
-        offset: i64,
-        source: BatchError,
-    },
-    /// A record does not fit the format.
-    Format {
-        offset: i64,
-        why: String,
-    },
-    Query {
-        offset: i64,
-        error: QueryError,
-    },
-    Output(io::Error),
-}
-
-impl PrintError {
-    pub(super) fn in_partition(self, topic: &str, partition: i32) -> anyhow::Error {
-        let what = match self {
-            Self::Output(error) => return error.into(),
-            Self::Damaged { offset, source } => format!("the batch at offset {offset} is corrupt: {source}"),
-            Self::Format { offset, why } => {
-                format!("the record at offset {offset} does not fit the format: {why}")
-            }
-            Self::Query { offset, error } => format!("record at offset {offset}: {error}"),
-        };
-        anyhow::anyhow!("{topic}-{partition}: {what}")
-    }
-}
-
-impl From<(i64, BatchError)> for PrintError {
-    fn from((offset, source): (i64, BatchError)) -> Self {
-        Self::Damaged { offset, source }
-    }
-}
-
-impl From<io::Error> for PrintError {
-    fn from(error: io::Error) -> Self {
-        Self::Output(error)
-    }
 }
 
 impl Sink {

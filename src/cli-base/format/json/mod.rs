@@ -14,14 +14,14 @@ use std::borrow::Cow;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use klamm_json::scan::{self};
+use klamm_json::scan;
 pub use klamm_json::write_string;
 use klamm_record::HeaderRef;
 use klamm_schemas::prefix::SchemaId;
 use serde_json::{Map, Value};
 
-use super::output::{timestamp_type_name, write_decimal};
-use super::{InputHeader, InputRecord, RecordView};
+use super::output::timestamp_type_name;
+use super::{InputHeader, InputRecord, RecordView, write_decimal};
 use crate::schemas::{DecodedBy, Side};
 
 /// Fields that klamm or other tools print, and that are ignored on input.

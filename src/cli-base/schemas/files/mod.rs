@@ -13,7 +13,7 @@ use klamm_schemas::Parsed;
 
 use self::choice::Request;
 use self::sources::{AVRO, Depth, PROTOBUF, has_extension};
-use super::fetch::on_deep_stack;
+use super::on_deep_stack;
 use super::side::Side;
 use crate::exit::{bad_file, usage};
 use crate::output::warn_directly;

@@ -26,12 +26,11 @@ use klamm_types::{Clock, TopicName, TopicPartition, random};
 use positions::Positions;
 
 use super::{Args, CommitWhen};
-use crate::member::{GroupSession, membership_failure, next_event};
-use crate::member::{expiry, offsets, subscription};
+use crate::member::{GroupSession, expiry, membership_failure, next_event, offsets, subscription};
 use crate::read::interrupt::Interrupt;
-use crate::read::notices::Notices;
+use crate::read::notices::{Notices, PrintError};
 use crate::read::progress::ReadProgress;
-use crate::read::sink::{PrintError, Progress, Sink};
+use crate::read::sink::{Progress, Sink};
 use crate::read::writer::Pause;
 
 /// The minimum timeout of the final commit.

@@ -11,9 +11,9 @@ use super::{Feed, Input};
 use crate::produce::decompress::IfCompressed;
 use crate::produce::line_time::LineTime;
 use crate::produce::parser::{Parser, Receiver as _};
+use crate::produce::sender::time_search::{SEARCHED_BYTES_MAX, TimeSearch};
 use crate::produce::session::Session;
 use crate::produce::source::{Source, Wake};
-use crate::produce::time_search::{SEARCHED_BYTES_MAX, TimeSearch};
 
 /// How long a pipe's first lines wait for a dated one. Even `cat` needs a moment to refill a pipe.
 const HOLD_TIME: Duration = Duration::from_millis(200);

@@ -5,7 +5,7 @@ use std::time::Duration;
 use klamm_client::{Delivery, DeliveryError};
 use klamm_types::plural;
 
-use super::report::InputNames;
+use super::input_names::InputNames;
 
 /// How long lines are added up for the first report of an outage, and for each further one.
 const FIRST_DELAY: Duration = Duration::from_secs(1);

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use klamm_client::Delivery;
 use klamm_types::Order as _;
 
-use super::report::InputNames;
+use super::input_names::InputNames;
 
 /// With more ranges of lines than this, the report gives the last line of each partition instead.
 const RANGES_MAX: usize = 10;

@@ -6,9 +6,9 @@ use klamm_client::InvalidRecords;
 
 use super::fields::Fields;
 use super::linger::Linger;
-use super::rate::Rate;
 use super::record::{Encoders, Fixed};
 use super::transaction::TransactionOptions;
+use crate::produce::args::Rate;
 
 pub(in crate::produce) struct SendOptions {
     /// The topic of all records; `None` uses each record's own.

@@ -1,41 +1,11 @@
 //! `--rate`: spaces records evenly, by their number or their size.
 
-use std::str::FromStr;
 use std::time::Duration;
 
-use klamm_cli_base::durations::parse_duration;
-use klamm_types::ByteSize;
+use crate::produce::args::Rate;
 
 /// How much lost time is made up for. It covers late wakeups, but allows no burst after a pause of the input.
 const CATCH_UP_MAX: Duration = Duration::from_millis(20);
-
-/// The value of `--rate`: `100`, `10/m`, `1MB`, `64KiB/s`.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub(in crate::produce) struct Rate {
-    per_second: f64,
-    counts_bytes: bool,
-}
-
-impl FromStr for Rate {
-    type Err = &'static str;
-
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let (amount, period) = text.split_once('/').unwrap_or((text, "s"));
-        let counts_bytes = amount.ends_with(['b', 'B']);
-        let amount = if counts_bytes {
-            amount.parse::<ByteSize>().ok().map(|size| size.0 as f64)
-        } else {
-            amount.parse::<f64>().ok()
-        };
-        let count = if period.starts_with(char::is_alphabetic) { "1" } else { "" };
-        let period = parse_duration(&format!("{count}{period}")).ok();
-        let per_second = amount.zip(period).map(|(amount, period)| amount / period.as_secs_f64());
-        match per_second.filter(|rate| rate.is_normal() && *rate > 0.0) {
-            Some(per_second) => Ok(Self { per_second, counts_bytes }),
-            None => Err("expected records or bytes per second or other period, such as 100, 10/m or 1MB"),
-        }
-    }
-}
 
 /// The schedule of a [`Rate`].
 #[derive(Debug, Clone, Copy)]

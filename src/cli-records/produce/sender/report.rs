@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::format::json::write_string;
-use klamm_cli_base::format::output::write_decimal;
+use klamm_cli_base::format::write_decimal;
 use klamm_cli_base::output::{Output, message_time};
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{
@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use super::SendOptions;
 use super::dropped::Dropped;
 use super::extent::Extent;
+use super::input_names::{InputName, InputNames};
 use crate::audit_tally::Tally;
 use crate::produce::parser::Place;
 use crate::produce::signatures::Compressed;
@@ -29,53 +30,6 @@ use crate::produce::signatures::Compressed;
 /// Further errors within the period are only counted.
 const PRINTED_ERRORS_MAX: u64 = 20;
 const ERROR_PERIOD: Duration = Duration::from_secs(10);
-
-/// Maps record tags to input names and line numbers.
-#[derive(Debug, Default)]
-pub(super) struct InputNames {
-    inputs: Vec<InputName>,
-}
-
-#[derive(Debug)]
-struct InputName {
-    name: String,
-    /// The tag before its first record.
-    before: u64,
-    /// The number of lines in the file before that record.
-    skipped: u64,
-}
-
-impl InputNames {
-    /// The input is read from after line `skipped`.
-    pub(super) fn begin(&mut self, before: u64, name: &str, skipped: u64) {
-        self.inputs.pop_if(|last| last.before == before);
-        self.inputs.push(InputName { name: name.to_owned(), before, skipped });
-    }
-
-    /// The name of a record's input, and its number in that input.
-    pub(super) fn find(&self, tag: u64) -> Option<(&str, u64)> {
-        let input = self.inputs.iter().rev().find(|input| tag > input.before)?;
-        Some((&input.name, input.skipped + tag - input.before))
-    }
-
-    /// `stdin:3`.
-    pub(super) fn name(&self, tag: u64) -> String {
-        self.find(tag).map_or_else(|| tag.to_string(), |(name, number)| format!("{name}:{number}"))
-    }
-
-    /// `stdin:3 to stdin:9`.
-    pub(super) fn range(&self, first: u64, last: u64) -> String {
-        if first == last { self.name(first) } else { format!("{} to {}", self.name(first), self.name(last)) }
-    }
-
-    /// `stdin:3`, or `7 records, stdin:3 to stdin:9,`.
-    fn records(&self, tags: &[u64]) -> String {
-        match tags {
-            [first, .., last] => format!("{} records, {},", tags.len(), self.range(*first, *last)),
-            _ => tags.first().map(|tag| self.name(*tag)).unwrap_or_default(),
-        }
-    }
-}
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Counts {

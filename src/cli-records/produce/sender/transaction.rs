@@ -1,15 +1,14 @@
 //! The open transaction of `produce`: how it begins and ends, and when it is due to be committed.
 
-use std::str::FromStr;
 use std::time::Duration;
 
 use anyhow::anyhow;
 use klamm_cli_base::args::UNRESPONSIVE_TIMEOUT_MIN;
-use klamm_cli_base::durations::parse_duration;
 use klamm_client::{Bootstrap, Producer, TransactionError};
 use klamm_protocol::ErrorCode;
 use klamm_types::{print_duration, suggest};
 
+use crate::produce::args::CommitInterval;
 use crate::produce::error::SendError;
 use crate::produce::interrupt::CommittingSignals;
 use crate::produce::session::{REPORT_AFTER, Session};
@@ -20,29 +19,6 @@ const ABORT_TIMEOUT: Duration = Duration::from_secs(1);
 const COORDINATOR: &str = "the transaction coordinator";
 
 const RENEWAL_CHECK_INTERVAL: Duration = Duration::from_secs(2);
-
-/// The value of `--commit-every`: `1000` records, or `10s`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::produce) enum CommitInterval {
-    Records(u64),
-    Time(Duration),
-}
-
-impl FromStr for CommitInterval {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let every = match text.parse() {
-            Ok(records) => Some(Self::Records(records)),
-            Err(_) => parse_duration(text).ok().map(Self::Time),
-        };
-        let is_nothing =
-            |every: &CommitInterval| matches!(every, Self::Records(0) | Self::Time(Duration::ZERO));
-        every
-            .filter(|every| !is_nothing(every))
-            .ok_or_else(|| "expected a number of records or a duration, such as 1000 or 10s".to_owned())
-    }
-}
 
 #[derive(Debug, Clone)]
 pub(in crate::produce) struct TransactionOptions {

@@ -9,9 +9,9 @@ use klamm_types::Order as _;
 
 use super::content::{Decoded, FileError, Found};
 use super::matching::{Draft, is_related, is_sought};
-use super::names;
 use super::new_files::{COPYING_MS, Decision, taken_for_copy};
 use super::position::Position;
+use crate::produce::names;
 
 #[derive(Default)]
 pub(super) struct Compressions {

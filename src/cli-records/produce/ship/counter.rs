@@ -11,9 +11,9 @@ use super::position::Position;
 use crate::produce::error::SendError;
 use crate::produce::line_time::LineTime;
 use crate::produce::parser::{Place, Receiver};
+use crate::produce::sender::time_search::TimeSearch;
 use crate::produce::sender::{FieldError, Lines, SendOptions, SizeLimit, TopicRules};
 use crate::produce::signatures::Compressed;
-use crate::produce::time_search::TimeSearch;
 
 /// Further bad lines of a file are only counted.
 const NAMED_LINES_MAX: u64 = 10;

@@ -6,9 +6,9 @@ use klamm_types::plural;
 use super::Shipping;
 use super::look::FamilyLook;
 use super::matching::Basis;
-use super::names;
 use super::notice::Notice;
 use super::position::Position;
+use crate::produce::names;
 
 /// A rotated file that has not changed for this long is finished, even if no newer one has content. The bytes that wait in
 /// any other are reported then.

@@ -11,8 +11,8 @@ use super::position::{Family, Position};
 use super::reading::{Format, Reading};
 use crate::produce::line_time::{LineTime, Moment, Waited};
 use crate::produce::parser::Receiver as _;
+use crate::produce::sender::time_search::{SEARCHED_BYTES_MAX, TimeSearch};
 use crate::produce::sender::{SendOptions, TopicRules};
-use crate::produce::time_search::{SEARCHED_BYTES_MAX, TimeSearch};
 
 /// A follower's waits for input. They enter a position only with its next lines, so that an idle follower commits nothing.
 pub(super) struct Waits {

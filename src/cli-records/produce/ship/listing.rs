@@ -2,18 +2,17 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::fs;
-use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::{fs, io};
 
 use anyhow::Context as _;
 use klamm_cli_base::exit::{in_one_line, usage};
 use klamm_types::Order as _;
 
 use super::content::Found;
-use super::names;
 use super::position::{Family, Stamp};
+use crate::produce::names;
 
 /// As in a shell, `*` leaves out hidden files.
 const GLOB_OPTIONS: glob::MatchOptions = glob::MatchOptions {
@@ -315,4 +314,15 @@ fn put_in_order(root: &Path, files: &mut Vec<Found>) {
             files.iter().position(|it| !it.is_rotated || it.stamp.modified_ns > file.stamp.modified_ns);
         files.insert(later.unwrap_or(files.len()), file);
     }
+}
+
+/// The oldest first.
+pub(super) fn unlisted_files(directory: &Path, listed: &HashSet<u64>, is_text: bool) -> Vec<Found> {
+    let found = |path: PathBuf| {
+        let stamp = Stamp::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
+        (!listed.contains(&stamp.inode)).then(|| Found::new(path, stamp, true, is_text))
+    };
+    let mut files: Vec<Found> = entries(directory).into_iter().flatten().filter_map(found).collect();
+    files.order_by_key(|file| file.stamp.modified_ns);
+    files
 }

@@ -5,17 +5,16 @@
 //! [`super::new_files`] decides about the files that remain.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use klamm_types::Order as _;
 
 use super::content::{FileError, Found};
 use super::held::HeldFiles;
-use super::listing::{Listed, Listing, entries};
-use super::names;
-use super::position::{Position, Stamp};
+use super::listing::{Listed, Listing, unlisted_files};
+use super::position::{Position, is_current};
 use super::store::Stored;
+use crate::produce::names;
 
 /// Why a file has its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -580,11 +579,6 @@ fn common_end(one: &Found, other: &Found) -> Result<Option<Position>, FileError>
     Ok(None)
 }
 
-/// Whether the file had the name of its FILE at the last look.
-pub(super) fn is_current(position: &Position, root: &Path) -> bool {
-    root.file_name().is_some_and(|name| *name == *position.name)
-}
-
 /// Where files begin alike, several positions fit. A later one counts if the file is as long, or may have grown from it.
 fn fits_better(rival: &Position, position: &Position, candidate: &mut Candidate, root: &Path) -> bool {
     is_sought(rival)
@@ -623,15 +617,4 @@ fn copy_basis(file: &Found, position: &Position, root: &Path) -> Option<Basis> {
         file.stamp.has_time_of(position.stamp) && (is_rotation || name == position.name || is_copy());
     let by_time = has_its_time.then_some(Basis::Time);
     by_time.or((is_rotation && is_new).then_some(Basis::Rotation))
-}
-
-/// The oldest first.
-pub(super) fn unlisted_files(directory: &Path, listed: &HashSet<u64>, is_text: bool) -> Vec<Found> {
-    let found = |path: PathBuf| {
-        let stamp = Stamp::of(&fs::metadata(&path).ok().filter(fs::Metadata::is_file)?);
-        (!listed.contains(&stamp.inode)).then(|| Found::new(path, stamp, true, is_text))
-    };
-    let mut files: Vec<Found> = entries(directory).into_iter().flatten().filter_map(found).collect();
-    files.order_by_key(|file| file.stamp.modified_ns);
-    files
 }

@@ -16,7 +16,6 @@ mod line_times;
 mod listing;
 mod look;
 mod matching;
-pub(super) mod names;
 mod new_files;
 mod notice;
 mod position;

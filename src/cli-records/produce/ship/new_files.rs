@@ -5,10 +5,9 @@
 use std::path::Path;
 
 use super::content::{FileError, Found};
-use super::matching::is_current;
-use super::names;
-use super::position::Position;
+use super::position::{Position, is_current};
 use crate::produce::decompress::Unsupported;
+use crate::produce::names;
 
 /// A copy that has changed more recently may still be being written.
 pub(super) const COPYING_MS: i64 = 5_000;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt as _;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
 use klamm_client::shipping::Evidence;
@@ -297,4 +297,9 @@ pub(super) struct Family {
     pub(super) links: BTreeSet<PathBuf>,
     /// By their ids.
     pub(super) positions: BTreeMap<u64, Position>,
+}
+
+/// Whether the file had the name of its FILE at the last look.
+pub(super) fn is_current(position: &Position, root: &Path) -> bool {
+    root.file_name().is_some_and(|name| *name == *position.name)
 }

@@ -18,8 +18,7 @@ use klamm_client::shipping::Evidence;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use serde::{Deserialize, Serialize};
 
-use super::matching::is_current;
-use super::position::{Family, Position};
+use super::position::{Family, Position, is_current};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Key {

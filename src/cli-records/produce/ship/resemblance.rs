@@ -8,11 +8,10 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use klamm_types::plural;
 
 use super::content::{FileError, Found};
-use super::matching::is_current;
-use super::names;
 use super::new_files::Surroundings;
-use super::position::Position;
+use super::position::{Position, is_current};
 use super::store::Stored;
+use crate::produce::names;
 
 /// Files with one banner all begin alike, so each is compared only with so many of the nearest lengths.
 const COMPARED_MAX: usize = 8;

@@ -7,8 +7,8 @@ use std::path::{Component, Path, PathBuf};
 use klamm_types::Order as _;
 
 use super::content::Found;
-use super::names;
 use super::position::{Position, Stamp};
+use crate::produce::names;
 
 /// The wildcards for a number or a date, and for the name of a weekday or a month.
 const NUMBER: &str = "[0-9]*";

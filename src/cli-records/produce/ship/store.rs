@@ -5,8 +5,7 @@ use std::path::{Path, PathBuf};
 
 use klamm_client::shipping::Evidence;
 
-use super::listing::{Listed, Listing};
-use super::matching::unlisted_files;
+use super::listing::{Listed, Listing, unlisted_files};
 use super::position::{Family, Position, Stamp};
 use super::records::{self, Key, Subject, Value, Written};
 

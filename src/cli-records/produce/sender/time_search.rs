@@ -3,32 +3,32 @@
 use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
 
-use super::error::SendError;
-use super::line_time::{LineTime, Origin, time_context};
-use super::parser::{Place, Receiver};
-use super::sender::{SendOptions, TopicRules};
-use super::signatures::Compressed;
+use super::{SendOptions, TopicRules};
+use crate::produce::error::SendError;
+use crate::produce::line_time::{LineTime, Origin, time_context};
+use crate::produce::parser::{Place, Receiver};
+use crate::produce::signatures::Compressed;
 
 /// So much input without a time is no header.
-pub(super) const SEARCHED_BYTES_MAX: usize = 1 << 20;
+pub(in crate::produce) const SEARCHED_BYTES_MAX: usize = 1 << 20;
 
-pub(super) struct TimeSearch<'a> {
+pub(in crate::produce) struct TimeSearch<'a> {
     options: &'a SendOptions,
     /// A time that the topic rejects does not count.
     rules: TopicRules,
-    pub(super) now_ms: i64,
+    pub(in crate::produce) now_ms: i64,
     /// The time of the line before the search.
     previous_ms: Option<i64>,
     /// See [`time_context`].
-    pub(super) file_modified_ms: Option<i64>,
-    pub(super) has_records: bool,
-    pub(super) found: Option<LineTime>,
+    pub(in crate::produce) file_modified_ms: Option<i64>,
+    pub(in crate::produce) has_records: bool,
+    pub(in crate::produce) found: Option<LineTime>,
     /// Whether the query would fail for every line, and perhaps slowly.
     has_failed: bool,
 }
 
 impl<'a> TimeSearch<'a> {
-    pub(super) fn new(options: &'a SendOptions, rules: TopicRules, now_ms: i64) -> Self {
+    pub(in crate::produce) fn new(options: &'a SendOptions, rules: TopicRules, now_ms: i64) -> Self {
         Self {
             options,
             rules,
@@ -42,7 +42,7 @@ impl<'a> TimeSearch<'a> {
     }
 
     /// The search for the lines after `time`. `None` if those without a time are rejected, or get that of `--timestamp`.
-    pub(super) fn after(
+    pub(in crate::produce) fn after(
         time: LineTime,
         options: &'a SendOptions,
         rules: TopicRules,
