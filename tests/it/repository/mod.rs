@@ -2,6 +2,7 @@
 
 mod docs;
 mod help;
+mod imports;
 mod installing;
 mod manual;
 mod suggestions;

@@ -1,7 +1,6 @@
 //! The rules of `CONTRIBUTING.md` that a machine can check: the crate map, the layout of modules, what pure modules may not
 //! use, and the size of files and functions.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -92,7 +91,7 @@ const FUNCTION_LINES_MAX: usize = 70;
 pub(super) struct Source {
     /// Path below `src/`, with `/`.
     pub(super) path: String,
-    text: String,
+    pub(super) text: String,
 }
 
 impl Source {
@@ -137,7 +136,7 @@ pub(super) fn sources() -> Vec<Source> {
     sources_below("src")
 }
 
-fn sources_below(directory: &str) -> Vec<Source> {
+pub(super) fn sources_below(directory: &str) -> Vec<Source> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(directory);
     let mut found = Vec::new();
     let mut directories = vec![root.clone()];
@@ -163,7 +162,7 @@ pub(super) fn report(findings: &[String]) {
 }
 
 /// The modules in the order of the map, each with what its manifest lets it name.
-fn manifests() -> Vec<(String, Vec<String>)> {
+pub(super) fn manifests() -> Vec<(String, Vec<String>)> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let listed = |text: &str, table: &str| -> Vec<String> {
         let section = text.split_once(table).map_or("", |(_, rest)| rest.split("\n[").next().unwrap());
@@ -218,102 +217,6 @@ fn command_crates_do_not_depend_on_the_broker() {
     for (name, dependencies) in manifests().iter().filter(|(name, _)| name.starts_with("cli-")) {
         assert!(!dependencies.iter().any(|other| other == "server" || other == "node"), "{name}");
     }
-}
-
-/// The paths that `text` begins with, as their segments: `a::{b, c::D}` gives `[a, b]` and `[a, c, D]`. An alias is a last segment.
-fn paths_at(text: &str) -> Vec<Vec<&str>> {
-    let mut paths = Vec::new();
-    let mut path = Vec::new();
-    let mut prefix_lengths = Vec::new();
-    for piece in text.split_inclusive(|c: char| !c.is_alphanumeric() && c != '_') {
-        let word = piece.trim_end_matches(|c: char| !c.is_alphanumeric() && c != '_');
-        path.extend(Some(word).filter(|word| !word.is_empty()));
-        match (&piece[word.len()..], prefix_lengths.last()) {
-            (":", _) | (" ", Some(_)) => {}
-            ("{", _) => prefix_lengths.push(path.len()),
-            (end @ ("," | "}"), Some(&length)) => {
-                if path.len() > length {
-                    paths.push(path.clone());
-                }
-                if end == "}" {
-                    prefix_lengths.pop();
-                }
-                path.truncate(prefix_lengths.last().copied().unwrap_or(0));
-            }
-            _ => break,
-        }
-    }
-    paths.extend(Some(path).filter(|path| !path.is_empty()));
-    paths
-}
-
-/// For each top-level module of a crate, the others that it names through `crate::` or `super::`, directly or by a name that
-/// `lib.rs` re-exports.
-fn imports(sources: &[Source]) -> BTreeMap<&str, BTreeSet<&str>> {
-    let code =
-        |source: &Source| source.code().into_iter().map(|(_, line)| line).collect::<Vec<_>>().join(" ");
-    let is_module = |source: &&Source| {
-        source.path != "lib.rs" && !source.path.contains("tests") && source.module() != "build"
-    };
-    let modules: BTreeSet<&str> = sources.iter().filter(is_module).map(Source::module).collect();
-    let lib = code(sources.iter().find(|source| source.path == "lib.rs").unwrap());
-    let mut homes: BTreeMap<&str, &str> = modules.iter().map(|module| (*module, *module)).collect();
-    for path in lib.split("use ").skip(1).flat_map(paths_at) {
-        let head = path.iter().find(|segment| !["crate", "self"].contains(segment));
-        if let Some(module) = head.and_then(|head| modules.get(*head).copied()) {
-            homes.entry(path[path.len() - 1]).or_insert(module);
-        }
-    }
-    let mut imports = BTreeMap::<&str, BTreeSet<&str>>::new();
-    for source in sources.iter().filter(is_module) {
-        let depth = source.path.split('/').count() - usize::from(source.path.ends_with("/mod.rs"));
-        let code = code(source);
-        let named = imports.entry(source.module()).or_default();
-        for root in ["crate::".to_owned(), "super::".repeat(depth)] {
-            let paths = code.split(&root).skip(1).flat_map(paths_at);
-            named
-                .extend(paths.filter_map(|path| homes.get(path[0])).filter(|home| **home != source.module()));
-        }
-    }
-    imports
-}
-
-/// The modules that are in a cycle, or on a path between two.
-fn cycles(sources: &[Source]) -> Vec<&str> {
-    let mut left = imports(sources);
-    while let Some(end) = left.keys().copied().find(|module| {
-        left[module].iter().all(|other| !left.contains_key(other))
-            || left.values().all(|named| !named.contains(module))
-    }) {
-        left.remove(end);
-    }
-    left.into_keys().collect()
-}
-
-#[test]
-fn a_cycle_through_a_re_export_is_found() {
-    let sources = [
-        ("lib.rs", "pub use b::{inner::Thing, Other};"),
-        ("a.rs", "use crate::{c::{X, Y}, Thing};"),
-        ("b/inner.rs", "fn f() { super::super::a::g() }"),
-        ("c.rs", ""),
-        ("d.rs", "use crate::a;"),
-    ];
-    let sources = sources.map(|(path, text)| Source { path: path.to_owned(), text: text.to_owned() });
-    assert_eq!(cycles(&sources), ["a", "b"]);
-}
-
-#[test]
-fn the_top_level_modules_of_a_crate_have_no_import_cycle() {
-    let mut findings = Vec::new();
-    for (name, _) in manifests() {
-        let sources = sources_below(&format!("src/{name}"));
-        let modules = cycles(&sources);
-        if !modules.is_empty() {
-            findings.push(format!("src/{name}: an import cycle among {modules:?}"));
-        }
-    }
-    report(&findings);
 }
 
 #[test]
