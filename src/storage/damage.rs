@@ -87,7 +87,7 @@ impl fmt::Display for Damage {
 pub fn describe_offsets(offsets: &Range<Offset>) -> String {
     match offsets.end - offsets.start {
         1 => format!("offset {} is", offsets.start),
-        _ => format!("offsets {} to {} are", offsets.start, offsets.end + -1),
+        _ => format!("offsets {} to {} are", offsets.start, offsets.end.previous()),
     }
 }
 

@@ -41,13 +41,13 @@ pub fn fill_offsets(
     let mut bytes = Vec::new();
     let mut next = offsets.start;
     for (&offset, marker) in markers.range(offsets.start..offsets.end.max(offsets.start)) {
-        bytes.extend(fillers(next, offset + -1, epochs).concat());
+        bytes.extend(fillers(next, offset.previous(), epochs).concat());
         let mut marker = *marker;
         assign_offsets(&mut marker, offset, epoch_at(epochs, offset).unwrap_or(LeaderEpoch::UNKNOWN));
         bytes.extend(marker);
         next = offset.next();
     }
-    bytes.extend(fillers(next, offsets.end + -1, epochs).concat());
+    bytes.extend(fillers(next, offsets.end.previous(), epochs).concat());
     bytes
 }
 
@@ -73,7 +73,7 @@ pub fn fillers(
     while from <= last {
         let after = epochs.partition_point(|(_, start)| *start <= from);
         let leader_epoch = after.checked_sub(1).map_or(LeaderEpoch::UNKNOWN, |slot| epochs[slot].0);
-        let epoch_end = epochs.get(after).map_or(last, |(_, start)| *start + -1);
+        let epoch_end = epochs.get(after).map_or(last, |(_, start)| start.previous());
         let until = last.min(epoch_end).min(from + i64::from(i32::MAX));
         batches.push(empty_batch(&BatchHeader {
             base_offset: from,

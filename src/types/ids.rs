@@ -71,6 +71,12 @@ impl Offset {
     pub fn next(self) -> Self {
         Self(self.0.saturating_add(1))
     }
+
+    /// Saturates at `i64::MIN`.
+    #[must_use]
+    pub fn previous(self) -> Self {
+        Self(self.0.saturating_sub(1))
+    }
 }
 
 impl Add<i64> for Offset {

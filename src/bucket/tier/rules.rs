@@ -85,7 +85,7 @@ impl TierManifest {
         // A node that starts from an older image of its disk uses the same leader epochs again.
         let last = self.last_reached_by(log).and_then(|it| Some((Offset(it.end_offset), it.last_crc?)));
         let Some((end, crc)) = last.filter(|(end, _)| *end > log.local_start()) else { return Ok(None) };
-        Ok(log.has_other_batch(end, crc)?.then_some(end + -1))
+        Ok(log.has_other_batch(end, crc)?.then_some(end.previous()))
     }
 
     /// Two logs with the same leader epoch at an offset agree up to it.
@@ -119,7 +119,11 @@ impl TierManifest {
     /// Where a follower starts again whose leader has no local record before `local_start`: at the end of a segment, where the
     /// tier has a producer snapshot.
     pub fn restart_offset(&self, local_start: Offset) -> Offset {
-        Offset(self.segments.get(self.slot_of(local_start + -1)).map_or(self.end_offset, |it| it.end_offset))
+        Offset(
+            self.segments
+                .get(self.slot_of(local_start.previous()))
+                .map_or(self.end_offset, |it| it.end_offset),
+        )
     }
 
     /// Fails if another leader has taken the manifest over. A process that `has_claimed` it in its epoch yields to another one.
@@ -161,7 +165,7 @@ impl TierManifest {
     pub fn replaces(&self, log: &impl ReplicaLog) -> Result<bool, Mismatch> {
         let (difference, end) = (self.first_difference(log)?, log.offsets().end);
         let is_replaced = difference.is_some() || end.0 < self.end_offset;
-        let is_newer = epoch_at(log.epochs(), end + -1).is_some_and(|it| {
+        let is_newer = epoch_at(log.epochs(), end.previous()).is_some_and(|it| {
             it.0 > self.leader_epoch || (it.0 == self.leader_epoch && difference.is_some())
         });
         if is_replaced && is_newer {

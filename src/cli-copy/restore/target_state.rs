@@ -380,7 +380,7 @@ impl TargetSnapshot {
                 return Ok(Some(format!(
                     "the source begins after the target's end: neither has offsets {kept_end} to {} of {partition}, and a \
                      restore deletes nothing in its target",
-                    source_start + -1
+                    source_start.previous()
                 )));
             }
             for lacking in log.lacking(kept_end..Offset(offsets.end)) {
@@ -389,7 +389,7 @@ impl TargetSnapshot {
                         "{partition} is compacted and had an open transaction, so it has to be copied again, but the source \
                          cannot replace the target's offsets {} to {}",
                         lacking.start,
-                        lacking.end + -1
+                        lacking.end.previous()
                     )));
                 }
             }

@@ -271,7 +271,7 @@ impl Check<'_> {
         }
         for (severity, location, offsets) in missing {
             let first = offsets.start;
-            let last = offsets.end + -1;
+            let last = offsets.end.previous();
             findings.push((
                 severity,
                 format!("{location}: offsets {first} to {last} are missing: {}", self.advice()),

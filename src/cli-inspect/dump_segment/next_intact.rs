@@ -48,7 +48,7 @@ impl NextIntact {
         let Some(Range { start, end }) = self.damaged.take() else { return Ok(()) };
         self.has_damage = true;
         let first_lost = self.expected.filter(|first| next.is_none_or(|next| *first < next));
-        let last_lost = first_lost.and(next).map(|next| next + -1);
+        let last_lost = first_lost.and(next).map(|next| next.previous());
         if self.is_json {
             return out.json(&json!({
                 "file": target.to_string(),

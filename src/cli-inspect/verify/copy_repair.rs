@@ -272,7 +272,7 @@ fn warn_of_rest(copy: &NamedCopy, target: &RepairTarget, taken: &Taken, output: 
         output.warn(format_args!(
             "{dir}: offsets {} to {} are not taken from {name}: {why}",
             offsets.start,
-            offsets.end + -1
+            offsets.end.previous()
         ));
     }
     let withheld = taken.lacking.iter().find(|(_, why)| !matches!(why, Lack::Absent | Lack::Damaged(_)));

@@ -139,7 +139,7 @@ fn repair_targets(
 /// The user who names a copy expects all records back, so these count as damage.
 fn not_restored(log: &LogOutcome) -> impl Iterator<Item = Finding> {
     log.losses.certain.iter().map(|lost| {
-        let what = format!("offsets {} to {} stay lost", lost.start, lost.end + -1);
+        let what = format!("offsets {} to {} stay lost", lost.start, lost.end.previous());
         Finding::damage(&log.dir, what, Remedy::Manual("repeat it if you find another copy")).of(lost.start)
     })
 }

@@ -69,7 +69,7 @@ fn check_seam(
     let is_only_replica = topic.is_some_and(|it| it.partitions.values().all(|it| it.replicas.len() == 1));
     Ok(match manifest.map(|it| difference(log, &it, is_only_replica)).transpose()?.flatten() {
         _ if end < only_remote.end => {
-            Some(format!("offsets {end} to {} are neither here nor in {url}", only_remote.end + -1))
+            Some(format!("offsets {end} to {} are neither here nor in {url}", only_remote.end.previous()))
         }
         Some(offset) if offset == log.log_end_offset()? => {
             Some(format!("{url} has records from offset {offset} on, where this log ends"))
@@ -95,7 +95,7 @@ fn start_in_tier(
         "the tier has records of this log, although the metadata log does not say so; {} takes the missing ones",
         suggest!("verify --repair {} --from {}", near(dir).display(), tier.url().display()).without_target()
     );
-    Ok(Some(Finding::damage(log.dir(), what, Remedy::Fill { first: lost.start, last: lost.end + -1 })))
+    Ok(Some(Finding::damage(log.dir(), what, Remedy::Fill { first: lost.start, last: lost.end.previous() })))
 }
 
 /// A note for each topic in the tier that the metadata neither has nor has deleted.

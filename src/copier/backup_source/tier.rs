@@ -170,7 +170,7 @@ async fn check(
             "the tier lacks an object of offsets {} to {}; {} names it. Put it back from the bucket's \
              earlier versions, or back the topic up elsewhere while a broker's disk has these records",
             offsets.start,
-            offsets.end + -1,
+            offsets.end.previous(),
             suggest!("verify {}", tier.url().display()).without_target()
         );
         Ok(Some(SkippedItem::failure(SkippedKind::Records, &log.key().partition, why)))

@@ -455,7 +455,7 @@ impl Batches {
             return None;
         }
         let first = std::mem::replace(&mut self.next, end);
-        Some(fillers(first, end + -1, epochs).concat().into())
+        Some(fillers(first, end.previous(), epochs).concat().into())
     }
 
     pub(super) fn next_batch(&mut self) -> Result<Option<Batch>, ReadError> {

@@ -25,7 +25,7 @@ impl Store {
         }
         let slot = self.logs.get(partition)?;
         let end = slot.log.log_end_offset();
-        let last = if slot.is_empty() { None } else { slot.reader().cursor(end + -1).read(1, end)? };
+        let last = if slot.is_empty() { None } else { slot.reader().cursor(end.previous()).read(1, end)? };
         let last = last.as_deref().map(BatchHeader::parse).transpose()?;
         // The source never had the empty batches and the markers that stand for a gap.
         let last = last.filter(|header| !stands_for_loss(header));

@@ -96,7 +96,7 @@ impl Store {
             let why = format!(
                 "offsets {tier_end} to {} are not in its copy, and the tier no longer has them or has other records; see 'A \
                  log that does not fit its tier' in the manual, or run again with '--cut' to copy them from the source",
-                start + -1
+                start.previous()
             );
             prepared.skipped.push(SkippedItem::failure(SkippedKind::Records, partition, why));
             return Ok(());

@@ -50,7 +50,7 @@ fn last_epoch(log: &LogReader) -> Result<Option<i32>, CopyError> {
         return Ok(None);
     }
     let end = log.log_end_offset()?;
-    let last = log.cursor(end + -1).read(1, end)?;
+    let last = log.cursor(end.previous()).read(1, end)?;
     Ok(last.as_deref().map(BatchHeader::parse).transpose()?.map(|header| header.leader_epoch.0))
 }
 

@@ -106,7 +106,7 @@ impl Round {
                 "offsets {} to {} are beyond the checkpointed high watermark; if the cluster is lost, 'klamm restore' with \
                  '--to-log-end' takes them from the node's directory",
                 beyond.start,
-                beyond.end + -1
+                beyond.end.previous()
             ));
         }
         if self.directory.is_out_of_sync(partition) {

@@ -150,7 +150,7 @@ fn note_replicas(directory: &Directory, choice: Choice<'_>, contents: &mut Conte
             contents.warnings.push(format!(
                 "{partition}: offsets {} to {} are beyond the checkpointed high watermark, and only '--to-log-end' restores them",
                 beyond.start,
-                beyond.end + -1
+                beyond.end.previous()
             ));
         }
     }
@@ -252,7 +252,8 @@ fn lost_log(directory: &Directory, partition: &TopicPartition, id: Uuid, choice:
     let end = listed(RECOVERY_POINT_FILE).max(listed(HIGH_WATERMARK_FILE)).unwrap_or_default();
     let lost = listed(LOG_START_OFFSET_FILE).unwrap_or_default()..end;
     if choice.is_partial && !lost.is_empty() {
-        let text = format!("{partition}: offsets {} to {} are lost with its folder", lost.start, end + -1);
+        let text =
+            format!("{partition}: offsets {} to {} are lost with its folder", lost.start, end.previous());
         directory.report(Finding::new(Severity::Damage, text));
     }
     StoredLog::lost(id, &lost)

@@ -206,7 +206,7 @@ impl Directory {
         let text = format!(
             "offsets {start} to {} are beyond the checkpointed high watermark, and are skipped; a broker, with -b, knows \
              whether they are committed",
-            end + -1
+            end.previous()
         );
         Some(Finding::new(Severity::Warning, text))
     }
@@ -226,7 +226,7 @@ impl Directory {
             "{}: no high watermark for {partition}, so offsets {start} to {} are not known to be committed \
              and are skipped. Read from a broker with -b, or read the files with {}",
             self.reader_of(partition).path().join(HIGH_WATERMARK_FILE).display(),
-            end + -1,
+            end.previous(),
             suggest!("dump-segment {}", self.path_of(partition).display()).without_target()
         );
         Some(Finding::new(severity, text))

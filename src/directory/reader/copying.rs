@@ -165,7 +165,7 @@ impl Directory {
         let reader = self.reader_of(partition);
         let synced = reader.recovery_point(partition).unwrap_or_default();
         let may_be_torn = end > start.max(synced) && self.copy.is_some() && !reader.is_clean()?;
-        if !may_be_torn || log.cursor(end + -1).read(1, end).is_ok() {
+        if !may_be_torn || log.cursor(end.previous()).read(1, end).is_ok() {
             return Ok(start..end);
         }
         let last = log.damage_before_recovery(start)?.pop();

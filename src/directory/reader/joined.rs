@@ -136,7 +136,7 @@ fn differ(copy: &Stretch, manifest: &TierManifest, tier: &Stretch) -> Result<boo
     let both = copy.offsets.start.max(tier.offsets.start)..copy.offsets.end.min(tier.offsets.end);
     Ok(!both.is_empty()
         && (first_difference(manifest, &copy.log)?.is_some()
-            || differ_at(&copy.log, &tier.log, both.end + -1)?))
+            || differ_at(&copy.log, &tier.log, both.end.previous())?))
 }
 
 /// What `copy` has before the tier. That then begins with a whole batch.
@@ -218,7 +218,7 @@ fn goes_back(
     later: &LogReader,
     start: Offset,
 ) -> Result<bool, StorageError> {
-    let earlier = epoch_at(&earlier.leader_epochs()?, end + -1);
+    let earlier = epoch_at(&earlier.leader_epochs()?, end.previous());
     let later = epoch_at(&later.leader_epochs()?, start);
     Ok(earlier.zip(later).is_some_and(|(earlier, later)| later < earlier))
 }

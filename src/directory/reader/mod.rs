@@ -550,7 +550,7 @@ impl Directory {
         if self.salvage.is_some() && result > log.log_start_offset()? {
             // The lookup has skipped corrupt batches too.
             damage.retain(|damage| damage.offsets.end != result);
-            log.cursor(result + -1).read_intact(1, result, |found| damage.push(found))?;
+            log.cursor(result.previous()).read_intact(1, result, |found| damage.push(found))?;
         }
         damage.retain(|damage| !self.is_left_out(partition, damage));
         damage.iter().filter(is_before).for_each(|damage| self.report(self.finding_of(damage)));

@@ -343,7 +343,7 @@ impl Directory {
                 format!(
                     "the backup's offsets {} to {} do not fit the tier's log, and are left out; {}",
                     offsets.start,
-                    offsets.end + -1,
+                    offsets.end.previous(),
                     self.backup_alone()
                 ),
             ),
@@ -353,7 +353,7 @@ impl Directory {
                     "the tier has empty batches for offsets {} to {}, as after a repair, and the backup's records there are left \
                      out; {}",
                     offsets.start,
-                    offsets.end + -1,
+                    offsets.end.previous(),
                     self.backup_alone()
                 ),
             ),
@@ -363,7 +363,7 @@ impl Directory {
                     "the tier's offsets {} to {} are from before the topic was deleted and restored, and are left out; {} is the \
                      tier alone",
                     offsets.start,
-                    offsets.end + -1,
+                    offsets.end.previous(),
                     self.path().join(TIER_FOLDER).display()
                 ),
             ),
@@ -371,7 +371,7 @@ impl Directory {
                 let mut text = format!(
                     "offsets {} to {} are neither in the backup nor in the tier",
                     offsets.start,
-                    offsets.end + -1
+                    offsets.end.previous()
                 );
                 if *open_transactions > 0 {
                     text += &format!(

@@ -81,7 +81,7 @@ impl SkippedOffsets {
 fn list(runs: &Runs) -> String {
     let shown = runs.iter().map(|run| match run.end - run.start {
         1 => run.start.to_string(),
-        _ => format!("{} to {}", run.start, run.end + -1),
+        _ => format!("{} to {}", run.start, run.end.previous()),
     });
     shown.collect::<Vec<_>>().join(", ")
 }

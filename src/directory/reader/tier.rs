@@ -165,7 +165,7 @@ impl Directory {
             Some(why) => format!(
                 "offsets {} to {} are only in the tier, which cannot be read: {why}",
                 offsets.start,
-                end + -1
+                end.previous()
             ),
             None => format!(
                 "records before offset {end} are in remote storage, which klamm does not read: use a broker, with -b. \
@@ -203,6 +203,6 @@ impl ReplicaLog for LocalFiles<'_> {
     }
 
     fn has_other_batch(&self, end: Offset, crc: u32) -> Result<bool, StorageError> {
-        Ok(self.log.crc_at(end + -1)?.is_some_and(|local| local != crc))
+        Ok(self.log.crc_at(end.previous())?.is_some_and(|local| local != crc))
     }
 }

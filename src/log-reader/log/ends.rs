@@ -102,7 +102,7 @@ impl LogReader {
             return Ok(found);
         }
         // Every startup checks the last batch, synced or not.
-        let last_synced = directory.recovery_point(partition).unwrap_or_default() + -1;
+        let last_synced = directory.recovery_point(partition).unwrap_or_default().previous();
         let mut cursor = self.cursor(from.max(last_synced).max(self.log_start_offset()?));
         while cursor.read_intact(SCAN_WINDOW, Offset(i64::MAX), |damage| found.push(damage))?.is_some() {}
         found.retain(|damage| damage.kind != DamageKind::Possible && damage.position.is_some());
@@ -254,7 +254,7 @@ impl LogReader {
     /// A log that ends after the offset of its clean shutdown may have a corrupt offset in its last batch.
     fn damage_after(&self, point: Offset) -> Result<Option<Damage>, StorageError> {
         let mut found = None;
-        self.cursor(point + -1).read_intact(1, point.next(), |damage| found = Some(damage))?;
+        self.cursor(point.previous()).read_intact(1, point.next(), |damage| found = Some(damage))?;
         Ok(found)
     }
 
@@ -274,7 +274,7 @@ impl LogReader {
         let mut found: Option<SegmentEnd> = None;
         let mut last = Offset(i64::MAX);
         while let Some(segment) = self.segment_with(last)?.filter(|it| it.base <= last) {
-            last = segment.base + -1;
+            last = segment.base.previous();
             let mut end = segment_end(segment)?;
             // No checksum covers a base offset, and no batch follows that would confirm the last one.
             if end.contiguous_next != end.next

@@ -86,11 +86,11 @@ impl LogReader {
             return Ok(true);
         }
         let epochs = self.first_read_epochs.get_or_init(|| self.leader_epochs().unwrap_or_default());
-        if end.last_epoch.is_some_and(|epoch| contradicts_epochs(epochs, epoch, end.next + -1)) {
+        if end.last_epoch.is_some_and(|epoch| contradicts_epochs(epochs, epoch, end.next.previous())) {
             return Ok(true);
         }
         // Brokers write a snapshot at the end of each segment.
-        if let Some(entry) = self.snapshot_at(end.next).get(&(end.next + -1))
+        if let Some(entry) = self.snapshot_at(end.next).get(&(end.next.previous()))
             && self
                 .header_at(&segment, entry.last_offset)?
                 .is_some_and(|batch| !is_last_batch_of(entry, &batch))

@@ -372,7 +372,7 @@ impl CheckpointCheck<'_> {
         let what = format!(
             "offsets {} to {} were {}, and are missing at the end of the log",
             log.end,
-            reached + -1,
+            reached.previous(),
             if is_flushed { "flushed" } else { "written" }
         );
         // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
@@ -391,7 +391,8 @@ impl CheckpointCheck<'_> {
         let log = self.log;
         let is_local = known.and_then(|known| known.topic(self.partition)).is_some() && !log.is_tiered;
         if let Some(Range { start, end: first }) = log.missing_at_start.clone().filter(|_| is_local) {
-            let what = format!("offsets {start} to {} are missing before the first segment", first + -1);
+            let what =
+                format!("offsets {start} to {} are missing before the first segment", first.previous());
             let remedy = Remedy::of_lost(start..first, log.is_only_copy);
             let finding = Finding::damage(log.dir.join(file_name(first, Suffix::Log)), what, remedy);
             self.findings.push(finding.of(start));

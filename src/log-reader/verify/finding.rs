@@ -116,7 +116,7 @@ impl Remedy {
     /// records.
     pub(super) fn of_lost(offsets: std::ops::Range<Offset>, is_only_copy: bool) -> Self {
         let fits_a_segment = offsets.end - offsets.start <= i64::from(i32::MAX);
-        let (first, last) = (offsets.start, offsets.end + -1);
+        let (first, last) = (offsets.start, offsets.end.previous());
         if is_only_copy && fits_a_segment {
             Self::Fill { first, last }
         } else {
@@ -126,7 +126,7 @@ impl Remedy {
 
     /// The remedy for a gap that only the batches of a copy can fill.
     pub(super) fn of_gap(offsets: &std::ops::Range<Offset>) -> Self {
-        Self::Missing { first: offsets.start, last: offsets.end + -1, fits_a_segment: false }
+        Self::Missing { first: offsets.start, last: offsets.end.previous(), fits_a_segment: false }
     }
 
     /// The offsets that a repair would give up.

@@ -189,7 +189,7 @@ impl MergeState {
             let what = format!(
                 "it begins with offset {}, the segment before it ends with {}",
                 report.expected,
-                next + -1
+                next.previous()
             );
             self.findings
                 .push(Finding::damage(path, what, Remedy::NeedsOperator).at(unit.start).of(report.expected));
@@ -200,7 +200,7 @@ impl MergeState {
     /// emptied.
     fn gap_before(&mut self, context: &Context, slot: usize, missing: Range<Offset>) {
         let from = missing.start;
-        let last = missing.end + -1;
+        let last = missing.end.previous();
         let before = context.segments[slot.saturating_sub(1)];
         let (path, what) = match before.bytes {
             0 => (before.base, format!("it is empty: offsets {from} to {last} are missing")),
@@ -217,7 +217,7 @@ impl MergeState {
 
     fn gap(&mut self, path: &std::path::Path, position: u64, missing: Range<Offset>) {
         let from = missing.start;
-        let last = missing.end + -1;
+        let last = missing.end.previous();
         let what = format!("offsets {from} to {last} are missing, in a log that was never compacted");
         let finding = Finding::damage(path, what, Remedy::of_gap(&missing));
         self.gaps.push((missing, finding.at(position).of(from)));

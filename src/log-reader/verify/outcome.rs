@@ -93,7 +93,7 @@ impl LogOutcome {
         for finding in findings.list_mut() {
             losses.add(finding);
             let (Some(lost), Severity::Damage) = (lost_offsets(finding), finding.severity) else { continue };
-            let (first, last) = (lost.start, lost.end + -1);
+            let (first, last) = (lost.start, lost.end.previous());
             // A snapshot has what a repair removes from the metadata log.
             let is_deleted =
                 last < start || self.partition.as_ref().is_some_and(|it| it.topic.as_str() == METADATA_TOPIC);

@@ -328,12 +328,12 @@ impl Reader<'_> {
             // Those zeros say nothing about the batches.
             _ if self.file.lacks_object() => {
                 let lost = resumes.filter(|base| *base > first);
-                let offsets = lost.map(|base| format!("offsets {first} to {}", base + -1));
+                let offsets = lost.map(|base| format!("offsets {first} to {}", base.previous()));
                 let offsets = offsets.as_deref().unwrap_or("the last records of the segment");
                 damage(format!("{offsets} cannot be read"), Remedy::Manual("put their object back"))
             }
             Some(base) => {
-                let last = base + -1;
+                let last = base.previous();
                 damage(
                     format!("{why}: {count} bytes are not a valid batch"),
                     Remedy::RemoveRange { end, first, last },

@@ -228,7 +228,7 @@ async fn remote_offset_for(
     let tier_end = remote.end_offset(partition).await?;
     Ok(partition.peek_log(|log| {
         if timestamp == LATEST_TIERED.0 {
-            return with_epoch(log, tier_end? + -1);
+            return with_epoch(log, tier_end?.previous());
         }
         let pending = tier_end.unwrap_or_default().max(log.log_start_offset());
         with_epoch(log, pending).filter(|_| pending < end)

@@ -160,7 +160,7 @@ impl Write {
             if !(next.0..=OFFSET_MAX).contains(&base_offset.0) {
                 return Err(rejected(
                     ErrorCode::InvalidRecord,
-                    format!("it cannot follow offset {}", next + -1),
+                    format!("it cannot follow offset {}", next.previous()),
                 )
                 .into());
             }

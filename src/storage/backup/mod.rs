@@ -227,5 +227,5 @@ pub fn log_options() -> LogOptions {
 /// Empty batches for the offsets from `first` to before `end`, which the source no longer had. With them, neither
 /// recovery nor a reader takes the gap for damage to the directory.
 pub fn gap_batches(first: Offset, end: Offset, epoch: LeaderEpoch) -> Vec<u8> {
-    fillers(first, end + -1, &[(epoch, first)]).concat()
+    fillers(first, end.previous(), &[(epoch, first)]).concat()
 }

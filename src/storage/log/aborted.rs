@@ -168,7 +168,7 @@ impl Log {
             AbortedTransaction {
                 producer_id,
                 first_offset: start,
-                last_offset: end + -1,
+                last_offset: end.previous(),
                 last_stable_offset: start,
             }
         });

@@ -390,7 +390,7 @@ impl Log {
     fn nothing_appended(&self) -> Appended {
         Appended {
             base_offset: self.log_end_offset,
-            last_offset: self.log_end_offset + -1,
+            last_offset: self.log_end_offset.previous(),
             log_append_time_ms: None,
             log_start_offset: self.log_start_offset,
             duplicate: false,

@@ -43,7 +43,11 @@ impl Log {
         let end = self.log_end_offset;
         assert!(active.size > size_before, "{}: the append added no bytes", self.partition);
         assert_eq!(self.producers.end_offset(), end, "{}: the producer state is behind", self.partition);
-        debug_assert!(active.can_hold(end + -1), "{}: offset {end} is beyond its segment", self.partition);
+        debug_assert!(
+            active.can_hold(end.previous()),
+            "{}: offset {end} is beyond its segment",
+            self.partition
+        );
         debug_assert!(
             self.are_new_entries_inside(active, size_before),
             "{}: wrong index entry",

@@ -24,7 +24,7 @@ impl Log {
         let losses = self.losses.as_ref().filter(|_| !self.is_tiered())?;
         let base = losses.orphans.last().copied().or(losses.start.as_ref().map(|lost| lost.offset))?;
         let next = self.segments.iter().find(|segment| segment.base > base)?;
-        (next.base > self.start_before_losses()).then(|| next.base + -1)
+        (next.base > self.start_before_losses()).then(|| next.base.previous())
     }
 
     /// The records below this offset were deleted on purpose.

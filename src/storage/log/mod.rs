@@ -253,7 +253,7 @@ impl Log {
 
     /// The leader epoch of the last batch. The latest epoch may be one in which this replica led without writing.
     pub fn last_batch_epoch(&self) -> LeaderEpoch {
-        self.leader_epochs().epoch_of(self.log_end_offset + -1).unwrap_or(LeaderEpoch::UNKNOWN)
+        self.leader_epochs().epoch_of(self.log_end_offset.previous()).unwrap_or(LeaderEpoch::UNKNOWN)
     }
 
     pub fn leader_epochs(&self) -> &LeaderEpochs {

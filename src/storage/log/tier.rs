@@ -94,7 +94,7 @@ impl Log {
 
     /// The checksum of the local batch that ends at `end`; `None` if no batch ends there, or it has an old format.
     pub fn crc_before(&self, end: Offset) -> Result<Option<u32>, StorageError> {
-        let last = end + -1;
+        let last = end.previous();
         let batch = self.segments[self.segment_slot(last)].find(&self.location, last)?;
         Ok(batch.filter(|batch| batch.last_offset == last).and_then(|batch| Some(batch.header?.crc)))
     }

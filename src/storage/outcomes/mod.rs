@@ -60,7 +60,7 @@ impl InterruptedTransaction {
     /// Names the records of a transaction whose outcome is unknown.
     pub fn describe_unknown(&self) -> String {
         let first = self.offsets.start;
-        let last = self.offsets.end + -1;
+        let last = self.offsets.end.previous();
         let offsets =
             if first == last { format!("offset {first}") } else { format!("offsets {first} to {last}") };
         format!(

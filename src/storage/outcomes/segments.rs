@@ -173,7 +173,7 @@ impl TransactionOutcomes {
             let left = bytes.end - position;
             let filled = file.read_at(&mut head[..left.min(MARKER_BYTES as u64) as usize], position)?;
             let head = &head[..filled];
-            let latest = resumes.map_or(next, |end| end + -1);
+            let latest = resumes.map_or(next, |end| end.previous());
             if self.restored.is_some()
                 && restore_marker(head).is_some_and(|it| self.restore(it, next, latest))
             {

@@ -121,7 +121,7 @@ pub(super) fn sort_out_orphans(
         let path = location.file(base, Suffix::TransactionIndex);
         let index = TransactionIndex::load(location, base).map_err(StorageError::io("read", &path))?;
         let earlier = index.iter().flat_map(|index| index.entries()).filter(|it| it.first_offset < gap_start);
-        let last_offset = gap_start + -1;
+        let last_offset = gap_start.previous();
         loaded.losses.aborted.extend(earlier.map(|entry| AbortedTransaction { last_offset, ..*entry }));
     }
     Ok(())

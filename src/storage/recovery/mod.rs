@@ -417,7 +417,7 @@ impl LogLoader<'_> {
     fn recheck_from(&self, loaded: &LoadedLog) -> Offset {
         let point = self.hints.recovery_point;
         if self.is_partition() && !self.hints.clean && point > loaded.log_start_offset {
-            point + -1
+            point.previous()
         } else {
             point
         }

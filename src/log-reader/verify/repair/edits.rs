@@ -78,7 +78,7 @@ pub(super) fn replace_holes(
     for Hole { bytes, offsets } in &holes {
         let kept = save_range(disk, &*file, path, bytes.clone())?;
         let filler_note = if replacements.has_empty_batch(offsets) {
-            format!("; an empty batch holds offsets {} to {}", offsets.start, offsets.end + -1)
+            format!("; an empty batch holds offsets {} to {}", offsets.start, offsets.end.previous())
         } else {
             String::new()
         };
@@ -130,7 +130,7 @@ pub(super) fn fill(
     replacements: &Replacements,
 ) -> io::Result<Option<RepairAction>> {
     let first = offsets.start;
-    let last = offsets.end + -1;
+    let last = offsets.end.previous();
     let path = dir.join(file_name(first, Suffix::Log));
     if disk.stat(&path)?.is_some_and(|stat| stat.len > 0) {
         return Ok(None);

@@ -198,7 +198,7 @@ impl RemoteLogs {
         if from.0 < manifest.start_offset || from >= local_start.min(limit) {
             return Ok((RemoteRecords::default(), from));
         }
-        let mut slots = manifest.slot_of(from)..manifest.slot_of(local_start + -1) + 1;
+        let mut slots = manifest.slot_of(from)..manifest.slot_of(local_start.previous()) + 1;
         while let Some(slot) = slots.next().filter(|_| bytes.is_none()) {
             bytes = LogReader::new(Arc::new(remote.only(slot)))
                 .cursor(from)

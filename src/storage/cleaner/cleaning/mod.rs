@@ -374,7 +374,7 @@ impl Cleaning {
         if is_full {
             self.begin_groups()?;
         } else if position >= segment.size {
-            self.map.advance(segment.end + -1);
+            self.map.advance(segment.end.previous());
             self.phase = Phase::BuildOffsetMap(Cursor { slot: at.slot + 1, position: 0 });
         } else {
             self.phase = Phase::BuildOffsetMap(Cursor { position, ..at });

@@ -90,7 +90,7 @@ pub(super) fn compare(
 /// The offset from which the copy has other records. The logs are read only if they differ where the shorter one ends,
 /// or if a segment may be foreign.
 pub(super) fn divergence(target: &RepairTarget, copy: &LogCopy) -> Result<Option<Offset>, StorageError> {
-    let last = target.end.min(copy.log.log_end_offset()?) + -1;
+    let last = target.end.min(copy.log.log_end_offset()?).previous();
     if last < target.first_offset() {
         return Ok(None);
     }

@@ -305,7 +305,7 @@ impl<'a> Filling<'a> {
         let highest = next_epoch.unwrap_or(LeaderEpoch(i32::MAX));
         let listed = self.matched.holes.epochs.iter();
         let epochs: Vec<_> = listed.map(|&(epoch, start)| (epoch.max(lowest).min(highest), start)).collect();
-        fillers(progress.next, end + -1, &epochs).concat()
+        fillers(progress.next, end.previous(), &epochs).concat()
     }
 
     fn finish(&mut self, hole: &Hole, progress: &Progress) -> io::Result<()> {
@@ -333,8 +333,9 @@ impl<'a> Filling<'a> {
         let name = &copy.name;
         let file =
             hole.segment.map_or_else(|| target.dir.clone(), |segment| log_path(&target.dir, segment.base));
-        let describe =
-            |it: &Range<Offset>| format!("offsets {} to {} are restored from {name}", it.start, it.end + -1);
+        let describe = |it: &Range<Offset>| {
+            format!("offsets {} to {} are restored from {name}", it.start, it.end.previous())
+        };
         let mut changes: Vec<String> = progress.taken.iter().map(describe).collect();
         if changes.is_empty() {
             changes.push(format!("{name} has no records to restore at offset {}", hole.offsets.start));

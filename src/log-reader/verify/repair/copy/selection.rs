@@ -79,7 +79,7 @@ impl MatchedCopy {
     /// Whether the part has the offsets of both intact and damaged batches of an earlier repair, whose markers take one
     /// offset each. A replica's damage is not filled, so its holes stay apart.
     fn is_in_two_holes(&self, part: &Part) -> bool {
-        let ends = self.holes.at(part.offsets.start).zip(self.holes.at(part.offsets.end + -1));
+        let ends = self.holes.at(part.offsets.start).zip(self.holes.at(part.offsets.end.previous()));
         let Some((first, last)) = ends else { return false };
         first.segment == last.segment && first.is_repaired != last.is_repaired && !self.target.is_replica
     }
