@@ -166,7 +166,7 @@ impl LogCheck {
             Ok(report) => (report, Ok(())),
             Err(error) => (UnitReport::gone(&self.units[unit]), Err(error)),
         };
-        failed.and(self.merge.lock().take(&self.context, &self.units, unit, report, buffers))
+        failed.and(self.merge.lock().add_report(&self.context, &self.units, unit, report, buffers))
     }
 
     /// Call this after all units were read.

@@ -1,4 +1,13 @@
 //! Merges the reports of a log's units in order, and runs the checks that need the whole log.
+//!
+//! A [unit](super::plan_units) is a segment or a part of one. Threads read the units in any order, so a report says only what its
+//! own bytes show. For each report, in the order of the log:
+//!
+//! 1. Its unit must start where the previous one stopped. A wrong offset index breaks that, and the unit is then read again.
+//! 2. Its offsets must continue the previous ones. Its leader epochs and time index entries are added to theirs.
+//! 3. Its batches and markers are replayed, to check sequence numbers, producer snapshots and transaction indexes.
+//!
+//! Gaps and leader epochs are judged at the end, when it is known whether the log was ever compacted.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,7 +33,7 @@ pub(super) struct Merger {
     /// The next unit to merge. Reports of later units wait in `waiting`.
     pub(super) next_unit: usize,
     waiting: BTreeMap<usize, UnitReport>,
-    joined: MergeState,
+    state: MergeState,
     /// A repair needs all findings: recovery would truncate the log at the first damage that it has left.
     pub(super) is_for_repair: bool,
 }
@@ -74,7 +83,7 @@ pub(super) struct MergedLog {
 impl Merger {
     /// Adds a unit's report, and merges all reports that are now in order. A unit that started at the wrong position is
     /// read again.
-    pub(super) fn take(
+    pub(super) fn add_report(
         &mut self,
         context: &Context,
         units: &[Unit],
@@ -86,25 +95,25 @@ impl Merger {
         while let Some(report) = self.waiting.remove(&self.next_unit) {
             let unit = &units[self.next_unit];
             self.next_unit += 1;
-            let report = self.joined.placed(context, unit, report, buffers)?;
+            let report = self.state.aligned_report(context, unit, report, buffers)?;
             if let Some(report) = report {
-                self.joined.join(context, unit, report)?;
+                self.state.merge_report(context, unit, report)?;
             }
             if !self.is_for_repair {
-                self.joined.findings.shorten();
+                self.state.findings.shorten();
             }
         }
         Ok(())
     }
 
     pub(super) fn finish(&mut self, context: &Context) -> MergedLog {
-        std::mem::take(&mut self.joined).finish(context)
+        std::mem::take(&mut self.state).finish(context)
     }
 }
 
 impl MergeState {
     /// Returns the report if its unit started where the previous one ended. Otherwise reads the unit again from there.
-    fn placed(
+    fn aligned_report(
         &mut self,
         context: &Context,
         unit: &Unit,
@@ -126,7 +135,7 @@ impl MergeState {
         read_unit(context, &again, buffers, &|_| {}).map(Some)
     }
 
-    fn join(&mut self, context: &Context, unit: &Unit, mut report: UnitReport) -> io::Result<()> {
+    fn merge_report(&mut self, context: &Context, unit: &Unit, mut report: UnitReport) -> io::Result<()> {
         if report.is_gone {
             // Retention deleted the segment in the meantime.
             self.next = None;
@@ -136,7 +145,7 @@ impl MergeState {
         if unit.is_first() {
             self.begin_segment(context, unit)?;
         }
-        self.chain(context, unit, &report);
+        self.check_offsets_continue(context, unit, &report);
         self.slot = unit.slot;
         self.stopped_at = report.stopped_at;
         self.next = Some(report.next);
@@ -147,11 +156,11 @@ impl MergeState {
         self.findings.append(std::mem::take(&mut report.findings));
         let path = context.path(context.segments[unit.slot].base, Suffix::Log);
         for (position, from, to) in report.gaps.drain(..) {
-            self.gap(&path, position, from..to);
+            self.add_gap(&path, position, from..to);
         }
-        self.join_epochs(&mut report.epochs);
-        self.join_times(context, unit, &mut report);
-        self.follow(context, unit, std::mem::take(&mut report.events))?;
+        self.merge_epochs(&mut report.epochs);
+        self.merge_time_index(context, unit, &mut report);
+        self.replay_producers(context, unit, std::mem::take(&mut report.events))?;
         if unit.is_last() {
             self.end_segment(context, unit)?;
         }
@@ -178,13 +187,13 @@ impl MergeState {
     }
 
     /// Checks that the unit's offsets continue those of the previous unit.
-    fn chain(&mut self, context: &Context, unit: &Unit, report: &UnitReport) {
+    fn check_offsets_continue(&mut self, context: &Context, unit: &Unit, report: &UnitReport) {
         let Some(next) = self.next else { return };
         let path = context.path(context.segments[unit.slot].base, Suffix::Log);
         if report.expected > next && unit.is_first() {
-            self.gap_before(context, unit.slot, next..report.expected);
+            self.add_gap_before_segment(context, unit.slot, next..report.expected);
         } else if report.expected > next {
-            self.gap(&path, unit.start, next..report.expected);
+            self.add_gap(&path, unit.start, next..report.expected);
         } else if report.expected < next {
             let what = format!(
                 "it begins with offset {}, the segment before it ends with {}",
@@ -198,7 +207,7 @@ impl MergeState {
 
     /// Reports missing offsets before the segment in `slot`: a segment is missing, or the previous one was truncated or
     /// emptied.
-    fn gap_before(&mut self, context: &Context, slot: usize, missing: Range<Offset>) {
+    fn add_gap_before_segment(&mut self, context: &Context, slot: usize, missing: Range<Offset>) {
         let from = missing.start;
         let last = missing.end.previous();
         let before = context.segments[slot.saturating_sub(1)];
@@ -215,7 +224,7 @@ impl MergeState {
         self.gaps.push((missing, finding));
     }
 
-    fn gap(&mut self, path: &std::path::Path, position: u64, missing: Range<Offset>) {
+    fn add_gap(&mut self, path: &std::path::Path, position: u64, missing: Range<Offset>) {
         let from = missing.start;
         let last = missing.end.previous();
         let what = format!("offsets {from} to {last} are missing, in a log that was never compacted");
@@ -248,19 +257,19 @@ impl MergeState {
         Ok(())
     }
 
-    fn join_epochs(&mut self, unit: &mut EpochTally) {
-        let mine = &mut self.epochs;
-        mine.wrong += unit.wrong;
-        mine.first_wrong = mine.first_wrong.or(unit.first_wrong);
-        mine.blamed.append(&mut unit.blamed);
+    fn merge_epochs(&mut self, unit: &mut EpochTally) {
+        let total = &mut self.epochs;
+        total.wrong += unit.wrong;
+        total.first_wrong = total.first_wrong.or(unit.first_wrong);
+        total.blamed.append(&mut unit.blamed);
         // Across units, and then within this one.
-        unit.lowest.into_iter().for_each(|lowest| mine.note(lowest));
-        mine.went_back = mine.went_back.or(unit.went_back);
-        mine.highest = mine.highest.max(unit.highest);
-        mine.first = mine.first.or(unit.first);
+        unit.lowest.into_iter().for_each(|lowest| total.note(lowest));
+        total.went_back = total.went_back.or(unit.went_back);
+        total.highest = total.highest.max(unit.highest);
+        total.first = total.first.or(unit.first);
     }
 
-    fn join_times(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
+    fn merge_time_index(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
         let path = context.path(context.segments[unit.slot].base, Suffix::TimeIndex);
         let severity = context.severity_of_index(unit.slot);
         let mut anomaly = |what: &str| {
@@ -287,12 +296,12 @@ impl MergeState {
         self.segment.is_unclosed |= report.index_check.is_unclosed;
         let unit_largest = Some(report.max_timestamp_ms).filter(|largest| *largest > i64::MIN);
         self.segment.largest_ms = self.segment.largest_ms.max(unit_largest);
-        self.join_grouped(context, unit, report);
+        self.report_grouped_entries(context, unit, report);
     }
 
     /// Before Kafka 4.1, followers wrote one entry per append, with the last offset of all its batches. Lookups work
     /// with such entries, but a single one indicates corruption.
-    fn join_grouped(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
+    fn report_grouped_entries(&mut self, context: &Context, unit: &Unit, report: &mut UnitReport) {
         let Some(first) = report.index_check.first_grouped.take() else { return };
         if report.index_check.grouped == 1 && !context.may_be_old {
             self.findings.push(first);
@@ -306,7 +315,8 @@ impl MergeState {
         self.findings.push(Finding::damage(path, what, Remedy::FixedAtStartup).with_severity(Severity::Note));
     }
 
-    fn follow(&mut self, context: &Context, unit: &Unit, events: Vec<Event>) -> io::Result<()> {
+    /// Applies the unit's batches and markers to the producer state, and compares that with the snapshots and transaction indexes.
+    fn replay_producers(&mut self, context: &Context, unit: &Unit, events: Vec<Event>) -> io::Result<()> {
         let path = context.path(context.segments[unit.slot].base, Suffix::Log);
         let epochs = context.epochs.as_deref().unwrap_or_default();
         for event in events {
@@ -327,8 +337,8 @@ impl MergeState {
                         wrong.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
                     }
                 }
-                Event::End(end) => self.ended(&path, &end, epochs, context.log_start)?,
-                Event::Snapshot(offset) => self.snapshot(context, offset)?,
+                Event::End(end) => self.apply_marker(&path, &end, epochs, context.log_start)?,
+                Event::Snapshot(offset) => self.compare_snapshot(context, offset)?,
                 Event::Epoch(epoch, offset) => {
                     if self.seen_epochs.last().is_none_or(|(last, _)| *last < epoch) {
                         self.seen_epochs.push((epoch, offset));
@@ -343,7 +353,7 @@ impl MergeState {
         anomaly.may_follow_promotion(listed) || anomaly.may_follow_promotion(&self.seen_epochs)
     }
 
-    fn ended(
+    fn apply_marker(
         &mut self,
         path: &std::path::Path,
         end: &End,
@@ -371,7 +381,7 @@ impl MergeState {
         reported.unless_cleaned.into_iter().for_each(|finding| self.unless_cleaned.push(finding));
     }
 
-    fn snapshot(&mut self, context: &Context, offset: Offset) -> io::Result<()> {
+    fn compare_snapshot(&mut self, context: &Context, offset: Offset) -> io::Result<()> {
         if !self.is_complete
             || self.is_damaged
             || context.segments.first().is_some_and(|first| first.base == offset)
