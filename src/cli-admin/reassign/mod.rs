@@ -1,9 +1,13 @@
 //! `klamm reassign`: plans, runs, monitors and cancels partition reassignments.
 //!
-//! `assignment` parses and prints Kafka's JSON. The client's `planner` places replicas, and `summary` explains its plan.
-//! `queue` starts reassignments, `snapshot` queries the progress, `blockers` explains what one is waiting for, `stalls`
-//! decides when to tell that, and `watch` waits for it. `throttle` sets the replication throttle. `space`, `redundancy` and
-//! `retention` warn of a plan's effects. `plan`, `run`, `status` and `cancel` are the commands.
+//! [`plan`], [`run`](mod@run), [`status`] and [`cancel`] are the commands.
+//!
+//! 1. `plan` has the client's `planner` place the replicas, and explains the result in a [`summary`]. [`space`], [`redundancy`]
+//!    and [`retention`] warn of its effects.
+//! 2. `run` reads an [`assignment`], sets the [`throttle`], and starts the moves through a [`queue`].
+//! 3. [`watch`] waits for them, with a [`snapshot`] of their progress at each turn. [`blockers`] explains what a move is waiting
+//!    for, and [`stalls`] decides when to tell that.
+//! 4. [`throttle_removal`] ends the throttle.
 
 mod assignment;
 mod blockers;

@@ -3,6 +3,13 @@
 //!
 //! Without `--repair` it never writes, and the directory may be in use. Findings that a running broker could have
 //! caused are checked again before they are reported as damage.
+//!
+//! 1. [`paths`] resolves the arguments, and a [`pass`] plans their logs. The checks themselves are in `log-reader/verify`.
+//! 2. The [`workers`] read the logs, and the pass compares them with the [`metadata`] and the [`tier`].
+//! 3. [`report`] prints the findings, and [`next_step`] the advice.
+//!
+//! [`repair`](mod@repair) locks the directories and runs such passes around its changes. [`copy_repair`] and [`tier_repair`]
+//! supply lost batches.
 
 mod against;
 mod compacted;
@@ -180,6 +187,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         output.info(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
         return compare(args, &bootstrap, output);
     }
+    check_files(args, output)
+}
+
+fn check_files(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let (disk, paths) = paths::resolve(&args.dir, &args.paths, args.repair, output)?;
     if paths.is_empty() {
         return Err(usage(

@@ -3,6 +3,11 @@
 //! By default it starts at the beginning, follows, and shows only committed records. It never creates a topic. With
 //! `-e` it stops exactly at the end offsets it saw at startup, even if they are preceded by transaction markers or
 //! compaction gaps.
+//!
+//! 1. [`files`] opens the arguments that are files, and not topics.
+//! 2. The flags set up a [sink](crate::read::sink), which decodes, selects and prints records.
+//! 3. With `-g`, a member of the [`group`] feeds it. Otherwise [`assigned`] finds the offsets to read, and a
+//!    [reader](crate::read::reader) takes their records from a cluster or a directory.
 
 mod assigned;
 mod files;
@@ -220,20 +225,7 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
             sink.decoder = Some(Decoder::with_internal_topics(sink.decoder.take(), &topic_names(args))?);
         }
         let group_id = args.group.clone().or_else(|| config.group.id.clone());
-        let is_assigned = input.files.is_some()
-            || args.skip_damaged
-            || args.cursor.is_some()
-            || args.times.is_given()
-            || args.search.reverse
-            || args.search.has_context();
-        let group = group_id.as_deref().filter(|_| !is_assigned);
-        if let Some(topic) =
-            args.topics.iter().find(|it| group.is_some() && it.contains(':') && !it.starts_with('^'))
-        {
-            return Err(usage(format!(
-                "{topic}: a group reads whole topics; '--cursor FILE' resumes single partitions"
-            )));
-        }
+        let group = joined_group(args, group_id.as_deref(), input.files.is_some())?;
         // The audit opens a directory for writing, so usage errors must come first.
         if args.audit.audit.is_some() {
             match group {
@@ -266,6 +258,29 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         let counted = auditor.map_or(Ok(()), Auditor::close);
         outcome.and_then(|exit| counted.map(|()| exit))
     })
+}
+
+/// The group to join. A `group.id` in the client's properties does not apply to flags that choose their own offsets.
+fn joined_group<'a>(
+    args: &Args,
+    group_id: Option<&'a str>,
+    reads_files: bool,
+) -> anyhow::Result<Option<&'a str>> {
+    let is_assigned = reads_files
+        || args.skip_damaged
+        || args.cursor.is_some()
+        || args.times.is_given()
+        || args.search.reverse
+        || args.search.has_context();
+    if is_assigned || group_id.is_none() {
+        return Ok(None);
+    }
+    if let Some(topic) = args.topics.iter().find(|it| it.contains(':') && !it.starts_with('^')) {
+        return Err(usage(format!(
+            "{topic}: a group reads whole topics; '--cursor FILE' resumes single partitions"
+        )));
+    }
+    Ok(group_id)
 }
 
 /// Moves the position of `-o 0@3000` to the topics, and refuses a position beside another start.

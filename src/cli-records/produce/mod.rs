@@ -3,8 +3,11 @@
 //! Nothing is dropped silently: empty lines are records, each failure is reported with its line number, and the exit
 //! code is 0 only if every record was acknowledged (with `-d`, synced to disk).
 //!
-//! A [`parser`] turns bytes into records, and a [`sender`] sends them. There are two loops over them: [`feed`] reads each
-//! input once, and [`ship`] keeps a position in each file.
+//! 1. [`run`] turns the [`args`] into a syntax and options, and loads the [`schemas`].
+//! 2. `send` checks the [`inputs`], and connects to a cluster or to the directory's broker.
+//! 3. A [`parser`] turns bytes into records, and a [`sender`] sends them. There are two loops over them: [`feed`] reads each
+//!    input once, and [`ship`] keeps a position in each file.
+//! 4. `send` waits for the directory's sync.
 
 mod args;
 mod decompress;
@@ -77,17 +80,12 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let schemas = Schemas::load(args)?;
     options.linger = Linger::new(args, &config.producer);
     options.transaction = transaction(args, &config.producer, shipping.is_some());
-    if let Some(shipping) = shipping.as_ref().filter(|_| args.dry_run) {
-        let limit = SizeLimit::new(&syntax, args.has_schema(), &config.producer);
-        match schemas.encoders(topic(args), &config, &Runtime::new(0)?, output) {
-            Ok(encoders) => options.encoders = encoders,
-            Err(error) if error.is::<BadFile>() || error.is::<Usage>() => return Err(error),
-            Err(error) => output
-                .warn(format_args!("{}; the lines are not checked against the schema", in_one_line(&error))),
-        }
-        let exit = ship::dry_run(args, shipping, &syntax, &options, limit, config, output)?;
-        return args.connection.confirm_preview(exit, output);
+    if args.dry_run
+        && let Some(shipping) = &shipping
+    {
+        return preview(args, &syntax, options, shipping, config, schemas, output);
     }
+    // A shipper that has nothing to send needs no broker.
     if let (Some(shipping), Some(id)) = (&shipping, &config.producer.transactional_id)
         && let Target::Dir(dir) = args.connection.target()?
         && !always_needs_broker(args)
@@ -96,6 +94,28 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return Ok(Exit::Done);
     }
     send(args, &syntax, options, shipping.as_ref(), config, schemas, output)
+}
+
+fn preview(
+    args: &Args,
+    syntax: &Syntax,
+    mut options: SendOptions,
+    shipping: &Shipping,
+    config: ClientConfig,
+    schemas: Schemas<'_>,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let limit = SizeLimit::new(syntax, args.has_schema(), &config.producer);
+    match schemas.encoders(topic(args), &config, &Runtime::new(0)?, output) {
+        Ok(encoders) => options.encoders = encoders,
+        Err(error) if error.is::<BadFile>() || error.is::<Usage>() => return Err(error),
+        Err(error) => {
+            output
+                .warn(format_args!("{}; the lines are not checked against the schema", in_one_line(&error)));
+        }
+    }
+    let exit = ship::dry_run(args, shipping, syntax, &options, limit, config, output)?;
+    args.connection.confirm_preview(exit, output)
 }
 
 fn send(

@@ -1,5 +1,9 @@
 //! `klamm serve`: runs one node in the foreground.
 //!
+//! 1. [`run`] collects the settings from the flags, the file, the [`environment`] and their [`references`], and validates them.
+//! 2. `check_config` rejects what cannot work, and warns of what is unsafe. `prepare` adds the certificates and the [`users`].
+//! 3. `serve` starts the node (`node/start`), creates the [`topics`], starts the [`registry`], and waits for a signal.
+//!
 //! It prints a line on stdout when it accepts connections, notifies systemd, and logs to stderr. SIGTERM, SIGHUP and
 //! SIGINT start a clean shutdown: requests that were read get their responses, logs are flushed, and the directory is
 //! marked clean. Further signals are ignored, as in Kafka, because `timeout` and some supervisors send more than one.
@@ -208,15 +212,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     memory_limit::report(config.memory, system_memory);
     heap::fit_into(config.memory);
     topics::check(&topics, &config)?;
-    config.tier.url.as_deref().map_or(Ok(()), check_tier)?;
-    unprotected::warn(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()));
-    metrics::warn_if_public(&config);
-    ipv6::warn(&config);
-    reject_zookeeper_mode(&config.all_dirs())?;
-    for dir in &config.log_dirs {
-        check_path(dir)?.inspect(|warning| tracing::warn!("{warning}"));
-        unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));
-    }
+    check_config(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()))?;
     let (config, own) = prepare(config, tls, users)?;
     let mut own = Startup { topics, registry, is_for_image, timeout, ..own };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
@@ -227,6 +223,20 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     // After a signal during startup, a thread that is still recovering logs must not delay the exit.
     runtime.shutdown_background();
     exit
+}
+
+/// `protocol` is what `--tls` and `--user` ask for.
+fn check_config(config: &BrokerConfig, protocol: SecurityProtocol) -> anyhow::Result<()> {
+    config.tier.url.as_deref().map_or(Ok(()), check_tier)?;
+    unprotected::warn(config, protocol);
+    metrics::warn_if_public(config);
+    ipv6::warn(config);
+    reject_zookeeper_mode(&config.all_dirs())?;
+    for dir in &config.log_dirs {
+        check_path(dir)?.inspect(|warning| tracing::warn!("{warning}"));
+        unwritable_partition(dir).inspect(|why| tracing::error!("{why}"));
+    }
+    Ok(())
 }
 
 fn open_audit(target: &str, with_allowed: bool, config: &BrokerConfig) -> anyhow::Result<AuditLog> {
