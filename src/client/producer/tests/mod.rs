@@ -26,7 +26,9 @@ use super::*;
 use crate::ClientOptions;
 use crate::fake::{Fake, MockRequest, MockResponse};
 
+mod backlog;
 mod claims;
+mod topics;
 
 const TOPIC_ID: Uuid = Uuid([7; 16]);
 
