@@ -158,8 +158,9 @@ async fn adding_a_voter_that_does_not_listen_fails_with_its_address_and_blocks_n
     nodes.start_all();
     let address = format!("127.0.0.1:{}", free_port());
     for _ in 0..2 {
+        let listener = format!("CONTROLLER={address}");
         let output =
-            nodes.klamm(&["cluster", "add-voter", "4", "--listener", &format!("CONTROLLER={address}")], "");
+            nodes.klamm(&["cluster", "add-voter", "4", "--listener", &listener, "--timeout", "5s"], "");
         let message = output.err;
         assert!(
             message.contains(&format!("nothing listens at {address}")) && message.contains("--quorum"),
