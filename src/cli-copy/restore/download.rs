@@ -221,3 +221,27 @@ fn finish(disk: &dyn Disk, entries: &[Entry], dir: &Path) -> std::io::Result<()>
     }
     disk.sync_dir(dir)
 }
+
+#[cfg(test)]
+mod tests {
+    use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
+
+    use super::*;
+
+    #[test]
+    fn a_download_loses_its_mark_only_when_all_its_files_are_durable() {
+        let (disk, dir) = (FaultyDisk::new(), Path::new("/d"));
+        create_dir_durably(&*disk, &dir.join(UNFINISHED_RESTORE)).unwrap();
+        disk.create_dir(&dir.join("t-0")).unwrap();
+        let file = dir.join("t-0/file");
+        disk.open(&file, Access::Create).unwrap();
+        disk.record();
+        finish(&*disk, &[Entry { path: "t-0".into(), bytes: None, modified_ms: 0 }], dir).unwrap();
+        let has = |disk: &FaultyDisk, path: &Path| disk.stat(path).unwrap().is_some();
+        for moment in disk.crash_points() {
+            let left = moment.restart(Survival::LastEntry);
+            assert!(has(&left, &dir.join(UNFINISHED_RESTORE)) || has(&left, &file), "{moment:?}");
+        }
+        assert!(!has(&disk.restart(Survival::Nothing), &dir.join(UNFINISHED_RESTORE)));
+    }
+}

@@ -196,7 +196,7 @@ impl Contents {
         let image = match survival {
             Survival::Nothing => self.durable.clone(),
             Survival::Names => Image { len: self.live.len, ..self.cut_durable() },
-            Survival::Everything | Survival::Contents => self.live.clone(),
+            Survival::Everything | Survival::Contents | Survival::LastEntry => self.live.clone(),
             Survival::Torn(_) => self.torn(random),
             Survival::Seeded(_) => self.randomized(random),
         };

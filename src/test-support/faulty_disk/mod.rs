@@ -39,6 +39,8 @@ pub enum Survival {
     Names,
     /// The content of files whose directory entries were synced.
     Contents,
+    /// All contents, but only the latest change of a directory entry. It shows a missing sync between two such changes.
+    LastEntry,
     /// Everything except the end of each file's latest write.
     Torn(u64),
     /// A random choice of sector versions, lengths and directory changes.
@@ -79,6 +81,16 @@ impl CrashPoint {
     /// The disk after a power failure at this point.
     pub fn restart(&self, survival: Survival) -> Arc<FaultyDisk> {
         FaultyDisk::over(self.tree.survive(survival))
+    }
+
+    /// The disk after the process is killed at this point. What was not synced can still be lost.
+    pub fn after_kill(&self) -> Arc<FaultyDisk> {
+        FaultyDisk::over(Tree::clone(&self.tree))
+    }
+
+    /// Whether the call renames or removes something.
+    pub fn is_rename_or_removal(&self) -> bool {
+        self.call.starts_with("rename") || self.call.starts_with("remove")
     }
 }
 

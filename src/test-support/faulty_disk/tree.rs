@@ -230,6 +230,7 @@ impl Tree {
         match survival {
             Survival::Nothing | Survival::Contents => Vec::new(),
             Survival::Everything | Survival::Names | Survival::Torn(_) => all.clone(),
+            Survival::LastEntry => all.last().into_iter().cloned().collect(),
             // Either a prefix, as a journal leaves it, or any subset.
             Survival::Seeded(_) if random.one_in(3) => {
                 all[..random.below(all.len() as u64 + 1) as usize].to_vec()

@@ -8,6 +8,7 @@ pub mod hostile_disk;
 pub mod in_process;
 pub mod nodes;
 pub mod ports;
+pub mod power_failures;
 mod process;
 pub mod random;
 pub mod random_message;

@@ -1,5 +1,6 @@
 //! A repair from a copy is killed, loses the power or runs out of space, and is repeated.
 
+use std::cell::RefCell;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,12 +9,15 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::verify::repair_from;
 use klamm_storage::Disk;
+use klamm_storage::checkpoint::CLEAN_SHUTDOWN_FILE;
 use klamm_storage::disk::{create_dir_durably, read_small, replace_file};
+use klamm_storage::log_files::UNFINISHED_REPAIR_FILE;
 use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
 
 use super::super::segments::segments;
 use super::logs::{History, Template, entries_in};
 use super::{assert_intact, harm};
+use crate::support::power_failures::{after_each_rename, assert_durable, contents};
 use crate::support::random::{Random, is_whole};
 use crate::support::stored::files_in;
 
@@ -51,6 +55,33 @@ impl Scene {
         paths.iter().flat_map(|path| read_small(disk, path).unwrap().unwrap()).collect()
     }
 
+    /// Checks the files that a power failure leaves during one repair from `copies`, and after it.
+    fn assert_ordered(&self, copies: &[PathBuf]) {
+        let (disk, folder) = (&self.on_faulty_disk(), self.dir.join("t-0"));
+        let repaired_disk: Arc<dyn Disk> = disk.clone();
+        let repair = || drop(repair_from(&repaired_disk, &self.dir, copies, &mut Output::discard()));
+        let damaged = contents(disk, &folder, ".log");
+        let marked = RefCell::new(Vec::new());
+        after_each_rename(disk, repair, |left, when| {
+            let logs = contents(left, &folder, ".log");
+            // A start trusts the offset index that it finds.
+            for path in logs.keys().filter(|path| when.contains(&format!("rename {}.tmp", path.display()))) {
+                assert_eq!(left.stat(&path.with_extension("index")).unwrap(), None, "{when}");
+            }
+            // A copy's batches go in before the mark is removed, and a file of their own makes the next start recover them.
+            if copies.is_empty() && left.stat(&self.dir.join(CLEAN_SHUTDOWN_FILE)).unwrap().is_some() {
+                marked.borrow_mut().push((logs, when.to_owned()));
+            }
+        });
+        let repaired = contents(disk, &folder, ".log");
+        for (logs, when) in marked.into_inner() {
+            assert!(logs == damaged || logs == repaired, "half a repair is marked clean: {when}");
+        }
+        for ending in [".log", ".kept", UNFINISHED_REPAIR_FILE] {
+            assert_durable(disk, &folder, ending);
+        }
+    }
+
     fn assert_repeatable(&self, disk: &Arc<FaultyDisk>, aborts: &[u8], when: &str) {
         eprintln!("{when}");
         assert_eq!(self.repair(disk).unwrap(), Exit::Done);
@@ -70,6 +101,8 @@ fn check(runs_max: usize, damage: impl Fn(&Path, &mut Random)) {
     }
     let aborts = scene.content(&scene.on_faulty_disk(), "txnindex");
     damage(&scene.dir.join("t-0"), &mut random);
+    scene.assert_ordered(&[]);
+    scene.assert_ordered(std::slice::from_ref(&scene.copy));
     let disk = scene.on_faulty_disk();
     disk.record();
     assert_eq!(scene.repair(&disk).unwrap(), Exit::Done);
@@ -121,6 +154,17 @@ fn damage_first_marker(folder: &Path) {
     let mut bytes = fs::read(&path).unwrap();
     bytes[marker.bytes.end - 2] ^= 0x40;
     fs::write(path, bytes).unwrap();
+}
+
+#[test]
+fn the_repair_of_a_base_offset_can_be_repeated() {
+    check(1, |folder, _| {
+        let segment = segments(folder).remove(0);
+        let path = folder.join(format!("{}.log", segment.stem));
+        let mut bytes = fs::read(&path).unwrap();
+        bytes[segment.batches[0].bytes.start + 3] ^= 0x40;
+        fs::write(path, bytes).unwrap();
+    });
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Codec, ProducerState, batches};
+use klamm_storage::listing::finish_swap;
 use klamm_storage::{ActiveProducer, AppendOrigin, Log, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::{CrashPoint, Failure, FaultyDisk, Survival};
 use klamm_types::{Offset, ProducerEpoch, ProducerId};
@@ -13,6 +14,7 @@ use super::world::{
     Entry, START_MS, append, batch, clean_with, create, entries, last_values, limits, marker, names, open,
     partition_dir, read_committed, rules, seeds,
 };
+use crate::support::power_failures::{after_each_rename, assert_durable};
 
 pub(super) fn options() -> LogOptions {
     LogOptions {
@@ -133,6 +135,42 @@ fn a_power_cut_at_any_call_leaves_the_log_as_it_was() {
             expected.check(&moment.restart(survival), expected.end, &what);
         }
     }
+}
+
+#[test]
+fn a_power_cut_in_the_recovery_of_a_killed_swap_leaves_the_log_as_it_was() {
+    let (expected, moments) = recorded();
+    let is_swap = |moment: &&CrashPoint| moment.is_rename_or_removal() && moment.call.contains(".cleaned");
+    // Those of the first new segment.
+    for killed in moments.iter().filter(is_swap).take(4) {
+        let disk = killed.after_kill();
+        let hints = OpenHints { recovery_point: expected.end, ..OpenHints::default() };
+        disk.record();
+        open(&disk, options(), hints, START_MS);
+        for moment in disk.crash_points().iter().filter(|it| it.is_rename_or_removal()) {
+            let what = format!("killed at {killed:?}, and then {moment:?}");
+            expected.check(&moment.restart(Survival::LastEntry), expected.end, &what);
+        }
+    }
+}
+
+#[test]
+fn a_repair_finishes_a_killed_swap_durably() {
+    let (expected, moments) = recorded();
+    let has_begun = |moment: &&CrashPoint| moment.call.starts_with("rename") && moment.call.ends_with(".log");
+    let disk = moments.iter().find(has_begun).unwrap().after_kill();
+    let finish = || assert!(finish_swap(&*disk, &partition_dir()).unwrap());
+    after_each_rename(&disk, finish, |left, when| {
+        let mut log = open(
+            left,
+            options(),
+            OpenHints { recovery_point: expected.end, ..OpenHints::default() },
+            START_MS,
+        );
+        log.advance_high_watermark(expected.end);
+        assert_eq!(last_values(&seen(&log)), last_values(&expected.records), "{when}");
+    });
+    assert_durable(&disk, partition_dir(), ".log");
 }
 
 #[test]

@@ -89,7 +89,7 @@ fn a_replica_has_the_last_values_of_a_prefix_after_a_cut_at_any_call() {
     assert_eq!(seen(&log).len(), 4);
     for moment in disk.crash_points() {
         let seeded = (0..seeds(2) as u64).map(|seed| Survival::Seeded(moment.change * 1_000 + seed));
-        for survival in seeded.chain([Survival::Nothing, Survival::Everything]) {
+        for survival in seeded.chain([Survival::Nothing, Survival::Everything, Survival::LastEntry]) {
             let log = recover(&moment.restart(survival), true);
             let end = log.log_end_offset().0 as usize;
             let is_killed_round = matches!(survival, Survival::Everything) && moment.change > round_from;

@@ -121,16 +121,16 @@ impl Disk for Mounts {
     }
 }
 
-fn claimed(disk: &Arc<FaultyDisk>) -> LogDirectories {
-    let disk: Arc<dyn Disk> = Arc::new(Mounts(Arc::clone(disk)));
+fn claimed(disk: &Arc<FaultyDisk>, has_mounts: bool) -> LogDirectories {
+    let disk: Arc<dyn Disk> = if has_mounts { Arc::new(Mounts(Arc::clone(disk))) } else { disk.clone() };
     let directories = LogDirectories::open(&disk, &["/m", "/a"].map(PathBuf::from)).unwrap();
     directories.claim("cluster", 1, random::id).unwrap();
     directories
 }
 
 /// The one log that a start finds, with `/m` reserved for metadata.
-fn moved_log(disk: &Arc<FaultyDisk>) -> Log {
-    let mut directories = claimed(disk);
+fn moved_log(disk: &Arc<FaultyDisk>, has_mounts: bool) -> Log {
+    let mut directories = claimed(disk, has_mounts);
     directories.reserve_for_metadata(Path::new("/m"));
     let mut planned = directories.plan_assigned(0, |_| (None, None), &mut random::id).unwrap();
     assert_eq!(planned.len(), 1);
@@ -138,9 +138,14 @@ fn moved_log(disk: &Arc<FaultyDisk>) -> Log {
 }
 
 #[test]
-fn a_power_cut_at_any_call_of_a_move_across_file_systems_keeps_the_records_and_the_log_start() {
+fn a_power_cut_at_any_call_of_a_move_keeps_the_records_and_the_log_start() {
+    move_through_power_cuts(true);
+    move_through_power_cuts(false);
+}
+
+fn move_through_power_cuts(has_mounts: bool) {
     let disk = FaultyDisk::new();
-    let directories = claimed(&disk);
+    let directories = claimed(&disk, has_mounts);
     let partition = TopicPartition::from_dir_name("t-0").unwrap();
     let options = LogOptions::default();
     let mut log = directories.all()[0].create_log(partition, Some(Uuid([7; 16])), options, 0).unwrap();
@@ -153,11 +158,16 @@ fn a_power_cut_at_any_call_of_a_move_across_file_systems_keeps_the_records_and_t
     directories.finish_clean(&[log.checkpoint()], 1, None);
     drop((log, directories));
     disk.record();
-    moved_log(&disk);
+    moved_log(&disk, has_mounts);
+    let left = disk.restart(Survival::Nothing);
+    assert!(left.files("/m/t-0".as_ref()).is_empty() && !left.files("/a/t-0".as_ref()).is_empty());
     for moment in disk.crash_points() {
-        let seeded = (0..4).map(Survival::Seeded);
-        for survival in [Survival::Nothing, Survival::Everything, Survival::Names].into_iter().chain(seeded) {
-            let log = moved_log(&moment.restart(survival));
+        let seeded = (0..2).map(Survival::Seeded);
+        for survival in [Survival::Nothing, Survival::Everything, Survival::Names, Survival::LastEntry]
+            .into_iter()
+            .chain(seeded)
+        {
+            let log = moved_log(&moment.restart(survival), has_mounts);
             let found = (log.dir(), log.log_start_offset(), log.log_end_offset());
             assert_eq!(found, (Path::new("/a/t-0"), Offset(1), Offset(3)), "{moment:?}, {survival:?}");
         }

@@ -16,8 +16,11 @@ use klamm_copier::{
 use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::backup::Backup;
 use klamm_node::{NodeOptions, RunningNode};
+use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use klamm_record::{BatchBuilder, BatchHeader, Compression, ProducerState, batches};
+use klamm_storage::Disk as _;
+use klamm_storage::backup::Marker;
 use klamm_test_support::faulty_disk::{Failure, FaultyDisk, Survival};
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicName, TopicPartition, Uuid};
@@ -25,6 +28,7 @@ use tokio::runtime::Runtime;
 
 use super::broker::connect;
 use super::{Count, seeds, survivals};
+use crate::support::power_failures;
 
 const DIR: &str = "/backups/kafka";
 /// Beyond the margin that a new backup starts with.
@@ -327,6 +331,72 @@ fn a_backup_can_be_served_and_continued_after_a_power_cut_at_every_call() {
     assert_eq!(records(&disk).unwrap()[POSITIONS_TOPIC].len(), 1);
     count.broken.truncate(12);
     count.finish("backups");
+}
+
+#[test]
+fn a_run_is_listed_only_when_its_logs_are_durable_and_a_cut_first_saves_its_records() {
+    let runtime = Runtime::new().unwrap();
+    let logs = |disk: &FaultyDisk| power_failures::contents(disk, DIR, ".log");
+    let number_of_run = |disk: &Arc<FaultyDisk>| {
+        let backup = Backup::open(disk.clone(), Path::new(DIR)).unwrap();
+        backup.and_then(|backup| backup.last_run().unwrap()).map(|run| run.number)
+    };
+    let source = |time_ms, cut: Given, committed| Source {
+        time_ms,
+        topics: BTreeMap::from([("cut", cut)]),
+        committed: vec![("cut", committed)],
+        keep: None,
+    };
+    let first = given(1, 0, &[0, 2], 0);
+    let diverged = Given { batches: vec![first.batches[0].clone(), batch(2, 1, 4, false)], ..first.clone() };
+    let mut longer = diverged.clone();
+    longer.batches.push(batch(4, 1, 4, false));
+    let disk = FaultyDisk::new();
+    runtime.block_on(source(10_000, first.clone(), 2).back_up(&disk)).unwrap();
+    // The first changes the group, and the second only the records.
+    for source in [source(20_000, diverged, 4), source(30_000, longer, 4)] {
+        disk.record();
+        runtime.block_on(source.back_up(&disk)).unwrap();
+        let (finished, number) = (logs(&disk), number_of_run(&disk));
+        for moment in disk.crash_points().iter().filter(|moment| moment.call.starts_with("sync")) {
+            let left = moment.restart(Survival::Nothing);
+            let found = logs(&left);
+            assert!(found.values().any(|bytes| bytes.ends_with(&first.batches[1])), "{moment:?}");
+            assert!(number_of_run(&left) < number || found == finished, "{moment:?}");
+        }
+    }
+}
+
+#[test]
+fn a_backup_on_which_a_command_has_run_is_unopened_again_only_without_its_traces() {
+    let (runtime, disk) = (Runtime::new().unwrap(), FaultyDisk::new());
+    let source = Source {
+        topics: BTreeMap::from([("t", given(1, 0, &[0], 0))]),
+        committed: Vec::new(),
+        ..history().remove(0)
+    };
+    runtime.block_on(source.back_up(&disk)).unwrap();
+    let folders =
+        |disk: &FaultyDisk| disk.list(Path::new(DIR)).unwrap().iter().filter(|it| it.is_dir).count();
+    let metadata = |disk: &FaultyDisk| disk.files(&Path::new(DIR).join("__cluster_metadata-0"));
+    let before = folders(&disk);
+    runtime.block_on(async {
+        let config = BrokerConfig::load(Layers { dirs: vec![DIR.into()], ..Layers::default() }).unwrap().0;
+        let options =
+            NodeOptions { disk: disk.clone(), listens: false, ..NodeOptions::new(config.for_command()) };
+        let broker = RunningNode::start(options).await.unwrap();
+        // This creates the coordinator's topic.
+        let request = FindCoordinatorRequest { key: "x".into(), key_type: 1, ..Default::default() };
+        connect(&broker).call(3, &request).await;
+        broker.shutdown().await.unwrap();
+    });
+    assert!(folders(&disk) > before);
+    let back_up = || drop(runtime.block_on(source.back_up(&disk)).unwrap());
+    power_failures::after_each_rename(&disk, back_up, |left, when| {
+        let is_unopened = Marker::is_unopened_in(&**left, Path::new(DIR));
+        let has_log = metadata(left).iter().any(|path| path.extension().is_some_and(|it| it == "log"));
+        assert!(!is_unopened || (folders(left) == before && !has_log), "{when}");
+    });
 }
 
 #[test]

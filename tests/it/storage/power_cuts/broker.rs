@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use klamm_config::{BrokerConfig, Layers};
@@ -88,6 +89,9 @@ impl Acknowledged {
             DeleteTopicsRequest { topics: vec![topic], timeout_ms: 10_000, ..DeleteTopicsRequest::default() };
         assert_eq!(client.call_latest(&request).await.responses[0].error_code, 0);
         self.note(Fact::Topic(name.to_owned(), Some(false)));
+        let left = self.disk.restart(Survival::Nothing).files("/data".as_ref());
+        let has_old_name = |path: &&PathBuf| path.iter().any(|it| *it == *format!("{name}-0"));
+        assert_eq!(left.iter().find(has_old_name), None, "a power failure brings the folder back");
     }
 
     async fn trim(&mut self, client: &mut Client, topic: &str, partition: i32, offset: i64) {

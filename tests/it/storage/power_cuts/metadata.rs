@@ -115,9 +115,15 @@ fn metadata_and_its_snapshots_survive_a_power_cut_at_every_call() {
     }
     let mut count = Count { workloads: 1, ..Count::default() };
     let step = if seeds(0) == 0 { 2 } else { 1 };
-    for moment in moments.iter().step_by(step) {
+    for (index, moment) in moments.iter().enumerate() {
         count.moments += 1;
-        for survival in survivals(moment.change, seeds(0)) {
+        let mut tried = if index % step == 0 { survivals(moment.change, seeds(0)) } else { Vec::new() };
+        if moment.is_rename_or_removal()
+            && (moment.call.ends_with(".log") || moment.call.ends_with(".checkpoint"))
+        {
+            tried.push(Survival::LastEntry);
+        }
+        for survival in tried {
             count.restarts += 1;
             let checked =
                 catch_unwind(AssertUnwindSafe(|| runtime.block_on(check(&acknowledged, moment, survival))));

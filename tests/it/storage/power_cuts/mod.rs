@@ -6,11 +6,14 @@
 mod backup;
 mod broker;
 mod check;
+mod cluster;
 mod commands;
 mod erase;
 mod faults;
+mod folders;
 mod metadata;
 mod run;
+mod segments;
 mod shipper;
 mod story;
 mod workloads;
@@ -85,13 +88,14 @@ fn panic_text(panic: &(dyn std::any::Any + Send)) -> String {
 
 /// Every way of losing things, with so many seeds; or with none of them, one way that differs from moment to moment.
 fn survivals(moment: u64, seeds: u64) -> Vec<Survival> {
-    let plain = [Survival::Nothing, Survival::Everything, Survival::Names, Survival::Contents];
+    let plain =
+        [Survival::Nothing, Survival::Everything, Survival::Names, Survival::Contents, Survival::LastEntry];
     let drawn = (0..seeds.max(1)).flat_map(move |seed| {
         let seed = moment * 1_000_003 + seed;
         [Survival::Torn(seed), Survival::Seeded(seed), Survival::Seeded(!seed)]
     });
     let all: Vec<Survival> = plain.into_iter().chain(drawn).collect();
-    if seeds == 0 { vec![all[(moment * 5 % 7) as usize]] } else { all }
+    if seeds == 0 { vec![all[(moment * 5 % 8) as usize]] } else { all }
 }
 
 #[test]
