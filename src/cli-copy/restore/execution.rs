@@ -25,9 +25,8 @@ use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Offset, ProducerId, TopicName, TopicPartition, Uuid};
 use serde::Serialize;
 
-use super::Args;
 use super::plan::Plan;
-use super::target_state::{Action, Step};
+use super::{Action, Args, Step};
 use crate::copying;
 
 const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);

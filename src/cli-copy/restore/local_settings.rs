@@ -4,7 +4,7 @@ use klamm_config::{CLEANUP_POLICY, CleanupPolicy, REMOTE_STORAGE_ENABLE, is_true
 use klamm_copier::{MIN_INSYNC_REPLICAS, is_of_tier};
 use klamm_types::suggest;
 
-use super::target_state::{Action, Step};
+use super::{Action, Step};
 
 /// Adds those that can apply to the settings of `step`, and returns a warning that names the others.
 pub(super) fn add(step: &mut Step, is_same_cluster: bool) -> Option<String> {

@@ -11,6 +11,7 @@ mod summary;
 mod target_state;
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use klamm_cli_base::args::{Connection, DryRun, Target, parse_property};
 use klamm_cli_base::buckets::require_local;
@@ -19,13 +20,18 @@ use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::times::{is_relative, parse_utc};
 use klamm_cli_base::zones::ZoneFlag;
+use klamm_copier::cluster_target::settings::Settings;
+use klamm_copier::directory_source::StoredTopic;
+use klamm_copier::producing_target::Inspection;
 use klamm_directory::contents::{self, Choice};
 use klamm_directory::paths::{keep_source, split};
 use klamm_directory::{CopyOptions, Directory};
 use klamm_log_reader::DirectoryReader;
 use klamm_storage::{RealDisk, rescue};
-use klamm_types::{Clock as _, SystemClock, TopicName};
+use klamm_types::{Clock as _, SystemClock, TopicName, Uuid};
 use plan::Plan;
+use serde::Serialize;
+use target_state::Present;
 
 use crate::backup::{is_unused_backup, privacy, reject_nested};
 use crate::copying::{AccessArgs, CopyArgs, SelectionArgs, parse_pattern, time_text};
@@ -272,4 +278,50 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
         return Ok(Exit::failed_if(plan.is_rejected()));
     };
     Ok(outcome.exit())
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum Action {
+    Create,
+    /// The topic exists and is empty.
+    Fill,
+    Resume,
+    /// An earlier restore has finished with fewer records, and nobody has written to the topic since.
+    TopUp,
+    /// All records are there, and the promotion was interrupted.
+    Promote,
+    /// An earlier restore has finished.
+    None,
+    /// The target has schemas of its own, and none were requested.
+    Skip,
+    Reject,
+}
+
+impl Action {
+    fn writes_records(self) -> bool {
+        matches!(self, Self::Create | Self::Fill | Self::Resume | Self::TopUp)
+    }
+}
+
+#[derive(Debug, Clone)]
+struct Step {
+    stored: Arc<StoredTopic>,
+    action: Action,
+    /// Why the topic is refused or skipped.
+    reason: Option<String>,
+    /// `None` if the topic does not exist.
+    present: Option<Present>,
+    is_writable: bool,
+    inspection: Inspection,
+    replication_factor: i16,
+    /// All that the topic has in the end.
+    settings: Settings,
+    bytes: u64,
+}
+
+impl Step {
+    fn present_id(&self) -> Uuid {
+        self.present.as_ref().map_or(Uuid::ZERO, |present| present.id)
+    }
 }

@@ -18,8 +18,8 @@ use klamm_directory::paths::shown;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{Offset, Order as _, SCHEMAS_TOPIC, plural, suggest};
 
-use super::target_state::{Action, Present, Step, TargetSnapshot};
-use super::{Args, Until, local_settings, retention};
+use super::target_state::{Present, TargetSnapshot};
+use super::{Action, Args, Step, Until, local_settings, retention};
 
 pub(super) struct Plan {
     pub(super) cluster: Cluster,

@@ -9,7 +9,7 @@ use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::kafka_default;
 use klamm_types::{ByteSize, duration_of_ms, plural, print_duration, suggest};
 
-use super::target_state::{Action, Step};
+use super::{Action, Step};
 
 pub(super) const RETENTION_MS: &str = "retention.ms";
 const RETENTION_BYTES: &str = "retention.bytes";

@@ -8,9 +8,8 @@ use klamm_types::{ByteSize, plural};
 use serde_json::{Value, json};
 
 use super::execution::Outcome;
-use super::how_to_continue;
 use super::plan::Plan;
-use super::target_state::{Action, Step};
+use super::{Action, Step, how_to_continue};
 use crate::copying::time_text;
 
 /// The messages that come before anything is written.

@@ -18,60 +18,13 @@ use klamm_copier::producing_target::{Inspection, ProducingTarget, TargetState};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::Operation;
 use klamm_types::{Offset, SCHEMAS_TOPIC, TopicName, TopicPartition, Uuid, plural};
-use serde::Serialize;
 
-use super::Until;
+use super::{Action, Step, Until};
 use crate::copying::time_text;
 
 const IS_IN_USE: &str = "it was restored up to other offsets, and is in use";
 const IS_ORIGINAL: &str = "it is the topic that the backup was made of";
 const IS_MIRROR: &str = "it is a mirror in the target";
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "snake_case")]
-pub(super) enum Action {
-    Create,
-    /// The topic exists and is empty.
-    Fill,
-    Resume,
-    /// An earlier restore has finished with fewer records, and nobody has written to the topic since.
-    TopUp,
-    /// All records are there, and the promotion was interrupted.
-    Promote,
-    /// An earlier restore has finished.
-    None,
-    /// The target has schemas of its own, and none were requested.
-    Skip,
-    Reject,
-}
-
-impl Action {
-    pub(super) fn writes_records(self) -> bool {
-        matches!(self, Self::Create | Self::Fill | Self::Resume | Self::TopUp)
-    }
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Step {
-    pub(super) stored: Arc<StoredTopic>,
-    pub(super) action: Action,
-    /// Why the topic is refused or skipped.
-    pub(super) reason: Option<String>,
-    /// `None` if the topic does not exist.
-    pub(super) present: Option<Present>,
-    pub(super) is_writable: bool,
-    pub(super) inspection: Inspection,
-    pub(super) replication_factor: i16,
-    /// All that the topic has in the end.
-    pub(super) settings: Settings,
-    pub(super) bytes: u64,
-}
-
-impl Step {
-    pub(super) fn present_id(&self) -> Uuid {
-        self.present.as_ref().map_or(Uuid::ZERO, |present| present.id)
-    }
-}
 
 /// A topic of the target.
 #[derive(Debug, Clone, Default)]

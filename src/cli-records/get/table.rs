@@ -11,10 +11,9 @@ use klamm_cli_base::process::explain_lack_of_memory;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_types::plural;
 
-use crate::read::follow;
-use crate::read::notices::PrintError;
 use crate::read::reader::{Next, Reader};
 use crate::read::source::Span;
+use crate::read::{PrintError, follow};
 
 #[derive(Clone, Copy)]
 struct Newest {

@@ -14,8 +14,8 @@ use thiserror::Error;
 
 use super::args::Args;
 use super::encoding::HEAD_BYTES;
-use super::names;
 use super::parser::Syntax;
+use super::rotation;
 use super::signatures::{Compressed, GZIP, ZIP};
 
 const BUFFER_BYTES: usize = 128 << 10;
@@ -102,7 +102,7 @@ pub(super) fn check_format(format: Compressed, file: Option<&str>) -> io::Result
 
 /// Fails for a file with a compressed name that has zeros in place of its signature. The rest is no text.
 pub(super) fn check_zeros(name: &str, head: &[u8]) -> io::Result<()> {
-    if names::is_compressed(name) && head.starts_with(&[0, 0]) {
+    if rotation::is_compressed(name) && head.starts_with(&[0, 0]) {
         return Err(io::Error::other(
             "it has the name of a compressed file, but begins with zeros, as after a crash; restore it from a backup",
         ));

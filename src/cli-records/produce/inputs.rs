@@ -12,8 +12,8 @@ use klamm_storage::disk::descriptor_budget;
 use super::args::Args;
 use super::decompress::{IfCompressed, check_format, check_zeros};
 use super::encoding::{reject_tar, reject_utf16};
-use super::names;
 use super::parser::Syntax;
+use super::rotation;
 use super::signatures::Compressed;
 use super::source::Source;
 
@@ -99,7 +99,9 @@ fn is_newer_rotation(first: &Path, second: &Path) -> bool {
         ))
     }
     first.parent() == second.parent()
-        && describe(first).zip(describe(second)).is_some_and(|(first, second)| names::is_newer(first, second))
+        && describe(first)
+            .zip(describe(second))
+            .is_some_and(|(first, second)| rotation::is_newer(first, second))
 }
 
 fn check_head(source: &Source, syntax: &Syntax, if_compressed: IfCompressed) -> anyhow::Result<()> {

@@ -42,4 +42,52 @@ pub(crate) mod times;
 pub(crate) mod topics;
 pub(crate) mod writer;
 
+use std::io;
+
 pub(crate) use klamm_cli_base::range;
+use klamm_query::QueryError;
+use klamm_record::BatchError;
+
+#[derive(Debug)]
+pub(crate) enum PrintError {
+    Damaged {
+        offset: i64,
+        source: BatchError,
+    },
+    /// A record does not fit the format.
+    Format {
+        offset: i64,
+        why: String,
+    },
+    Query {
+        offset: i64,
+        error: QueryError,
+    },
+    Output(io::Error),
+}
+
+impl PrintError {
+    fn in_partition(self, topic: &str, partition: i32) -> anyhow::Error {
+        let what = match self {
+            Self::Output(error) => return error.into(),
+            Self::Damaged { offset, source } => format!("the batch at offset {offset} is corrupt: {source}"),
+            Self::Format { offset, why } => {
+                format!("the record at offset {offset} does not fit the format: {why}")
+            }
+            Self::Query { offset, error } => format!("record at offset {offset}: {error}"),
+        };
+        anyhow::anyhow!("{topic}-{partition}: {what}")
+    }
+}
+
+impl From<(i64, BatchError)> for PrintError {
+    fn from((offset, source): (i64, BatchError)) -> Self {
+        Self::Damaged { offset, source }
+    }
+}
+
+impl From<io::Error> for PrintError {
+    fn from(error: io::Error) -> Self {
+        Self::Output(error)
+    }
+}

@@ -2,7 +2,6 @@
 //! cannot be read.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
@@ -10,9 +9,10 @@ use klamm_cli_base::transactions::hidden;
 use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ClientOptions, ConsumeError, ConsumerEvent, Fetched};
 use klamm_protocol::ErrorCode;
-use klamm_query::QueryError;
-use klamm_record::{BatchError, batches};
+use klamm_record::batches;
 use klamm_types::{TopicName, TopicPartition, Uuid, suggest};
+
+use super::PrintError;
 
 /// Prints each condition once, even if every partition reports it, and tracks the resulting exit code.
 pub(crate) struct Notices {
@@ -208,49 +208,5 @@ impl Notices {
                 suggest!("groups reset {} {}:{} --to {} --execute", group, topic, partition, next)
             ),
         }
-    }
-}
-
-#[derive(Debug)]
-pub(crate) enum PrintError {
-    Damaged {
-        offset: i64,
-        source: BatchError,
-    },
-    /// A record does not fit the format.
-    Format {
-        offset: i64,
-        why: String,
-    },
-    Query {
-        offset: i64,
-        error: QueryError,
-    },
-    Output(io::Error),
-}
-
-impl PrintError {
-    pub(super) fn in_partition(self, topic: &str, partition: i32) -> anyhow::Error {
-        let what = match self {
-            Self::Output(error) => return error.into(),
-            Self::Damaged { offset, source } => format!("the batch at offset {offset} is corrupt: {source}"),
-            Self::Format { offset, why } => {
-                format!("the record at offset {offset} does not fit the format: {why}")
-            }
-            Self::Query { offset, error } => format!("record at offset {offset}: {error}"),
-        };
-        anyhow::anyhow!("{topic}-{partition}: {what}")
-    }
-}
-
-impl From<(i64, BatchError)> for PrintError {
-    fn from((offset, source): (i64, BatchError)) -> Self {
-        Self::Damaged { offset, source }
-    }
-}
-
-impl From<io::Error> for PrintError {
-    fn from(error: io::Error) -> Self {
-        Self::Output(error)
     }
 }

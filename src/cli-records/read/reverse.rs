@@ -12,10 +12,10 @@ use klamm_cli_base::render::LogRecord;
 use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
 use klamm_record::batches;
 
+use super::PrintError;
 use super::backward::{GROWTH, Window};
 use super::buffer::RecordBuffer;
 use super::held::{PartitionId, id_of};
-use super::notices::PrintError;
 use super::pipeline::PIPE_BYTES;
 use super::progress::Direction;
 use super::reader::{Next, Reader};

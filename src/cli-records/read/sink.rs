@@ -16,12 +16,12 @@ use klamm_record::RecordRef;
 use klamm_types::{Clock as _, MessageLimit, SystemClock, plural};
 use parking_lot::Mutex;
 
+use super::PrintError;
 use super::buffer::RecordBuffer;
 use super::context::Context;
 use super::cursor_file::CursorFile;
 use super::decoding::Decoder;
 use super::held::{Added, Held};
-use super::notices::PrintError;
 use super::writer::{ChunkedWriter, Pause};
 use crate::audit_tally::Tally;
 

@@ -206,7 +206,7 @@ pub(super) fn agreed(mut offsets: Vec<Offset>, majority: usize) -> Option<Offset
     offsets.get(majority.checked_sub(1)?).copied()
 }
 
-/// The change in progress.
+/// The change of the voter set that is in progress.
 #[derive(Debug)]
 pub(super) struct Change {
     /// The waiting request; `None` if the response was already sent.

@@ -1,4 +1,4 @@
-//! A group of any type, and the queries that all types support.
+//! A shard's groups, of any type, and the queries that all types support.
 
 mod admin;
 mod classic;

@@ -169,7 +169,7 @@ fn partition_count(topic: &Topic) -> i32 {
 }
 
 /// Marks the ACLs and quotas that the source has lost. It must precede adding the source's new topics, which hide the loss.
-pub(super) fn note_loss(catalog: &mut Catalog, source: &Description) {
+fn note_loss(catalog: &mut Catalog, source: &Description) {
     let topic_ids = catalog.topics.values().filter_map(source_id).collect();
     if source.has_lost_all(&topic_ids, &catalog.acls, &catalog.quotas) {
         catalog.lost_acls.clone_from(&catalog.acls);

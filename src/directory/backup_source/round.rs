@@ -1,4 +1,4 @@
-//! Describes a log directory at the start of a backup's round.
+//! One round of a backup of a log directory: describes the directory, and passes each read to its partition's log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -159,6 +159,70 @@ impl Round {
         };
         has_positions().unwrap_or(true)
     }
+
+    pub(super) fn read_all(
+        &mut self,
+        cursors: &[Cursor],
+        bytes_max: usize,
+    ) -> Vec<Result<Read, PartitionError>> {
+        let mut room = bytes_max.max(1);
+        let mut reads = Vec::new();
+        for cursor in cursors {
+            let read = self.read(cursor, room);
+            if let Ok(Read::Batches { bytes, .. }) = &read {
+                room = room.saturating_sub(bytes.len());
+            }
+            reads.push(read);
+        }
+        let open = self.logs.values_mut().flatten().flatten().filter(|log| log.cursor.is_some());
+        open.skip(CURSORS_MAX).for_each(|log| log.cursor = None);
+        reads
+    }
+
+    fn read(&mut self, cursor: &Cursor, bytes_max: usize) -> Result<Read, PartitionError> {
+        let partition = &cursor.partition;
+        if matches!(self.logs.get(partition), Some(Ok(None) | Err(PartitionError::Transient(_)))) {
+            self.open_log(partition);
+        }
+        let log = match self.logs.get_mut(partition) {
+            Some(Ok(Some(log))) => log,
+            Some(Ok(None)) if cursor.offset == 0 => {
+                return Ok(Read::Batches { bytes: Bytes::new(), bounds: Bounds::default() });
+            }
+            Some(Err(error)) => return Err(error.clone()),
+            Some(Ok(None)) | None => {
+                return Err(PartitionError::Transient("the source no longer has the topic".to_owned()));
+            }
+        };
+        let read = log.read(&self.directory, cursor, bytes_max);
+        // Checked last, so that nothing of a new topic with this name is returned.
+        let ids = cursor.topic_id.zip(log.reader.topic_id().ok().flatten());
+        if ids.is_some_and(|(copied, found)| copied != found) && self.directory.intact_image().is_some() {
+            let why = "the source's topic was deleted and created again during the copy";
+            return Err(PartitionError::Transient(why.to_owned()));
+        }
+        if matches!(read, Ok(Read::Diverged(_))) && !self.directory.has_partition_dir(partition) {
+            return Err(PartitionError::Transient("the source no longer has the topic".to_owned()));
+        }
+        read.map_err(|error| classified(&self.directory, partition, &error))
+    }
+
+    pub(super) fn local_batch(
+        &self,
+        partition: &TopicPartition,
+        offset: Offset,
+    ) -> anyhow::Result<LocalBatch> {
+        let local = LogReader::in_dir(self.directory.location().disk(), &self.directory.path_of(partition));
+        let bytes = local.cursor(offset).read(1, offset.next())?;
+        if offset < local.log_start_offset()? {
+            return Ok(LocalBatch::OnlyInTier);
+        }
+        Ok(bytes
+            .as_deref()
+            .map(BatchHeader::parse)
+            .transpose()?
+            .map_or(LocalBatch::Absent, LocalBatch::Found))
+    }
 }
 
 /// Only a compacted log is searched beyond its start. The backup may copy that again, and expire the earlier copy.
@@ -248,70 +312,4 @@ fn left_out_of_metadata(stored: &StoredGroups) -> Vec<SkippedItem> {
         ));
     }
     items
-}
-
-impl Round {
-    pub(super) fn read_all(
-        &mut self,
-        cursors: &[Cursor],
-        bytes_max: usize,
-    ) -> Vec<Result<Read, PartitionError>> {
-        let mut room = bytes_max.max(1);
-        let mut reads = Vec::new();
-        for cursor in cursors {
-            let read = self.read(cursor, room);
-            if let Ok(Read::Batches { bytes, .. }) = &read {
-                room = room.saturating_sub(bytes.len());
-            }
-            reads.push(read);
-        }
-        let open = self.logs.values_mut().flatten().flatten().filter(|log| log.cursor.is_some());
-        open.skip(CURSORS_MAX).for_each(|log| log.cursor = None);
-        reads
-    }
-
-    fn read(&mut self, cursor: &Cursor, bytes_max: usize) -> Result<Read, PartitionError> {
-        let partition = &cursor.partition;
-        if matches!(self.logs.get(partition), Some(Ok(None) | Err(PartitionError::Transient(_)))) {
-            self.open_log(partition);
-        }
-        let log = match self.logs.get_mut(partition) {
-            Some(Ok(Some(log))) => log,
-            Some(Ok(None)) if cursor.offset == 0 => {
-                return Ok(Read::Batches { bytes: Bytes::new(), bounds: Bounds::default() });
-            }
-            Some(Err(error)) => return Err(error.clone()),
-            Some(Ok(None)) | None => {
-                return Err(PartitionError::Transient("the source no longer has the topic".to_owned()));
-            }
-        };
-        let read = log.read(&self.directory, cursor, bytes_max);
-        // Checked last, so that nothing of a new topic with this name is returned.
-        let ids = cursor.topic_id.zip(log.reader.topic_id().ok().flatten());
-        if ids.is_some_and(|(copied, found)| copied != found) && self.directory.intact_image().is_some() {
-            let why = "the source's topic was deleted and created again during the copy";
-            return Err(PartitionError::Transient(why.to_owned()));
-        }
-        if matches!(read, Ok(Read::Diverged(_))) && !self.directory.has_partition_dir(partition) {
-            return Err(PartitionError::Transient("the source no longer has the topic".to_owned()));
-        }
-        read.map_err(|error| classified(&self.directory, partition, &error))
-    }
-
-    pub(super) fn local_batch(
-        &self,
-        partition: &TopicPartition,
-        offset: Offset,
-    ) -> anyhow::Result<LocalBatch> {
-        let local = LogReader::in_dir(self.directory.location().disk(), &self.directory.path_of(partition));
-        let bytes = local.cursor(offset).read(1, offset.next())?;
-        if offset < local.log_start_offset()? {
-            return Ok(LocalBatch::OnlyInTier);
-        }
-        Ok(bytes
-            .as_deref()
-            .map(BatchHeader::parse)
-            .transpose()?
-            .map_or(LocalBatch::Absent, LocalBatch::Found))
-    }
 }

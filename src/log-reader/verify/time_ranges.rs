@@ -1,4 +1,4 @@
-//! Checks and rebuilds time range indexes. Readers do not depend on them, so every finding is a note.
+//! Checks time range indexes. Readers do not depend on them, so every finding is a note.
 
 use std::path::PathBuf;
 

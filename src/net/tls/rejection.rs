@@ -1,4 +1,4 @@
-//! Why a certificate is refused, and the `openssl` command that makes an acceptable one.
+//! Parses certificates, and explains why one is refused, with the `openssl` command that makes an acceptable one.
 
 use std::collections::HashSet;
 use std::ops::RangeInclusive;

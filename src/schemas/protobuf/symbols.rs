@@ -12,6 +12,7 @@ use super::tree::{Declarations, Enum, Field, File, Message, Type};
 /// For the fully qualified name of a package, message or enum. The normalized text repeats it in every field.
 const NAME_BYTES_MAX: usize = 1_024;
 
+/// The fields that are encoded as groups.
 #[derive(Debug, Default)]
 pub(super) struct Groups {
     /// The full names of the fields.

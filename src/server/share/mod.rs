@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `sessions` | share sessions, and the share partitions that they use |
 //! | `slot` | one share partition behind its lock |
-//! | `sessions/keeper` | its task: loading, persisting, expiring locks |
+//! | `sessions/keeper` | a share partition's task: loading, persisting, expiring locks |
 //! | `slot/reader`, `excerpts` | reading its log, and parts of large batches |
 //! | `sessions/dead_letters` | the dead-letter queue |
 //! | `coordinator` | the share coordinator, which stores the state of share partitions |

@@ -27,8 +27,9 @@ use positions::Positions;
 
 use super::{Args, CommitWhen};
 use crate::member::{GroupSession, expiry, membership_failure, next_event, offsets, subscription};
+use crate::read::PrintError;
 use crate::read::interrupt::Interrupt;
-use crate::read::notices::{Notices, PrintError};
+use crate::read::notices::Notices;
 use crate::read::progress::ReadProgress;
 use crate::read::sink::{Progress, Sink};
 use crate::read::writer::Pause;

@@ -11,7 +11,7 @@ use super::content::{Decoded, FileError, Found};
 use super::matching::{Draft, is_related, is_sought};
 use super::new_files::{COPYING_MS, Decision, taken_for_copy};
 use super::position::Position;
-use crate::produce::names;
+use crate::produce::rotation;
 
 #[derive(Default)]
 pub(super) struct Compressions {
@@ -74,11 +74,11 @@ fn originals_in<'a>(drafts: &'a [Draft<'_>]) -> Vec<Original<'a>> {
             if position.is_some_and(|it| it.is_copy || it.is_beside_copy()) {
                 continue;
             }
-            let is_compressed = names::is_compressed(file.name());
+            let is_compressed = rotation::is_compressed(file.name());
             originals.push(Original { root: draft.root, file, position, is_compressed });
         }
     }
-    originals.order_by_key(|it| !names::is_set_aside(it.file.name()));
+    originals.order_by_key(|it| !rotation::is_set_aside(it.file.name()));
     originals
 }
 
@@ -116,7 +116,8 @@ impl NewFile<'_> {
         }
         let head = self.file.head()?;
         for draft in drafts {
-            for position in draft.unused.iter().filter(|it| is_sought(it) && !names::is_compressed(&it.name))
+            for position in
+                draft.unused.iter().filter(|it| is_sought(it) && !rotation::is_compressed(&it.name))
             {
                 if (head.is_empty() || position.fingerprint.begins_like(head))
                     && is_related((draft.root, &position.name), (self.root, self.file.name()))
@@ -134,7 +135,7 @@ impl NewFile<'_> {
         let (file, head) = (self.file, self.file.head()?);
         // In a copied volume, only the names show which came first.
         let is_earlier = original.file.stamp.created_ns <= file.stamp.created_ns
-            || names::is_set_aside_for(original.file.name(), file.name());
+            || rotation::is_set_aside_for(original.file.name(), file.name());
         let begins_alike = match original.position {
             // An argument that names the copy asks for the lines that the first run has left out.
             Some(position) if position.is_skipped() && file.is_named => false,
@@ -158,7 +159,7 @@ impl NewFile<'_> {
         if decoded == Decoded::Whole {
             return self.whole_beside(original, &end);
         }
-        if names::is_set_aside_for(original.file.name(), self.file.name()) {
+        if rotation::is_set_aside_for(original.file.name(), self.file.name()) {
             let is_copy = end.sent_bytes == 0 || or_unrelated(original.file.has(&end))?;
             return Ok(is_copy.then_some(Decision::Copy(None)));
         }
@@ -177,17 +178,17 @@ impl NewFile<'_> {
     fn whole_beside(&self, original: &Original<'_>, end: &Position) -> Result<Option<Decision>, FileError> {
         let name = original.file.name();
         let is_own = self.root == original.root;
-        let is_named_for_it = names::is_set_aside_for(name, self.file.name());
+        let is_named_for_it = rotation::is_set_aside_for(name, self.file.name());
         // Other rules know copies of the current file, and those that have the time of their original.
         let has_other_rule = (is_own && !original.file.is_rotated) || self.file.stamp.has_kept_time();
-        if !is_named_for_it && (has_other_rule || original.is_compressed || names::is_set_aside(name)) {
+        if !is_named_for_it && (has_other_rule || original.is_compressed || rotation::is_set_aside(name)) {
             return Ok(None);
         }
         let is_as_long = end.sent_bytes > 0 && or_unrelated(original.file.last_tail())?.end == end.sent_bytes;
         if !is_as_long || !or_unrelated(original.file.has(end))? {
             return Ok(None);
         }
-        let is_distinct = is_own || !end.is_short() || names::without_temporary(name).is_some();
+        let is_distinct = is_own || !end.is_short() || rotation::without_temporary(name).is_some();
         // A new original may as well be the next of two equal logs.
         let is_certain = is_named_for_it || (is_distinct && original.position.is_some());
         Ok(Some(if is_certain { self.copy_of(original) } else { Decision::SendEqual(name.to_owned()) }))
@@ -198,7 +199,7 @@ impl NewFile<'_> {
         if self.is_fresh {
             return Decision::Wait(None);
         }
-        let is_in_doubt = !names::is_set_aside_for(original.file.name(), self.file.name());
+        let is_in_doubt = !rotation::is_set_aside_for(original.file.name(), self.file.name());
         Decision::Copy(is_in_doubt.then(|| taken_for_copy(self.file, original.file)))
     }
 

@@ -8,7 +8,7 @@ use super::look::FamilyLook;
 use super::matching::Basis;
 use super::notice::Notice;
 use super::position::Position;
-use crate::produce::names;
+use crate::produce::rotation;
 
 /// A rotated file that has not changed for this long is finished, even if no newer one has content. The bytes that wait in
 /// any other are reported then.
@@ -95,7 +95,7 @@ fn is_finished(look: &FamilyLook, index: usize, position: &Position, is_idle: bo
     if position.is_live {
         return false;
     }
-    if names::is_compressed(entry.file.name()) {
+    if rotation::is_compressed(entry.file.name()) {
         let is_made_of_known = matches!(entry.basis, Basis::Time | Basis::Rotation);
         let is_left = successor.is_some_and(|next| look.has_rotated || stamp.modified_ns < next.modified_ns);
         return is_idle || is_made_of_known || is_left || stamp.has_kept_time();
@@ -110,7 +110,7 @@ fn is_finished(look: &FamilyLook, index: usize, position: &Position, is_idle: bo
             let is_left = entry.basis == Basis::New
                 && stamp.precedes(next)
                 && !stamp.has_kept_time()
-                && !names::may_be_second_program(entry.file.name(), &look.root);
+                && !rotation::may_be_second_program(entry.file.name(), &look.root);
             is_left || (is_earlier && (is_idle || next.created_ns.is_none()))
         }
     }

@@ -12,7 +12,7 @@ use klamm_types::Order as _;
 
 use super::content::Found;
 use super::position::{Family, Stamp};
-use crate::produce::names;
+use crate::produce::rotation;
 
 /// As in a shell, `*` leaves out hidden files.
 const GLOB_OPTIONS: glob::MatchOptions = glob::MatchOptions {
@@ -100,7 +100,7 @@ impl Pattern {
             let matches = |name: &String| name == last || matcher.matches_with(name, GLOB_OPTIONS);
             let name = Some(name.to_string())
                 .filter(matches)
-                .or_else(|| names::originals(&name).into_iter().find(matches));
+                .or_else(|| rotation::originals(&name).into_iter().find(matches));
             if let Some(name) = name
                 && !matches!(metadata(&path), Ok(None))
             {
@@ -112,14 +112,14 @@ impl Pattern {
 
     /// For a pattern of compressed files, the logs that have been set aside to become such files.
     fn set_aside(&self) -> anyhow::Result<Vec<PathBuf>> {
-        let plain = names::uncompressed(&self.text);
+        let plain = rotation::uncompressed(&self.text);
         if plain == self.text {
             return Ok(Vec::new());
         }
         let matcher = glob::Pattern::new(plain.rsplit('/').next().unwrap_or_default())?;
         let is_meant = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            names::set_aside_targets(&name).any(|target| matcher.matches_with(target, GLOB_OPTIONS))
+            rotation::set_aside_targets(&name).any(|target| matcher.matches_with(target, GLOB_OPTIONS))
         };
         let temporary = glob::glob_with(&format!("{}*.tmp", plain.trim_end_matches('*')), GLOB_OPTIONS)?;
         Ok(temporary.flatten().filter(is_meant).map(std::path::absolute).collect::<Result<_, _>>()?)
@@ -261,7 +261,8 @@ pub(super) fn entries(directory: &Path) -> anyhow::Result<BTreeSet<PathBuf>> {
 
 /// The file of which `path` is a rotated one, or else `path`.
 fn root_of(path: &Path, is_known: &dyn Fn(&Path) -> bool) -> PathBuf {
-    let originals = path.file_name().and_then(|name| name.to_str()).map(names::originals).unwrap_or_default();
+    let originals =
+        path.file_name().and_then(|name| name.to_str()).map(rotation::originals).unwrap_or_default();
     let original = originals.into_iter().map(|name| path.with_file_name(name)).find(|path| is_known(path));
     original.map_or_else(|| path.to_owned(), |original| root_of(&original, is_known))
 }
@@ -278,12 +279,12 @@ fn pass_over_unfinished(listed: &mut Listed, patterns: &[Pattern]) {
         original.stamp.created_ns <= file.stamp.created_ns && (original.is_rotated || begins_alike())
     };
     let reason = |file: &Found| {
-        let plain = names::uncompressed(file.name());
+        let plain = rotation::uncompressed(file.name());
         if plain != file.name() && originals.get(plain).is_some_and(|original| is_made_of(file, original)) {
             return Some(format!("the compressed form of {plain}, which is read in its place"));
         }
         let is_given = || patterns.iter().any(|it| !it.is_glob() && it.text.ends_with(file.name()));
-        let is_temporary = names::without_temporary(file.name()).is_some()
+        let is_temporary = rotation::without_temporary(file.name()).is_some()
             && file.is_compressed().unwrap_or(false)
             && !is_given();
         is_temporary.then(|| "the temporary file of a compression".to_owned())
@@ -303,10 +304,10 @@ fn put_in_order(root: &Path, files: &mut Vec<Found>) {
     files.retain(|file| file.stamp.size > 0 || !file.is_rotated);
     files.order_by_key(|file| !file.is_rotated);
     let mut set_aside: Vec<Found> =
-        files.extract_if(.., |file| file.is_rotated && names::is_set_aside(file.name())).collect();
+        files.extract_if(.., |file| file.is_rotated && rotation::is_set_aside(file.name())).collect();
     let rotated = files.iter().filter(|file| file.is_rotated).count();
     let original = root.file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    names::sort(&mut files[..rotated], original, |file| (file.name(), file.stamp.modified_ns));
+    rotation::sort(&mut files[..rotated], original, |file| (file.name(), file.stamp.modified_ns));
     // The numbers in their names run together, so only their times show their places.
     set_aside.order_by_key(|file| file.stamp.modified_ns);
     for file in set_aside {

@@ -14,7 +14,7 @@ use super::held::HeldFiles;
 use super::listing::{Listed, Listing, unlisted_files};
 use super::position::{Position, is_current};
 use super::store::Stored;
-use crate::produce::names;
+use crate::produce::rotation;
 
 /// Why a file has its position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl Candidate {
         }
         // Its original keeps its own position, and a log that was written after it only begins alike.
         let is_of_other =
-            names::is_set_aside(&position.name) || stamp.modified_ns < position.stamp.modified_ns;
+            rotation::is_set_aside(&position.name) || stamp.modified_ns < position.stamp.modified_ns;
         if self.is_beside_original && is_of_other {
             return false;
         }
@@ -102,10 +102,10 @@ impl Candidate {
 impl<'a> Matcher<'a> {
     pub(super) fn run(listing: &'a Listing, stored: &'a Stored, held: &'a HeldFiles, is_text: bool) -> Self {
         let names = listing.values().flat_map(|listed| &listed.files).map(Found::name);
-        let set_aside: Vec<&str> = names.filter(|name| names::is_set_aside(name)).collect();
+        let set_aside: Vec<&str> = names.filter(|name| rotation::is_set_aside(name)).collect();
         let candidate = |file: &Found| Candidate {
-            is_beside_original: names::is_compressed(file.name())
-                && set_aside.iter().any(|name| names::is_set_aside_for(name, file.name())),
+            is_beside_original: rotation::is_compressed(file.name())
+                && set_aside.iter().any(|name| rotation::is_set_aside_for(name, file.name())),
             ..Candidate::new(file.clone())
         };
         let draft = |(root, listed): (&'a PathBuf, &'a Listed)| {
@@ -204,7 +204,7 @@ impl<'a> Matcher<'a> {
                 let is_distinct = !position.is_short() && times[0] != times[1];
                 let is_related = |place: &(usize, usize)| {
                     let is_compression =
-                        |name| names::is_compressed(name) && names::is_derived(name, &position.name);
+                        |name| rotation::is_compressed(name) && rotation::is_derived(name, &position.name);
                     is_distinct || place.0 == own || is_compression(name(*place))
                 };
                 let places = times.iter().filter_map(|time| free.get(time)).flatten().copied();
@@ -231,11 +231,12 @@ impl<'a> Matcher<'a> {
                 }
                 let was_current = is_current(position, root);
                 // Another program's file may have a few lines like these.
-                let is_distinct = !position.is_short() || names::without_temporary(&position.name).is_some();
+                let is_distinct =
+                    !position.is_short() || rotation::without_temporary(&position.name).is_some();
                 let is_rotation = |other: &Path, file: &Found| {
                     let is_renamed = was_current
-                        && (is_replaced || names::is_compressed(file.name()))
-                        && names::is_derived(file.name(), &position.name);
+                        && (is_replaced || rotation::is_compressed(file.name()))
+                        && rotation::is_derived(file.name(), &position.name);
                     is_renamed
                         || (is_distinct
                             && may_be_compression(file, position)
@@ -419,28 +420,29 @@ impl Draft<'_> {
             let is_newer = |it: &Candidate| {
                 it.position.as_ref().is_some_and(|(newer, _)| {
                     newer.stamp.modified_ns > position.stamp.modified_ns
-                        && (!names::is_compressed(&newer.name) || newer.stamp.has_kept_time())
+                        && (!rotation::is_compressed(&newer.name) || newer.stamp.has_kept_time())
                 })
             };
             // The name of the current file, and a temporary or unknown one, has no place among the rotated names.
-            let is_placeless = names::is_set_aside(&position.name)
-                || !names::originals(&position.name).iter().any(|it| it == original);
+            let is_placeless = rotation::is_set_aside(&position.name)
+                || !rotation::originals(&position.name).iter().any(|it| it == original);
             let end = if is_placeless { None } else { candidates.iter().position(is_newer) };
             // Otherwise a file with an unrelated name may be a later log that begins alike.
             let takes_any_name = is_placeless || end.is_some() || has_kept_current;
             let is_rotation = |candidate: &mut Candidate| {
                 let name = candidate.file.name();
-                let is_recompressed =
-                    name != position.name && names::uncompressed(name) == names::uncompressed(&position.name);
+                let is_recompressed = name != position.name
+                    && rotation::uncompressed(name) == rotation::uncompressed(&position.name);
                 let is_next = is_sought(position) && candidate.file.is_rotated;
                 // A name with a date stays, but a number changes with each rotation.
-                let is_counted = names::is_compressed(name)
-                    && !names::is_compressed(&position.name)
-                    && names::is_counted(name, original);
+                let is_counted = rotation::is_compressed(name)
+                    && !rotation::is_compressed(&position.name)
+                    && rotation::is_counted(name, original);
                 let is_renamed = takes_any_name
                     && may_be_compression(&candidate.file, position)
-                    && !rivals.iter().any(|rival| rival.name == names::uncompressed(name));
-                if is_next && (is_current(position, root) || names::is_set_aside_for(&position.name, name)) {
+                    && !rivals.iter().any(|rival| rival.name == rotation::uncompressed(name));
+                if is_next && (is_current(position, root) || rotation::is_set_aside_for(&position.name, name))
+                {
                     return true;
                 }
                 // logrotate gives a compressed file the time that the log had before it was copied or renamed.
@@ -520,17 +522,18 @@ fn is_same_file(file: &Found, position: &Position, is_of_family: bool) -> bool {
 /// Whether `file` had no lines of its own at `position`, and has to be judged again: it may be the growing file of a compression.
 fn may_have_become_copy(file: &Found, position: &Position) -> bool {
     let is_renamed = position.is_empty() && position.name != file.name();
-    let has_no_lines = position.is_copy || (position.known_bytes == 0 && names::is_compressed(file.name()));
+    let has_no_lines =
+        position.is_copy || (position.known_bytes == 0 && rotation::is_compressed(file.name()));
     is_renamed || (has_no_lines && file.stamp.size != position.stamp.size)
 }
 
 /// Whether the names and the times allow that `file` was compressed from the plain file of `position` since the last look.
 fn may_be_compression(file: &Found, position: &Position) -> bool {
-    if !names::is_compressed(file.name()) || names::is_compressed(&position.name) {
+    if !rotation::is_compressed(file.name()) || rotation::is_compressed(&position.name) {
         return false;
     }
-    if names::is_set_aside(&position.name) {
-        return names::is_set_aside_for(&position.name, file.name());
+    if rotation::is_set_aside(&position.name) {
+        return rotation::is_set_aside_for(&position.name, file.name());
     }
     // A copy that has kept the time of its original is found by that.
     !file.stamp.has_kept_time() && file.stamp.created_ns >= position.stamp.created_ns
@@ -539,13 +542,17 @@ fn may_be_compression(file: &Found, position: &Position) -> bool {
 /// Whether a plain and a compressed file, each given by its root and its name, may belong to one log.
 pub(super) fn is_related((root, name): (&Path, &str), (other_root, compressed): (&Path, &str)) -> bool {
     let is_derived = |name: &str, root: &Path| {
-        root.file_name().and_then(|it| it.to_str()).is_some_and(|original| names::is_derived(name, original))
+        root.file_name()
+            .and_then(|it| it.to_str())
+            .is_some_and(|original| rotation::is_derived(name, original))
     };
     // Logs of one name in two directories are those of two programs.
     if root.file_name() == other_root.file_name() {
         return root == other_root;
     }
-    names::is_set_aside_for(name, compressed) || is_derived(compressed, root) || is_derived(name, other_root)
+    rotation::is_set_aside_for(name, compressed)
+        || is_derived(compressed, root)
+        || is_derived(name, other_root)
 }
 
 /// Whether the file was there at the last look, and had content.
@@ -555,7 +562,7 @@ pub(super) fn is_sought(position: &Position) -> bool {
 
 /// Whether an editor has kept `file` as it was, and has written `current` in its place.
 fn is_backup_of(file: &Found, current: &Found, position: &Position) -> bool {
-    names::is_backup(file.name(), current.name())
+    rotation::is_backup(file.name(), current.name())
         && position.name == current.name()
         && (!position.is_short() || current.stamp.size > position.sent_bytes)
         && file.end().and_then(|end| current.has(&end)).unwrap_or(false)
@@ -602,11 +609,11 @@ fn copy_basis(file: &Found, position: &Position, root: &Path) -> Option<Basis> {
         return None;
     }
     // Another program's file may have a name and a few lines like these.
-    let is_distinct = names::is_compressed(name) || !position.is_short();
-    let is_rotation = names::uncompressed(name) == position.name
+    let is_distinct = rotation::is_compressed(name) || !position.is_short();
+    let is_rotation = rotation::uncompressed(name) == position.name
         || (is_current(position, root)
-            && (names::has_suffix_after(name, &position.name)
-                || (is_distinct && names::is_rotation_of(name, &position.name))));
+            && (rotation::has_suffix_after(name, &position.name)
+                || (is_distinct && rotation::is_rotation_of(name, &position.name))));
     let is_new = file.stamp.modified_ns >= position.stamp.kept_times()[1];
     // Two programs can write at the same moment, but only a copy is older than its inode and ends where the original did.
     let is_copy = || {

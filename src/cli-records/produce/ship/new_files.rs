@@ -7,7 +7,7 @@ use std::path::Path;
 use super::content::{FileError, Found};
 use super::position::{Position, is_current};
 use crate::produce::decompress::Unsupported;
-use crate::produce::names;
+use crate::produce::rotation;
 
 /// A copy that has changed more recently may still be being written.
 pub(super) const COPYING_MS: i64 = 5_000;
@@ -100,7 +100,7 @@ impl Surroundings<'_> {
         let Some(unsupported) = Unsupported::of(&error) else { return Ok(None) };
         if deleted
             .iter()
-            .any(|it| file.stamp.has_time_of(it.stamp) || names::is_set_aside_for(it.name(), file.name()))
+            .any(|it| file.stamp.has_time_of(it.stamp) || rotation::is_set_aside_for(it.name(), file.name()))
         {
             return Ok(Some(Decision::Copy(None)));
         }
@@ -139,7 +139,7 @@ impl Surroundings<'_> {
             let Position { stamp, fingerprint, sent_bytes, .. } = position;
             let is_sent = if head.is_empty() {
                 let is_its =
-                    file.stamp.has_time_of(*stamp) || names::is_set_aside_for(&position.name, file.name());
+                    file.stamp.has_time_of(*stamp) || rotation::is_set_aside_for(&position.name, file.name());
                 is_its && position.unsent_bytes() == 0
             } else {
                 // A later file that only begins alike was written after the last line of that one.
@@ -160,10 +160,10 @@ impl Surroundings<'_> {
     fn duplicate(&self, file: &Found) -> Result<Decision, FileError> {
         let mut end = None;
         for (sibling, position) in &self.known {
-            let has_its_name = names::uncompressed(file.name()) == names::uncompressed(sibling.name());
+            let has_its_name = rotation::uncompressed(file.name()) == rotation::uncompressed(sibling.name());
             let is_twin = has_its_name || file.stamp.modified_ns == position.stamp.modified_ns;
             // After `copytruncate`, it may be a file of its own that only began alike.
-            let was_there = names::is_compressed(sibling.name())
+            let was_there = rotation::is_compressed(sibling.name())
                 && file.stamp.created_ns.is_some()
                 && file.stamp.is_no_later_than(position.stamp);
             let is_earlier_copy = is_current(position, self.root)
@@ -182,7 +182,7 @@ impl Surroundings<'_> {
             }
             if is_twin && end.sent_bytes == position.known_bytes {
                 // Two programs can write the same few lines at the same moment.
-                let is_certain = has_its_name || !position.is_short() || names::is_compressed(file.name());
+                let is_certain = has_its_name || !position.is_short() || rotation::is_compressed(file.name());
                 let equal = || Decision::SendEqual(sibling.name().to_owned());
                 return Ok(if is_certain { Decision::Duplicate(None) } else { equal() });
             }

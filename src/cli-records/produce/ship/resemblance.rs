@@ -11,7 +11,7 @@ use super::content::{FileError, Found};
 use super::new_files::Surroundings;
 use super::position::{Position, is_current};
 use super::store::Stored;
-use crate::produce::names;
+use crate::produce::rotation;
 
 /// Files with one banner all begin alike, so each is compared only with so many of the nearest lengths.
 const COMPARED_MAX: usize = 8;
@@ -129,7 +129,7 @@ fn edited_from<'a>(
     }
     // Each search reads the file, so only two positions are sought. No editor counts or compresses its backups.
     let moved = moved.filter(|(moved, position)| {
-        !names::is_counted(moved.name(), &position.name) && !names::is_compressed(moved.name())
+        !rotation::is_counted(moved.name(), &position.name) && !rotation::is_compressed(moved.name())
     });
     for earlier in gone.last().into_iter().chain(moved.map(|(_, position)| position)) {
         if !earlier.is_short()
@@ -146,8 +146,8 @@ fn edited_from<'a>(
 /// Whether an editor may have given the current file the name of `moved`, and written the file that has the position `start`.
 fn may_be_backup(moved: &Found, position: &Position, start: &Position) -> bool {
     let is_numbered =
-        names::originals(moved.name()).contains(&position.name) && !moved.name().ends_with(".old");
-    names::is_backup(moved.name(), &position.name)
+        rotation::originals(moved.name()).contains(&position.name) && !moved.name().ends_with(".old");
+    rotation::is_backup(moved.name(), &position.name)
         || (!is_numbered && position.fingerprint.has_first_line_of(&start.fingerprint))
 }
 
@@ -163,7 +163,7 @@ fn takes_place_of(
         _ => !surroundings.has_new_rotation,
     };
     let has_its_name = earlier.name == start.name;
-    let is_its_compression = !has_its_name && names::uncompressed(&start.name) == earlier.name;
+    let is_its_compression = !has_its_name && rotation::uncompressed(&start.name) == earlier.name;
     let begins_alike = earlier.fingerprint.has_first_line_of(&start.fingerprint);
     (has_its_name && is_unrotated)
         || is_its_compression

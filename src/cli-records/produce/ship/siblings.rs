@@ -8,7 +8,7 @@ use klamm_types::Order as _;
 
 use super::content::Found;
 use super::position::{Position, Stamp};
-use crate::produce::names;
+use crate::produce::rotation;
 
 /// The wildcards for a number or a date, and for the name of a weekday or a month.
 const NUMBER: &str = "[0-9]*";
@@ -75,7 +75,7 @@ pub(super) fn of_renamed(
     };
     let mut since = BTreeMap::<String, i64>::new();
     for file in renamed {
-        if let Some(pattern) = renaming_pattern(name, names::uncompressed(file.name())) {
+        if let Some(pattern) = renaming_pattern(name, rotation::uncompressed(file.name())) {
             let oldest = since.entry(pattern).or_insert(i64::MAX);
             *oldest = file.stamp.modified_ns.min(*oldest);
         }
@@ -83,7 +83,7 @@ pub(super) fn of_renamed(
     let missed = |(pattern, since_ns): (String, i64)| {
         let matcher = glob::Pattern::new(&pattern).ok()?;
         let matches = |file: &&Found| {
-            matcher.matches(names::uncompressed(file.name()))
+            matcher.matches(rotation::uncompressed(file.name()))
                 && (has_digit(file.name()) || pattern.contains(WORD))
         };
         let files = beside.iter().filter(matches).map(|file| (file.path.clone(), file.stamp));
@@ -108,7 +108,7 @@ pub(super) fn of_lost(root: &Path, last_seen: Stamp, beside: &[Found], known: &K
                 .is_none_or(|current| file.stamp.modified_ns <= current.modified_ns || current.size == 0)
             && file.stamp.modified_ns >= last_seen.modified_ns
     };
-    let is_derived = |file: &&Found| names::is_derived(file.name(), name);
+    let is_derived = |file: &&Found| rotation::is_derived(file.name(), name);
     let derived: Vec<&Found> = beside.iter().filter(is_between).filter(is_derived).collect();
     of_renamed(root, &derived, beside, known)
 }
@@ -121,7 +121,7 @@ pub(super) fn of_link(targets: &BTreeSet<(i64, &Path)>, known: &KnownFiles) -> O
     let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
     let paths = glob::glob_with(&format!("{}*", pattern.trim_end_matches('*')), options).ok()?.flatten();
     let paths =
-        paths.filter(|path| path.to_str().is_some_and(|path| matcher.matches(names::uncompressed(path))));
+        paths.filter(|path| path.to_str().is_some_and(|path| matcher.matches(rotation::uncompressed(path))));
     let stamp = |path: &Path| Some(Stamp::of(&fs::metadata(path).ok().filter(fs::Metadata::is_file)?));
     let files = paths.filter_map(|path| stamp(&path).map(|stamp| (path, stamp)));
     unsent(files.collect(), *since_ns, known, pattern)

@@ -276,8 +276,8 @@ fn replace_small_files(disk: &dyn Disk, findings: &[&Finding]) -> io::Result<Vec
     Ok(done)
 }
 
-/// Builds the indexes that are missing, incomplete or among the log's `findings`, and removes those without a segment. The caller
-/// holds the directory's lock.
+/// Builds the time range indexes that are missing, incomplete or among the log's `findings`, and removes those without a segment.
+/// The caller holds the directory's lock.
 pub fn repair_time_ranges(
     disk: &Arc<dyn Disk>,
     log: &LogOutcome,

@@ -317,7 +317,7 @@ fn tokens(
     }))
 }
 
-/// The credentials for the listener of this name; `None` if it does not use SASL.
+/// The credentials with which this node authenticates to other nodes on `listener`; `None` if it does not use SASL.
 pub(crate) fn login(config: &BrokerConfig, listener: &str) -> Result<Option<Arc<Login>>, SaslConfigError> {
     let Some(settings) = config.sasl_client.get(listener) else { return Ok(None) };
     let is_of_controllers = config.controller_listener.as_deref() == Some(listener);

@@ -17,7 +17,7 @@ use crate::core::Core;
 use crate::core::remote::TierError;
 
 /// The requests of earlier uploads have long ended.
-pub(super) const FAILED_UPLOADS_MAX: usize = 16;
+const FAILED_UPLOADS_MAX: usize = 16;
 
 /// What a leader knows of the objects that are not in its manifest.
 #[derive(Default)]
