@@ -4,7 +4,7 @@
 //!
 //! 1. `plan` has the client's `planner` place the replicas, and explains the result in a [`summary`]. [`space`], [`redundancy`]
 //!    and [`retention`] warn of its effects.
-//! 2. `run` reads an [`assignment`], sets the [`throttle`], and starts the moves through a [`queue`].
+//! 2. `run` reads and checks an [`assignment`]. A [`queue`] starts the moves, each with its [`throttle`].
 //! 3. [`watch`] waits for them, with a [`snapshot`] of their progress at each turn. [`blockers`] explains what a move is waiting
 //!    for, and [`stalls`] decides when to tell that.
 //! 4. [`throttle_removal`] ends the throttle.

@@ -405,12 +405,13 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let conditions = Conditions::compile(&args.conditions, args.lines.format()?.as_ref())?;
     let config = || Connection::to_cluster("", REGISTRY_TIMEOUT, &args.properties).client_config(output);
     let schemas = Schemas::new(args.registry, &args.decoding, has_conditions, args.dir.as_deref(), config)?;
-    let lines: Box<dyn Lines> = match (request.view, &args.format) {
-        (_, Some(format)) => Box::new(FormatLines::new(format, records)?),
-        (View::NextIntact, _) => Box::new(NextIntact::new(args.json)),
-        _ if args.json => Box::new(JsonLines::new(records, request.shows_records)),
-        (View::Batches, _) => Box::new(BatchTable::default()),
-        _ => Box::new(KafkaLines::new(records)),
+    let lines: Box<dyn Lines> = match request.view {
+        View::Text => Box::new(KafkaLines::new(records)),
+        View::Json | View::ProduceInput => Box::new(JsonLines::new(records, request.shows_records)),
+        View::Format => Box::new(FormatLines::new(args.format.as_deref().unwrap_or_default(), records)?),
+        View::Batches if args.json => Box::new(JsonLines::new(records, false)),
+        View::Batches => Box::new(BatchTable::default()),
+        View::NextIntact => Box::new(NextIntact::new(args.json)),
     };
     let mut dump = Dump::new(request, lines, disk, output);
     dump.selection.conditions = conditions;

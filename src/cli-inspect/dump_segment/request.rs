@@ -1,4 +1,4 @@
-//! What the command line asks for. It does not change during the dump.
+//! The view and the range that the command line asks for. They do not change during the dump.
 
 use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::Range;

@@ -4,7 +4,9 @@
 //! Without `--repair` it never writes, and the directory may be in use. Findings that a running broker could have
 //! caused are checked again before they are reported as damage.
 //!
-//! 1. [`paths`] resolves the arguments, and a [`pass`] plans their logs. The checks themselves are in `log-reader/verify`.
+//! `check_files` takes these steps, and the checks themselves are in `log-reader/verify`:
+//!
+//! 1. [`paths`] resolves the arguments, and a [`pass`] plans their logs.
 //! 2. The [`workers`] read the logs, and the pass compares them with the [`metadata`] and the [`tier`].
 //! 3. [`report`] prints the findings, and [`next_step`] the advice.
 //!
@@ -178,14 +180,14 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         return Err(usage("'--threads': at least one thread is required"));
     }
     if let Some(other) = &args.against {
-        return compare_with(args, other, output);
+        return compare_against(args, other, output);
     }
     if let Some(bootstrap) = &args.bootstrap {
-        return compare(args, bootstrap, output);
+        return compare_replicas(args, bootstrap, output);
     }
     if let Some(bootstrap) = implied_cluster(args) {
         output.info(format_args!("no such files: comparing topics of {bootstrap} (KLAMM_BOOTSTRAP)"));
-        return compare(args, &bootstrap, output);
+        return compare_replicas(args, &bootstrap, output);
     }
     check_files(args, output)
 }
@@ -258,7 +260,7 @@ fn bootstrap_of_environment() -> Option<String> {
 }
 
 /// Compares the topics of `-b` or `-d` with those of `other`.
-fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Result<Exit> {
+fn compare_against(args: &Args, other: &Path, output: &mut Output) -> anyhow::Result<Exit> {
     let to_cluster = |servers: &str, properties| Connection::to_cluster(servers, args.timeout, properties);
     let one = Connection {
         bootstrap: args.bootstrap.clone(),
@@ -298,7 +300,7 @@ fn compare_with(args: &Args, other: &Path, output: &mut Output) -> anyhow::Resul
 }
 
 /// Compares the replicas in a cluster.
-fn compare(args: &Args, bootstrap: &str, output: &mut Output) -> anyhow::Result<Exit> {
+fn compare_replicas(args: &Args, bootstrap: &str, output: &mut Output) -> anyhow::Result<Exit> {
     let parse = |topic: &PathBuf| {
         let topic = topic.to_string_lossy();
         topic.parse().map_err(|error| usage(format!("{topic:?}: '-b' takes topics: {error}")))

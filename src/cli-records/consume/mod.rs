@@ -5,8 +5,9 @@
 //! compaction gaps.
 //!
 //! 1. [`files`] opens the arguments that are files, and not topics.
-//! 2. The flags set up a [sink](crate::read::sink), which decodes, selects and prints records.
-//! 3. With `-g`, a member of the [`group`] feeds it. Otherwise [`assigned`] finds the offsets to read, and a
+//! 2. The [flags](crate::read::flags) set up the client's configuration and a [sink](crate::read::sink), which decodes, selects
+//!    and prints records.
+//! 3. With `-g` or a `group.id`, a member of the [`group`] feeds the sink. Otherwise [`assigned`] finds the offsets to read, and a
 //!    [reader](crate::read::reader) takes their records from a cluster or a directory.
 
 mod assigned;

@@ -6,7 +6,7 @@
 //! 1. [`run`] turns the [`args`] into a syntax and options, and loads the [`schemas`].
 //! 2. `send` checks the [`inputs`], and connects to a cluster or to the directory's broker.
 //! 3. A [`parser`] turns bytes into records, and a [`sender`] sends them. There are two loops over them: [`feed`] reads each
-//!    input once, and [`ship`] keeps a position in each file.
+//!    input once, and [`ship`], the shipper of `--resume` and `--follow`, keeps a position in each file.
 //! 4. `send` waits for the directory's sync.
 
 mod args;
@@ -96,6 +96,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     send(args, &syntax, options, shipping.as_ref(), config, schemas, output)
 }
 
+/// `--dry-run`.
 fn preview(
     args: &Args,
     syntax: &Syntax,
@@ -150,7 +151,7 @@ fn send(
         let interrupt = drains.then(listen).transpose()?;
         anyhow::Ok((runtime.block_on(connect(args, &config, interrupt.as_deref()))?, interrupt))
     };
-    // The audit and the schemas do not wait for a broker. Otherwise they come first, so that a wrong one creates nothing.
+    // With `--wait`, connect first. Without it, the audit and the schemas come first, so that a wrong one creates nothing.
     let started = args.wait.then(start).transpose()?;
     let auditor = Auditor::start(&args.audit, Side::Produced, None, &args.connection, &config.client)?;
     let tally = auditor.as_ref().map(Auditor::tally);

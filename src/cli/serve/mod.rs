@@ -188,22 +188,23 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let timeout = args.timeout;
     let file = args.config.clone();
     let users = users::read(&args.users, |name| std::env::var(name).ok())?;
+
+    // The layers of settings: the file, the environment, the flags, and what those imply.
     let mut layers = args.layers(|name| std::env::var_os(name).filter(|value| !value.is_empty()))?;
     let is_secured = tls.is_some() || !users.is_empty();
     let has_default_listeners = is_for_image && environment::add_to(&mut layers, &mut topics, is_secured)?;
     references::resolve(&mut layers)?.iter().for_each(|warning| tracing::warn!("{warning}"));
-    layers.dirs.iter().try_for_each(|dir| require_local(dir))?;
-    // Releases up to 0.4.0 took an address in a setting for a local directory.
-    layers.log_dirs().iter().filter(|dir| !dir.exists()).try_for_each(|dir| require_local(dir))?;
+    reject_buckets(&layers)?;
     metadata_dir::reconcile(&mut layers);
     layers.users = users.iter().map(|user| user.name.clone()).collect();
     let tls = tls.map(|directory| bootstrap_certificates(directory.as_deref(), &layers));
-    layers.tls = tls.as_ref().map(|own| own.certificates().clone());
+    layers.tls = tls.as_ref().map(|tls| tls.certificates().clone());
     if has_default_listeners {
         ipv6::widen_defaults(&mut layers);
     }
     references::add_jaas_file(&mut layers).iter().for_each(|warning| tracing::warn!("{warning}"));
     let registry = registry.map(|address| registry::configure(address, &mut layers)).transpose()?;
+
     let system_memory = layers.system_memory;
     let (config, warnings) = invalid_setting::load(layers, file.as_deref())?;
     for warning in warnings {
@@ -213,16 +214,24 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     heap::fit_into(config.memory);
     topics::check(&topics, &config)?;
     check_config(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()))?;
-    let (config, own) = prepare(config, tls, users)?;
-    let mut own = Startup { topics, registry, is_for_image, timeout, ..own };
+
+    // From here on, files are written.
+    let (config, startup) = prepare(config, tls, users)?;
+    let mut startup = Startup { topics, registry, is_for_image, timeout, ..startup };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
     let processors = available_parallelism().map_or(2, usize::from);
     let runtime = klamm_workers::serving_runtime(processors, config.memory.threads_max())?;
     runtime.spawn(heap::trim_periodically());
-    let exit = runtime.block_on(serve(config, &mut own, audit, output));
+    let exit = runtime.block_on(serve(config, &mut startup, audit, output));
     // After a signal during startup, a thread that is still recovering logs must not delay the exit.
     runtime.shutdown_background();
     exit
+}
+
+fn reject_buckets(layers: &Layers) -> anyhow::Result<()> {
+    layers.dirs.iter().try_for_each(|dir| require_local(dir))?;
+    // Releases up to 0.4.0 took an address in a setting for a local directory.
+    layers.log_dirs().iter().filter(|dir| !dir.exists()).try_for_each(|dir| require_local(dir))
 }
 
 /// `protocol` is what `--tls` and `--user` ask for.
@@ -326,19 +335,19 @@ fn make_private<'a>(dirs: impl Iterator<Item = &'a PathBuf>) {
 
 async fn serve(
     config: BrokerConfig,
-    own: &mut Startup,
+    startup: &mut Startup,
     audit: Option<AuditLog>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let mut signals = Signals::all()?;
     let (mut broker, mut holder) = tokio::select! {
-        started = start(config, &mut *own) => started?,
+        started = start(config, &mut *startup) => started?,
         exit = systemd::stop_signal(&mut signals) => return Ok(exit),
     };
     let audit = audit.and_then(|log| broker.write_audit(log));
     let mut registry = None;
     let started = tokio::select! {
-        started = announce(&broker, own, &mut registry, output) => started.map(|()| None),
+        started = announce(&broker, startup, &mut registry, output) => started.map(|()| None),
         exit = systemd::stop_signal(&mut signals) => Ok(Some(exit)),
     };
     let outcome = match started.transpose() {
@@ -371,19 +380,19 @@ async fn serve(
 /// Starts the registry, if there is one, and prints the ready lines.
 async fn announce(
     broker: &RunningNode,
-    own: &mut Startup,
+    startup: &mut Startup,
     registry: &mut Option<SupervisedRegistry>,
     output: &mut Output,
 ) -> anyhow::Result<()> {
-    own.write_client_files(broker, output)?;
+    startup.write_client_files(broker, output)?;
     klamm_cli_base::UNOPTIMIZED.inspect(|note| tracing::info!("{note}"));
     output.when_closed(WhenClosed::Fail("the broker cannot say that it is ready, and stops"));
     output.line(broker.ready())?;
-    if let Some(config) = own.registry.take() {
+    if let Some(config) = startup.registry.take() {
         let registry = registry.insert(SupervisedRegistry::start(broker, config).await?);
         output.line(format_args!("ready registry={}", registry.url()))?;
     }
-    if own.is_for_image {
+    if startup.is_for_image {
         environment::print_startup_lines(broker.ready(), output)?;
     }
     output.flush_all()?;
@@ -401,11 +410,11 @@ async fn stop(broker: RunningNode, audit: Option<AuditFile>) -> Result<(), StopE
 }
 
 /// Starts the broker. The bootstrap users and topics exist when this returns.
-async fn start(config: BrokerConfig, own: &mut Startup) -> anyhow::Result<(RunningNode, LockHolder)> {
-    let awaits_schemas = own.registry.is_some();
+async fn start(config: BrokerConfig, startup: &mut Startup) -> anyhow::Result<(RunningNode, LockHolder)> {
+    let awaits_schemas = startup.registry.is_some();
     let options = || NodeOptions { awaits_schemas, ..NodeOptions::new(config.clone()) };
-    let (mut broker, holder) = LockHolder::take_over(options, own.timeout).await?;
-    match complete(&mut broker, own).await {
+    let (mut broker, holder) = LockHolder::take_over(options, startup.timeout).await?;
+    match complete(&mut broker, startup).await {
         Ok(()) => Ok((broker, holder)),
         Err(error) => {
             broker.shutdown().await?;
@@ -415,11 +424,11 @@ async fn start(config: BrokerConfig, own: &mut Startup) -> anyhow::Result<(Runni
 }
 
 /// Creates the bootstrap users and topics.
-async fn complete(broker: &mut RunningNode, own: &mut Startup) -> anyhow::Result<()> {
-    if let Some(users) = &mut own.users {
+async fn complete(broker: &mut RunningNode, startup: &mut Startup) -> anyhow::Result<()> {
+    if let Some(users) = &mut startup.users {
         users.add_to(broker).await?;
     }
-    Ok(broker.create_topics(std::mem::take(&mut own.topics)).await?)
+    Ok(broker.create_topics(std::mem::take(&mut startup.topics)).await?)
 }
 
 impl Startup {

@@ -40,9 +40,11 @@ pub(super) struct Merger {
 
 #[derive(Debug, Default)]
 struct MergeState {
-    /// The segment and position where the last unit ended, and the next offset.
+    /// The index of the last unit's segment.
     slot: usize,
+    /// The position in that segment at which the unit ended.
     stopped_at: u64,
+    /// The offset after its last batch.
     next: Option<Offset>,
     findings: Findings,
     /// Findings that compaction would explain. They are reported only if the log was never cleaned.
@@ -66,7 +68,7 @@ struct MergeState {
 #[derive(Debug, Default)]
 struct SegmentTimes {
     is_damaged: bool,
-    next_slot: u64,
+    next_entry: u64,
     largest_ms: Option<i64>,
     last: Option<TimeEntry>,
     has_index: bool,
@@ -279,11 +281,11 @@ impl MergeState {
             if !unit.is_first()
                 && self.segment.has_index
                 && !self.segment.is_damaged
-                && from != self.segment.next_slot
+                && from != self.segment.next_entry
             {
                 anomaly("its entries are out of order");
             }
-            self.segment.next_slot = to;
+            self.segment.next_entry = to;
             self.segment.has_index = true;
         }
         if let (Some(first), Some(largest)) = (report.index_check.first_time, self.segment.largest_ms)
