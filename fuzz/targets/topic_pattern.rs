@@ -5,11 +5,6 @@
 #[path = "../../src/coordinator/group/consumer/re2.rs"]
 mod re2;
 
-/// What `re2` needs of its neighbour.
-mod regex {
-    pub struct InvalidPattern(#[allow(dead_code)] pub String);
-}
-
 use libfuzzer_sys::fuzz_target;
 
 const SEEDS: [(u8, &str); 4] = [
