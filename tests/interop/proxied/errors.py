@@ -117,8 +117,9 @@ OF_SHARE_CONSUMERS = [
              f"{SHARE_SESSION} SHARE_SESSION_LIMIT_REACHED {UNEXPECTED} {NO_SHARE_LOG} partition:FENCED_LEADER_EPOCH "
              f"partition:NOT_LEADER_OR_FOLLOWER partition:UNKNOWN_TOPIC_ID partition:{UNEXPECTED}",
              "GROUP_AUTHORIZATION_FAILED partition:TOPIC_AUTHORIZATION_FAILED partition:CORRUPT_MESSAGE"),
-    Handling("ShareAcknowledge", Client.SHARE, "ShareConsumeRequestManager", NO_SHARE_LOG,
-             f"{GROUP_FAILED} {SHARE_SESSION} partition:NOT_LEADER_OR_FOLLOWER partition:INVALID_RECORD_STATE partition:{UNEXPECTED}"),
+    Handling("ShareAcknowledge", Client.SHARE, "ShareConsumeRequestManager", "partition:KAFKA_STORAGE_ERROR",
+             f"{GROUP_FAILED} {SHARE_SESSION} partition:NOT_LEADER_OR_FOLLOWER partition:UNKNOWN_TOPIC_OR_PARTITION "
+             f"partition:INVALID_RECORD_STATE partition:{UNEXPECTED}"),
     Handling("ShareAcknowledge that closes", Client.SHARE, "ShareConsumeRequestManager", "", f"{GROUP_FAILED} {SHARE_SESSION}"),
 ]
 
