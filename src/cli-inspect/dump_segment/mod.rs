@@ -395,6 +395,9 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     if has_conditions && (request.index_check.is_some() || paths.iter().all(|path| is_index(path))) {
         output.warn("'--where' selects the records of logs, and does not apply to indexes");
     }
+    if request.index_check.is_some() && request.is_narrowed() {
+        output.warn("a range narrows only logs, so each index is checked from its beginning to its end");
+    }
     if args.summary {
         return summary::run(disk, &paths, args.json, output);
     }

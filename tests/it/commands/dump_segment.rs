@@ -203,6 +203,15 @@ fn ranges_by_offset_and_time_leave_the_end_out() {
 }
 
 #[test]
+fn a_check_of_indexes_says_that_a_range_does_not_narrow_it() {
+    let index = "testdata/kafka/clean/segments-0/00000000000000000030.index";
+    let with_range = dump(&[index, "--verify-index-only", "--from", "41"]);
+    assert!(with_range.status.success());
+    assert!(stderr(&with_range).contains("each index is checked from its beginning to its end"));
+    assert_eq!(stderr(&dump(&[index, "--verify-index-only"])), "");
+}
+
+#[test]
 fn json_is_one_object_a_line_and_safe_for_any_bytes() {
     let path = "testdata/kafka/clean/binary-0/00000000000000000000.log";
     let out = stdout(&[path, "--json", "--print-data-log"]);
