@@ -32,7 +32,7 @@ pub fn check_path(dir: &Path) -> anyhow::Result<Option<String>> {
         "a command that writes takes one log directory; give all of a node to 'klamm serve' (-d FIRST -d SECOND …), and use \
          -b HOST:PORT"
     );
-    Ok(other_files_warning(dir))
+    Ok(list_warning(dir).or_else(|| other_files_warning(dir)))
 }
 
 /// Only its own Kafka knows the topics of such a broker. `dirs` are all of its directories: one has the metadata log.
@@ -44,6 +44,18 @@ pub fn reject_zookeeper_mode(dirs: &[PathBuf]) -> anyhow::Result<()> {
     let meta = |dir: &PathBuf| DirectoryReader::open(RealDisk::new(), dir).ok()?.meta_properties().ok()?;
     ensure!(!dirs.iter().filter_map(meta).any(|it| it.is_from_zookeeper()), rescue::from_zookeeper(dirs));
     Ok(())
+}
+
+/// For a new log directory whose name looks like a list, as readers and Kafka's `log.dirs` take one.
+fn list_warning(dir: &Path) -> Option<String> {
+    let has_separator =
+        |part: &Path| part.file_name().is_some_and(|name| name.to_string_lossy().contains(rescue::SEPARATOR));
+    dir.ancestors().take_while(|part| !part.exists()).any(has_separator).then(|| {
+        format!(
+            "{} is created as one directory, with a comma in its name. For several disks, give 'klamm serve' a -d for each",
+            dir.display()
+        )
+    })
 }
 
 /// For a log directory that is about to be created among unrelated files: `-d .` is easily typed.

@@ -35,6 +35,17 @@ fn a_full_disk_behind_stdout_is_a_failure() {
 }
 
 #[test]
+fn a_new_directory_gets_one_warning_if_its_name_is_a_list_or_it_has_other_files() {
+    let home = tempfile::tempdir().unwrap();
+    for (dir, warning) in [("disk1/data,/disk2/data", "a -d for each"), (".", "has other files")] {
+        for (topic, has_warning) in [("first", true), ("second", false)] {
+            let created = run(klamm().current_dir(home.path()).args(["topics", "create", topic, "-d", dir]));
+            assert_eq!(created.failed(0).contains(warning), has_warning, "{topic} in {dir}");
+        }
+    }
+}
+
+#[test]
 fn an_interrupt_is_130() {
     // Accepts in the kernel, and never answers.
     let mute = TcpListener::bind("127.0.0.1:0").unwrap();
