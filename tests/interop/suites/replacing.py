@@ -196,7 +196,8 @@ def released_binary() -> str:
 
 
 def upgrade(world: World) -> None:
-    run(world, [Klamm(f"klamm {RELEASED}", released_binary()), KLAMM], Layout(), ["consumer", "share"])
+    released = Klamm(f"klamm {RELEASED}", released_binary())
+    run(world, [released, KLAMM, released], Layout(), ["consumer", "share"])
 
 
 def sound_checker() -> None:
@@ -214,4 +215,4 @@ def cases(world: World, book: Book) -> None:
                   list(PROTOCOLS) if kafka == KAFKA_4 else [])
     if world.sample is None:
         book.case(f"klamm to {KAFKA_4} and back", run, world, [KLAMM, KAFKA_4, KLAMM], Layout(), list(PROTOCOLS))
-        book.case(f"a rolling upgrade from klamm {RELEASED}", upgrade, world)
+        book.case(f"a rolling upgrade from klamm {RELEASED} and back", upgrade, world)
