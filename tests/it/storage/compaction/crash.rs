@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use klamm_log_reader::{LogCursor, LogReader};
 use klamm_record::{Codec, ProducerState, batches};
+use klamm_storage::disk::replace_file;
 use klamm_storage::listing::finish_swap;
 use klamm_storage::{ActiveProducer, AppendOrigin, Log, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::{CrashPoint, Failure, FaultyDisk, Survival};
@@ -14,7 +15,7 @@ use super::world::{
     Entry, START_MS, append, batch, clean_with, create, entries, last_values, limits, marker, names, open,
     partition_dir, read_committed, rules, seeds,
 };
-use crate::support::power_failures::{after_each_rename, assert_durable};
+use crate::support::power_failures::{after_each_rename, assert_durable, contents};
 
 pub(super) fn options() -> LogOptions {
     LogOptions {
@@ -152,6 +153,23 @@ fn a_power_cut_in_the_recovery_of_a_killed_swap_leaves_the_log_as_it_was() {
             expected.check(&moment.restart(Survival::LastEntry), expected.end, &what);
         }
     }
+}
+
+/// Without a `.cleaned` file, the next recovery takes the round for complete.
+#[test]
+fn the_swap_files_of_an_unfinished_round_never_outlast_its_cleaned_files() {
+    let disk = FaultyDisk::new();
+    drop(create(&disk, options()));
+    for suffix in ["log.swap", "timeindex.cleaned"] {
+        replace_file(&*disk, &partition_dir().join(format!("{:020}.{suffix}", 0)), b"").unwrap();
+    }
+    let disk = disk.restart(Survival::Everything);
+    let has = |disk: &FaultyDisk, ending| !contents(disk, partition_dir(), ending).is_empty();
+    let recover = || drop(open(&disk, options(), OpenHints::default(), START_MS));
+    after_each_rename(&disk, recover, |left, when| {
+        assert!(!has(left, ".swap") || has(left, ".cleaned"), "{when}");
+    });
+    assert!(!has(&disk, ".swap") && !has(&disk, ".cleaned"));
 }
 
 #[test]

@@ -111,3 +111,29 @@ fn an_unfinished_move_on_a_full_disk_goes_only_when_the_current_log_is_durable()
     assert!(!has_value(&disk, "/b"));
     assert_durable(&disk, "/a/t-0", ".log");
 }
+
+#[test]
+fn an_unfinished_move_on_a_full_disk_loses_its_last_segments_first_and_its_name_before_the_rest() {
+    let (disk, directories, mut log) = with_log();
+    let mut future = future_of(&log, &directories, 1);
+    for log in [&mut log, &mut future] {
+        log.roll(0).unwrap();
+        append(log);
+        log.flush().unwrap();
+    }
+    let dir = future.dir().to_owned();
+    let segments = Vec::from_iter(contents(&disk, &dir, ".log").into_keys());
+    drop((future, log, directories));
+    disk.set_space(DiskSpace { total_bytes: 1 << 40, usable_bytes: 0 });
+    let start = || drop(claimed(&disk));
+    after_each_rename(&disk, start, |disk, when| {
+        if disk.stat(&dir).unwrap().is_some() {
+            assert!(
+                segments.starts_with(&Vec::from_iter(contents(disk, &dir, ".log").into_keys())),
+                "{when}"
+            );
+            assert_eq!(contents(disk, &dir, "partition.metadata").len(), 1, "{when}");
+        }
+    });
+    assert!(!has_value(&disk, "/b"));
+}
