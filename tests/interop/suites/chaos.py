@@ -111,7 +111,9 @@ class Clients:
         self.start(title, "group", "group")
 
     def own_member(self):
-        return [klamm(), "consume", TOPIC, "-g", "own", "-u", "-f", "r %p %o %s\\n", "-b", self.cluster.bootstrap, "--timeout", "120s"]
+        # Each new coordinator waits 45 seconds for a killed member, and --timeout alone does not lengthen the retries of a join.
+        return [klamm(), "consume", TOPIC, "-g", "own", "-u", "-f", "r %p %o %s\\n", "-b", self.cluster.bootstrap,
+                "--timeout", "120s", "-X", "default.api.timeout.ms=120000"]
 
     def churn(self, turn):
         """One member of each group is killed or leaves; another one comes."""
