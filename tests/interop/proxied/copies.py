@@ -3,6 +3,7 @@
 import json
 from functools import partial
 
+from proxied import wording
 from proxied.errors import Client
 from proxied.filled import PARTITIONS, FilledTopic, check_delivered, has_excused_gap
 from proxied.running import Running
@@ -98,14 +99,15 @@ def mirror_into(follows: bool, trial: Trial) -> None:
 
 def follow(trial: Trial, run: Running, topic: FilledTopic, target: Witness) -> dict[int, int] | None:
     """A mirror keeps running after it has reported a partition that it cannot copy. It is then stopped without a wait, so
-    the target may keep the source's previous offsets, which are returned."""
+    the target may keep the source's previous offsets, which are returned. An error about groups excuses no record."""
     def is_excused() -> bool:
         return not trial.must_finish and run.has_reported_error()
 
     def has_all(offsets: dict[int, int]) -> bool:
         if is_excused():
-            return True
-        if target.committed(trial.name, topic.name) != offsets:
+            if not wording.has_only_errors_of_groups(run.messages):
+                return True
+        elif target.committed(trial.name, topic.name) != offsets:
             return False
         return all(target.offset(topic.name, partition) == topic.end for partition in PARTITIONS)
 

@@ -93,6 +93,11 @@ def false_claims(messages: Sequence[str], stored: set[int], missing: set[int]) -
     return problems
 
 
+def has_only_errors_of_groups(messages: Sequence[str]) -> bool:
+    errors = [message for message in messages if message.startswith("error")]
+    return all(re.match(r"error: groups? .*\bnot copied", error) for error in errors)
+
+
 def false_claims_of_commits(messages: Sequence[str], committed: int, count: int) -> list[str]:
     """Of a transactional `produce` that has failed, after so many of `count` lines were committed."""
     said = "\n".join(messages)
