@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use klamm_cli_base::output::warn_directly;
 use klamm_client::admin::ConfigResource;
 use klamm_client::{Cluster, ClusterMetadata, Committed, Group, IsolationLevel};
-use klamm_types::{TopicPartition, abbreviated_to, suggest};
+use klamm_types::{FutureRecord, TopicPartition, abbreviated_to, suggest};
 
 const RETENTION: &str = "offsets.retention.minutes";
 const DEFAULT_RETENTION_MINUTES: i64 = 7 * 24 * 60;
@@ -77,13 +77,18 @@ pub(crate) async fn warn_of_possible_expiry(group: &Group, missing: &[TopicParti
     }
 }
 
-/// The timestamp of each partition's first record.
+/// The timestamp of each partition's first record, or 0 if that is in the future: such a record can have any age.
 pub(crate) async fn first_times(
     cluster: &Cluster,
     partitions: &[TopicPartition],
 ) -> BTreeMap<TopicPartition, i64> {
     let found = cluster.offsets_at(partitions, 0, IsolationLevel::ReadUncommitted).await;
-    found.into_iter().filter_map(|(partition, found)| Some((partition, found.ok()?.timestamp_ms?))).collect()
+    let limit_ms = FutureRecord::limit_ms(cluster.clock().now_ms());
+    let earliest_possible = |time_ms: i64| if time_ms > limit_ms { 0 } else { time_ms };
+    found
+        .into_iter()
+        .filter_map(|(partition, found)| Some((partition, earliest_possible(found.ok()?.timestamp_ms?))))
+        .collect()
 }
 
 /// The time of the latest commit that can have expired. Kafka's default stands in for a retention that cannot be read.

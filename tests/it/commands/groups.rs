@@ -403,14 +403,19 @@ fn a_run_without_records_renews_the_offsets_unless_it_never_commits() {
 
 #[test]
 fn a_partition_that_may_have_lost_its_offset_is_named() {
-    let broker = serving();
-    for line in ["produce t -p 1 --timestamp -30d", "produce t -p 1", "produce out"] {
-        run_line(&broker, line).succeeded();
-    }
-    for (group, line) in [("c", "consume t -g c -e"), ("p", "pipe t out -g p -e -- cat")] {
-        broker.run(&["groups", "reset", group, "t:0", "--to", "0", "--execute"]).succeeded();
-        let message = run_line(&broker, line).err;
-        assert!(message.contains("has no offsets in t-1"), "{message}");
+    for first_time in ["-30d", "2200-01-01"] {
+        let broker = serving();
+        broker
+            .run(&["configs", "set", "topic:t", "message.timestamp.after.max.ms=9000000000000"])
+            .succeeded();
+        for line in [&format!("produce t -p 1 --timestamp {first_time}"), "produce t -p 1", "produce out"] {
+            run_line(&broker, line).succeeded();
+        }
+        for (group, line) in [("c", "consume t -g c -e"), ("p", "pipe t out -g p -e -- cat")] {
+            broker.run(&["groups", "reset", group, "t:0", "--to", "0", "--execute"]).succeeded();
+            let message = run_line(&broker, line).err;
+            assert!(message.contains("has no offsets in t-1"), "{first_time}: {message}");
+        }
     }
 }
 
