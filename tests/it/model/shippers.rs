@@ -2,6 +2,7 @@
 
 use super::check::Violation;
 use super::shell::BACKGROUND;
+use super::state::{Outcome, Partition};
 use super::steps::{Ending, Form, Name, Produce, Rotation, Route};
 use super::world::World;
 
@@ -14,6 +15,13 @@ pub struct LogFile {
     /// The numbers of the lines that no run has committed.
     unsent: Vec<usize>,
     has_had_run: bool,
+}
+
+fn may_have_lost_last_line(partition: &Partition, id: Name) -> bool {
+    let mut lines = partition.records.iter().filter(|record| record.transactional_id == Some(id));
+    let Some(last) = lines.rfind(|record| record.outcome != Outcome::Aborted) else { return false };
+    let is_damaged = partition.damages.iter().any(|damage| last.is_in(&damage.offsets));
+    is_damaged || (partition.has_accepted_loss && !last.is_required())
 }
 
 impl World {
@@ -31,6 +39,11 @@ impl World {
         let options =
             Produce { form: Form::File, transactional_id: Some(id), ending: Some(ending), ..options.clone() };
         if is_killed && !self.can_observe(&options) {
+            return Ok(());
+        }
+        // The shipper would send those lines again, and the model's values are unique. `log_ends.rs` has that case.
+        let mut partitions = self.model.topics.get(topic).into_iter().flat_map(|it| &it.partitions);
+        if partitions.any(|partition| may_have_lost_last_line(partition, id)) {
             return Ok(());
         }
         let first = self.take_numbers(options.lines.count);
