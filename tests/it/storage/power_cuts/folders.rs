@@ -116,13 +116,13 @@ fn an_unfinished_move_on_a_full_disk_goes_only_when_the_current_log_is_durable()
 fn an_unfinished_move_on_a_full_disk_loses_its_last_segments_first_and_its_name_before_the_rest() {
     let (disk, directories, mut log) = with_log();
     let mut future = future_of(&log, &directories, 1);
-    for log in [&mut log, &mut future] {
-        log.roll(0).unwrap();
-        append(log);
-        log.flush().unwrap();
-    }
+    append(&mut log);
+    future.roll(0).unwrap();
+    future.append_copy_chunk(&log.copy_chunk(future.log_end_offset(), 1 << 20).unwrap(), 0).unwrap();
+    future.flush().unwrap();
     let dir = future.dir().to_owned();
     let segments = Vec::from_iter(contents(&disk, &dir, ".log").into_keys());
+    assert_eq!(segments.len(), 2);
     drop((future, log, directories));
     disk.set_space(DiskSpace { total_bytes: 1 << 40, usable_bytes: 0 });
     let start = || drop(claimed(&disk));
