@@ -123,12 +123,14 @@ def replicas_wait_together(cluster: Cluster) -> None:
 
 def second_log_waits(cluster: Cluster) -> None:
     """The follower misses a tombstone, so it has to fetch the log again beside its own."""
-    settings = ["cleanup.policy=compact", "delete.retention.ms=1", "segment.ms=1", "min.cleanable.dirty.ratio=0"]
+    settings = ["cleanup.policy=compact", "delete.retention.ms=1", "min.cleanable.dirty.ratio=0"]
     cluster.must("topics", "create", "t", "--replica-assignment", "1:2:3", *[word for one in settings for word in ("--config", one)])
     cluster.must("produce", "t", "-K", ":", given=b"gone:value\n" + lines(8))
     third = cluster.nodes[3]
     third.stop()
     third.fill(left=6 << 20)
+    # Not earlier: the follower's cleaner would leave `.deleted` files, and its next start would free their space.
+    cluster.must("configs", "set", "topic:t", "segment.ms=1")
 
     def is_gone(key: bytes) -> bool:
         cluster.must("produce", "t", "-K", ":", "-Z", given=b"filler:\n")
