@@ -43,11 +43,15 @@ fn future_of(log: &Log, directories: &LogDirectories, index: usize) -> Log {
     let options = LogOptions::default();
     let mut future =
         directories.all()[index].create_future_log(partition("t-0"), ID, options, random::id(), 0).unwrap();
+    catch_up(&mut future, log);
+    future
+}
+
+fn catch_up(future: &mut Log, log: &Log) {
     while future.log_end_offset() < log.log_end_offset() {
         future.append_copy_chunk(&log.copy_chunk(future.log_end_offset(), 1 << 20).unwrap(), 0).unwrap();
     }
     future.flush().unwrap();
-    future
 }
 
 fn has_value(disk: &FaultyDisk, dir: &str) -> bool {
@@ -118,8 +122,7 @@ fn an_unfinished_move_on_a_full_disk_loses_its_last_segments_first_and_its_name_
     let mut future = future_of(&log, &directories, 1);
     append(&mut log);
     future.roll(0).unwrap();
-    future.append_copy_chunk(&log.copy_chunk(future.log_end_offset(), 1 << 20).unwrap(), 0).unwrap();
-    future.flush().unwrap();
+    catch_up(&mut future, &log);
     let dir = future.dir().to_owned();
     let segments = Vec::from_iter(contents(&disk, &dir, ".log").into_keys());
     assert_eq!(segments.len(), 2);
