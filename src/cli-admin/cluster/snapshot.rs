@@ -110,6 +110,10 @@ impl Snapshot {
         self.responding.contains(&broker.0)
     }
 
+    pub(super) fn silent_brokers(&self) -> Vec<i32> {
+        self.brokers.difference(&self.responding).copied().collect()
+    }
+
     /// The brokers with a full or failed disk that have a replica out of sync, or without a leader.
     pub(crate) fn held_up_by_disks(&self) -> BTreeSet<i32> {
         let is_held_up = |id: &i32| {

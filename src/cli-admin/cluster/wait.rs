@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The bounds of the timeout for one request, so that a node that does not answer cannot use up the whole wait.
 const REQUEST_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT_MAX: Duration = Duration::from_secs(5);
-/// A former voter that is still an observer after this time has been removed for good.
+/// A former voter that has answered as an observer for this long has been removed for good.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Wait until it is safe to stop the next node.
@@ -57,7 +57,7 @@ struct Poller {
     bootstrap: Bootstrap,
     options: ClientOptions,
     cluster: Option<Cluster>,
-    /// The nodes that have been voters during this wait, with the time when each was last seen as one.
+    /// The nodes that have been voters during this wait, with the time when each was last one, or did not answer.
     voters: BTreeMap<i32, Duration>,
     /// Whether a quorum of two, which fails the command, first gets time to regain its third voter.
     awaits_third_voter: bool,
@@ -81,8 +81,9 @@ impl Poller {
         };
         let mut snapshot = Snapshot::take(cluster).await?;
         if let Some(quorum) = &snapshot.quorum {
-            let replaced =
-                being_replaced(quorum, &mut self.voters, self.awaits_third_voter, cluster.clock().elapsed());
+            let now = cluster.clock().elapsed();
+            let silent = snapshot.silent_brokers();
+            let replaced = being_replaced(quorum, &silent, &mut self.voters, self.awaits_third_voter, now);
             snapshot.blockers.extend(replaced);
         }
         let disk_troubles = snapshot.disk_troubles.clone();
@@ -116,12 +117,17 @@ impl Poller {
 /// be the third.
 fn being_replaced(
     quorum: &Quorum,
+    silent_brokers: &[i32],
     voters: &mut BTreeMap<i32, Duration>,
     awaits_third_voter: bool,
     now: Duration,
 ) -> Vec<Blocker> {
     let lacks_voter = awaits_third_voter && quorum.voters().count() == 2;
     voters.extend(quorum.voters().map(|voter| (voter.id, now)));
+    // The leader adds only a node that it reaches, and a new pod's name can have the old address for half a minute.
+    for id in silent_brokers {
+        voters.entry(*id).and_modify(|seen| *seen = now);
+    }
     let mut observers = BTreeSet::new();
     for node in quorum.nodes.iter().filter(|node| quorum.role(node.id) == Some("observer")) {
         if !observers.insert(node.id) || lacks_voter {
@@ -263,19 +269,32 @@ mod tests {
         let between =
             quorum(&[(1, "leader"), (2, "voter"), (3, "observer"), (3, "observer"), (4, "observer")]);
         let mut voters = BTreeMap::new();
-        let blockers = being_replaced(&between, &mut voters, false, Duration::ZERO);
+        let blockers = being_replaced(&between, &[], &mut voters, false, Duration::ZERO);
         assert_eq!(blockers.iter().map(|it| it.subject.as_str()).collect::<Vec<_>>(), ["voter 3"]);
-        assert!(being_replaced(&between, &mut voters, false, REPLACEMENT_TIMEOUT).is_empty());
+        assert!(being_replaced(&between, &[], &mut voters, false, REPLACEMENT_TIMEOUT).is_empty());
         let after = quorum(&[(1, "leader"), (2, "voter"), (3, "voter"), (3, "observer"), (3, "observer")]);
-        assert!(being_replaced(&after, &mut BTreeMap::new(), true, Duration::ZERO).is_empty());
+        assert!(being_replaced(&after, &[], &mut BTreeMap::new(), true, Duration::ZERO).is_empty());
     }
 
     #[test]
     fn a_new_leader_that_never_heard_of_the_old_directory_is_waited_for_too() {
         let between = quorum(&[(1, "leader"), (2, "voter"), (3, "observer")]);
         let mut voters = BTreeMap::new();
-        assert!(being_replaced(&between, &mut voters, false, Duration::ZERO).is_empty());
-        assert_eq!(being_replaced(&between, &mut voters, true, Duration::ZERO).len(), 1);
-        assert!(being_replaced(&between, &mut voters, true, REPLACEMENT_TIMEOUT).is_empty());
+        assert!(being_replaced(&between, &[], &mut voters, false, Duration::ZERO).is_empty());
+        assert_eq!(being_replaced(&between, &[], &mut voters, true, Duration::ZERO).len(), 1);
+        assert!(being_replaced(&between, &[], &mut voters, true, REPLACEMENT_TIMEOUT).is_empty());
+    }
+
+    #[test]
+    fn the_time_for_a_replacement_begins_when_the_node_answers() {
+        let between = quorum(&[(1, "leader"), (2, "voter"), (3, "observer")]);
+        let mut voters = BTreeMap::new();
+        let mut blockers = |silent: &[i32], seconds| {
+            being_replaced(&between, silent, &mut voters, true, Duration::from_secs(seconds)).len()
+        };
+        assert_eq!(
+            [blockers(&[3], 0), blockers(&[3], 30), blockers(&[], 31), blockers(&[], 40)],
+            [1, 1, 1, 0]
+        );
     }
 }
