@@ -98,6 +98,20 @@ impl ClusterSource {
         &self.cluster
     }
 
+    /// A description takes several requests, and the cluster may return without its disks between two of them. Its old topics
+    /// beside its missing ACLs would pass for a revocation, so such a description is read again.
+    async fn read_consistent_description(&self) -> Result<Description, CopyError> {
+        let description = self.read_description().await?;
+        let first = description.topics.iter().find_map(|topic| Some((topic.name.as_str(), topic.id?)));
+        if let Some((name, id)) = first.filter(|_| self.reads_access) {
+            let metadata = self.cluster.metadata(Topics::Named { names: &[name], create: false }).await?;
+            if metadata.topics.get(name).is_none_or(|topic| topic.id != id) {
+                return self.read_description().await;
+            }
+        }
+        Ok(description)
+    }
+
     async fn read_description(&self) -> Result<Description, CopyError> {
         let time_ms = self.cluster.clock().now_ms();
         let metadata = self.cluster.metadata(Topics::All).await?;
@@ -210,7 +224,7 @@ pub async fn is_unused(cluster: &Cluster, metadata: &ClusterMetadata, selection:
 
 impl Source for ClusterSource {
     fn describe(&self) -> Boxed<'_, Result<Description, CopyError>> {
-        Box::pin(self.read_description())
+        Box::pin(self.read_consistent_description())
     }
 
     fn route(&self, partition: &TopicPartition) -> i32 {

@@ -1,8 +1,14 @@
 //! A source or a standby that returns without its data, or with older data, under its cluster ID.
 
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::{Arc, Mutex, mpsc};
+use std::thread;
+
 use nix::sys::signal::Signal;
 
 use super::*;
+use crate::support::PATIENCE;
 use crate::support::ports::free_port;
 
 /// A broker that keeps its address and its cluster ID when its directory is replaced.
@@ -55,11 +61,11 @@ impl Node {
     }
 
     fn follow(&self, source: &Self) -> Process {
-        let line = format!(
-            "mirror run --interval 100ms --from {} -b {}",
-            source.server.address(),
-            self.server.address()
-        );
+        self.follow_address(source.server.address())
+    }
+
+    fn follow_address(&self, source: &str) -> Process {
+        let line = format!("mirror run --interval 100ms --from {source} -b {}", self.server.address());
         let mirror = Process::start(&mut command(&line));
         mirror.wait_for_log("caught up");
         mirror
@@ -117,6 +123,55 @@ fn a_mirror_keeps_the_access_rules_of_an_emptied_source() {
     source.must("quotas unset user:later consumer_byte_rate");
     eventually_blocking("other removals are copied", || !standby.must("quotas list").contains("later"));
     assert_eq!(standby.access(), [true; 2]);
+}
+
+type Hook = Arc<Mutex<Option<Box<dyn FnOnce() + Send>>>>;
+
+/// Forwards a connection. If the hook is set, DescribeAcls runs it and breaks the connection.
+fn relay(mut client: TcpStream, broker: &str, hook: &Hook) -> std::io::Result<()> {
+    const DESCRIBE_ACLS: [u8; 2] = 29_i16.to_be_bytes();
+    let mut broker = TcpStream::connect(broker)?;
+    let (mut responses, mut back) = (broker.try_clone()?, client.try_clone()?);
+    thread::spawn(move || std::io::copy(&mut responses, &mut back).and(back.shutdown(Shutdown::Both)));
+    loop {
+        let mut size = [0; 4];
+        client.read_exact(&mut size)?;
+        let mut request = vec![0; u32::from_be_bytes(size) as usize];
+        client.read_exact(&mut request)?;
+        if let Some(hook) = hook.lock().unwrap().take_if(|_| request.starts_with(&DESCRIBE_ACLS)) {
+            hook();
+            return client.shutdown(Shutdown::Both);
+        }
+        broker.write_all(&[&size[..], &request].concat())?;
+    }
+}
+
+#[test]
+fn a_mirror_keeps_the_access_rules_of_a_source_that_is_emptied_between_two_requests() {
+    let (mut source, standby) = (Node::filled(), Node::new());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let relayed = listener.local_addr().unwrap().to_string();
+    source.line += &format!(" --advertise {relayed}");
+    let hook = Hook::default();
+    let (address, shared) = (source.server.address().to_owned(), Arc::clone(&hook));
+    thread::spawn(move || {
+        for client in listener.incoming().flatten() {
+            let (address, hook) = (address.clone(), Arc::clone(&shared));
+            thread::spawn(move || relay(client, &address, &hook));
+        }
+    });
+    source.restart_after("true");
+    let mirror = standby.follow_address(&relayed);
+    let (emptied, source_returns) = mpsc::channel();
+    *hook.lock().unwrap() = Some(Box::new(move || {
+        source.restart_after("rm -r data");
+        emptied.send(source).unwrap();
+    }));
+    let source = source_returns.recv_timeout(PATIENCE).unwrap();
+    produce(&source.server, "new", "x");
+    standby.await_output("topics list", "new");
+    assert_eq!(standby.access(), [true; 2]);
+    mirror.wait_for_log("klamm acls revoke");
 }
 
 #[test]
