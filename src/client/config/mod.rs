@@ -363,10 +363,13 @@ fn is_secret(name: &str) -> bool {
         .any(|word| name.contains(word))
 }
 
-/// The known name with the smallest edit distance, if it is close enough.
+/// The known name that only adds klamm's prefix, or else the one with the smallest edit distance, if it is close enough.
 fn nearest(name: &str) -> Option<&'static str> {
-    let all = all_properties().flat_map(|(names, _)| names.iter().copied());
-    let (best, edits) = klamm_config::nearest(name, all)?;
+    let all = || all_properties().flat_map(|(names, _)| names.iter().copied());
+    if let Some(own) = all().find(|known| known.strip_prefix("klamm.") == Some(name)) {
+        return Some(own);
+    }
+    let (best, edits) = klamm_config::nearest(name, all())?;
     (edits <= name.len() / 2).then_some(best)
 }
 
@@ -408,6 +411,7 @@ mod tests {
     fn unknown_names_are_errors_with_the_nearest() {
         let error = with(&[("linger.sm", "5")]).unwrap_err();
         assert_eq!(error, ConfigError::Unknown { name: "linger.sm".into(), nearest: Some("linger.ms") });
+        assert_eq!(nearest("connect.to"), Some("klamm.connect.to"));
         assert_eq!(nearest("zzzzzzzzzzzzzzzzzzzzzzzzz"), None);
     }
 
