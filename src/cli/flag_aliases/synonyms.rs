@@ -24,10 +24,7 @@ pub(super) const FLAGS: &[(&str, &str)] = &[
     ("-n --limit --max --num --number --head --first --count", "--count --top --records"),
     ("--max-count --max-messages --max-records --messages --num-messages --records", "--count --records"),
     ("--last --lines --tail --latest --newest", "--tail --lines"),
-    (
-        "--from --start --start-at --start-from --begin --after --newer-than --since",
-        "--offset --since --from --at",
-    ),
+    ("--from --start --start-at --start-from --begin --after --newer-than --since", "--offset --since --at"),
     ("--to --end --stop --before --older-than --until --at", "--until --to --longer-than"),
     (
         "--time --timestamp --date --from-time --start-time --since-time",

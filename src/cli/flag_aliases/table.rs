@@ -421,6 +421,7 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
         Hint("the target is '-d DIR' or '-b HOST:PORT', and '--until TIME' restores up to a time"),
     ),
     ("mirror", "--to", Hint("the target is '-b': 'klamm mirror run --from SOURCE -b TARGET'")),
+    ("audit", "--since --start --begin --after", Hint("'--from TIME' shows the minutes from a time on")),
     ("verify", "--dry-run", Hint("without '--repair', nothing is changed")),
     (
         "verify",

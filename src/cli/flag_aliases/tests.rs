@@ -142,6 +142,14 @@ fn a_guess_works_or_gets_the_answer() {
 }
 
 #[test]
+fn a_time_is_not_directed_to_a_flag_that_names_a_source() {
+    for guess in ["verify --since 1h", "mirror run --since 1h"] {
+        let error = answer(&mut crate::command(), guess).unwrap_err();
+        assert!(!error.contains("try '--from"), "{error}");
+    }
+}
+
+#[test]
 fn only_a_typing_mistake_has_a_similar_name() {
     let mut tree = crate::command();
     for guess in [
