@@ -111,21 +111,29 @@ pub struct ClientProperties {
     #[arg(short = 'X', value_name = "KEY=VALUE", value_parser = parse_property, help_heading = CONNECTION_HEADING)]
     pub x: Vec<(String, String)>,
 
-    /// For a command's second cluster, the flag that takes the place of `-F`.
     #[arg(skip)]
-    pub(crate) file_flag: Option<&'static str>,
+    pub(crate) second_cluster: Option<SecondCluster>,
+}
+
+/// The flags of a command's second cluster, for messages.
+#[derive(Debug, Clone, Copy)]
+pub struct SecondCluster {
+    /// Takes the place of `-b`.
+    pub servers_flag: &'static str,
+    /// Takes the place of `-F`.
+    pub file_flag: &'static str,
 }
 
 impl ClientProperties {
     /// The properties for a command's second cluster: only those in `file`, because `-F`, `-X` and the environment have
-    /// the credentials of the first. `flag` is the argument that named the file.
-    pub fn of_second_cluster(flag: &'static str, file: Option<&Path>) -> anyhow::Result<Self> {
+    /// the credentials of the first.
+    pub fn of_second_cluster(flags: SecondCluster, file: Option<&Path>) -> anyhow::Result<Self> {
         let properties = file.map(Properties::read).transpose();
-        let properties = properties.map_err(|error| bad_file(format!("'{flag}': {error}")))?;
+        let properties = properties.map_err(|error| bad_file(format!("'{}': {error}", flags.file_flag)))?;
         Ok(Self {
             command_config: Some(Ok(properties.unwrap_or_default())),
             x: Vec::new(),
-            file_flag: Some(flag),
+            second_cluster: Some(flags),
         })
     }
 
@@ -180,7 +188,7 @@ impl ClientProperties {
         let mut config = ClientConfig::default();
         config.client.bootstrap_timeout = timeout;
         config.client.warn = |message| warn_directly(message);
-        config.client.properties_flag = self.file_flag;
+        config.client.properties_flag = self.second_cluster.map(|flags| flags.file_flag);
         config.client.is_stopping = is_signalled;
         fn pairs(all: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {
             all.iter().map(|(key, value)| (key.as_str(), value.as_str()))
@@ -207,10 +215,6 @@ impl ClientProperties {
         }
         Ok(config)
     }
-}
-
-fn parse_bootstrap(list: &str) -> anyhow::Result<Bootstrap> {
-    Bootstrap::parse(list).map_err(|error| usage(format!("'--bootstrap': {error}")))
 }
 
 /// What [`Connection`] points at.
@@ -248,6 +252,34 @@ impl Connection {
             Some(cluster) => Target::Cluster(cluster.bootstrap),
             None => self.target_with(variable)?,
         })
+    }
+
+    /// The addresses of the target. It is a usage error if one is invalid, or if the target is a directory.
+    pub fn servers(&self) -> anyhow::Result<Bootstrap> {
+        let Target::Cluster(list) = self.target()? else {
+            return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
+        };
+        match Bootstrap::parse(&list) {
+            Ok(servers) => Ok(servers),
+            Err(error) => Err(usage(format!("{}: {error}", self.origin_of_servers()?))),
+        }
+    }
+
+    /// The file, flag or variable that has the addresses of the target.
+    fn origin_of_servers(&self) -> anyhow::Result<String> {
+        if let Some(cluster) = self.named_cluster()? {
+            return Ok(cluster.path.display().to_string());
+        }
+        if self.bootstrap.is_some() {
+            let flag = self.properties.second_cluster.map_or("--bootstrap", |flags| flags.servers_flag);
+            return Ok(format!("'{flag}'"));
+        }
+        if self.properties.named()?.is_some_and(|file| file.bootstrap.is_some()) {
+            return Ok("'--command-config'".to_owned());
+        }
+        let name =
+            if variable("KLAMM_BOOTSTRAP").is_some() { "KLAMM_BOOTSTRAP" } else { "KLAMM_CLIENT_CONFIG" };
+        Ok(name.to_owned())
     }
 
     /// Whether a flag, a file or the environment names the target, which is otherwise [`DEFAULT_BOOTSTRAP`].
@@ -309,17 +341,10 @@ impl Connection {
         output: &mut Output,
         adjust: impl FnOnce(&mut ClientOptions),
     ) -> anyhow::Result<Cluster> {
-        match self.target()? {
-            Target::Cluster(bootstrap) => {
-                let bootstrap = parse_bootstrap(&bootstrap)?;
-                let mut options = self.options(output)?;
-                adjust(&mut options);
-                Ok(Cluster::connect(bootstrap, options).await?)
-            }
-            Target::Dir(_) => {
-                Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"))
-            }
-        }
+        let servers = self.servers()?;
+        let mut options = self.options(output)?;
+        adjust(&mut options);
+        Ok(Cluster::connect(servers, options).await?)
     }
 
     /// Runs `work`, which modifies existing resources, against the cluster or an existing log directory.
@@ -393,12 +418,8 @@ impl Connection {
         purpose: Purpose,
         options: ClientOptions,
     ) -> anyhow::Result<(Cluster, Option<Embedded>)> {
-        let dir = match self.target()? {
-            Target::Cluster(list) => {
-                let bootstrap = parse_bootstrap(&list)?;
-                return Ok((Cluster::connect(bootstrap, options).await?, None));
-            }
-            Target::Dir(dir) => dir,
+        let Target::Dir(dir) = self.target()? else {
+            return Ok((Cluster::connect(self.servers()?, options).await?, None));
         };
         let embedded = Embedded::start(&dir, purpose, self.timeout.time, self.timeout.is_given).await?;
         match writing::connect(&dir, embedded.bootstrap.clone(), embedded.clock.clone(), options).await {

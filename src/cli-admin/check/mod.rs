@@ -11,8 +11,8 @@ mod resources;
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
-use klamm_cli_base::args::{Connection, Target, parse_property};
-use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::args::{Connection, parse_property};
+use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_client::{Bootstrap, ClusterMetadata};
 use klamm_protocol::messages::metadata_request::MetadataRequest;
@@ -80,10 +80,7 @@ pub fn run(
     review: impl FnOnce(&Path, &[(String, String)]) -> anyhow::Result<NodeReview>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
-    let Target::Cluster(list) = args.connection.target()? else {
-        return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
-    };
-    let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+    let bootstrap = args.connection.servers()?;
     if let Some(file) = &args.replace {
         let replacement = Replacement {
             connection: &args.connection,

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_client::admin::Quorum;
 use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
@@ -146,10 +146,7 @@ fn being_replaced(
 }
 
 pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let Target::Cluster(list) = args.connection.target()? else {
-        return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
-    };
-    let bootstrap = Bootstrap::parse(&list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+    let bootstrap = args.connection.servers()?;
     let timeout = args.connection.timeout.time;
     let mut options = args.connection.client_config(output)?.client;
     let request_timeout = timeout.clamp(REQUEST_TIMEOUT_MIN, REQUEST_TIMEOUT_MAX);

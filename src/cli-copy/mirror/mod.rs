@@ -15,7 +15,7 @@ use std::collections::BTreeSet;
 
 use anyhow::bail;
 use clap::Subcommand;
-use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection};
+use klamm_cli_base::args::{CONNECTION_HEADING, ClientProperties, Connection, SecondCluster};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::partition_hint;
@@ -86,7 +86,8 @@ impl Clusters {
                  log directory into a cluster"
             )));
         }
-        let properties = ClientProperties::of_second_cluster("--from-config", self.from_config.as_deref())?;
+        let flags = SecondCluster { servers_flag: "--from", file_flag: "--from-config" };
+        let properties = ClientProperties::of_second_cluster(flags, self.from_config.as_deref())?;
         let connection =
             Connection { bootstrap: Some(from.clone()), dir: None, timeout: self.target.timeout, properties };
         let source = connection.cluster(output).await.map_err(|error| {

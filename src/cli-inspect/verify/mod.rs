@@ -36,7 +36,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_cli_base::args::{ClientProperties, Connection};
+use klamm_cli_base::args::{ClientProperties, Connection, SecondCluster};
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::output::Output;
@@ -274,7 +274,8 @@ fn compare_against(args: &Args, other: &Path, output: &mut Output) -> anyhow::Re
             shell_word(dir)
         )));
     }
-    let properties = ClientProperties::of_second_cluster("--against-config", args.against_config.as_deref())?;
+    let flags = SecondCluster { servers_flag: "--against", file_flag: "--against-config" };
+    let properties = ClientProperties::of_second_cluster(flags, args.against_config.as_deref())?;
     let names_cluster =
         |text: &&str| text.starts_with('@') || (text.contains(':') && !klamm_bucket::is_bucket(other));
     let other = match other.to_str().filter(names_cluster).filter(|_| !other.is_dir()) {

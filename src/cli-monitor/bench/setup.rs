@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail};
-use klamm_cli_base::args::{Connection, Target};
+use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::partition_hint;
@@ -56,16 +56,7 @@ pub fn targets(
 ) -> anyhow::Result<Vec<PartitionLeader>> {
     let selectors =
         topics.iter().map(|text| text.parse()).collect::<Result<Vec<TopicSelector>, _>>().map_err(usage)?;
-    let bootstrap = match connection.target()? {
-        Target::Cluster(bootstrap) => bootstrap,
-        Target::Dir(_) => {
-            return Err(usage("this benchmark requires a running broker: specify one with '-b HOST:PORT'"));
-        }
-    };
-    let Bootstrap::Addresses(addresses) = Bootstrap::parse(&bootstrap).map_err(|e| usage(e.to_string()))?
-    else {
-        bail!("no address in {bootstrap}");
-    };
+    let Bootstrap::Addresses(addresses) = connection.servers()? else { bail!("the cluster has no address") };
     let mut options =
         WireOptions { client: connection.client_config(output)?.client, advice: None, cluster_id: None };
     let (answering, mut wire) = connect_to_any(&addresses, &options, connection.timeout.time)?;

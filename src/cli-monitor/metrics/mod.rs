@@ -6,8 +6,8 @@ mod snapshot;
 
 use std::time::Duration;
 
-use klamm_cli_base::args::{Connection, Target};
-use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::args::Connection;
+use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::Output;
@@ -152,10 +152,7 @@ fn client_settings(
     connection: &Connection,
     output: &mut Output,
 ) -> anyhow::Result<(Bootstrap, ClientOptions)> {
-    let Target::Cluster(bootstrap) = connection.target()? else {
-        return Err(usage("this command requires a running broker: specify one with '-b HOST:PORT'"));
-    };
-    let bootstrap = Bootstrap::parse(&bootstrap).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
+    let bootstrap = connection.servers()?;
     let mut options = connection.client_config(output)?.client;
     let limit = connection.timeout.time.max(Duration::from_millis(1));
     for timeout in [

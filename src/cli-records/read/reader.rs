@@ -70,7 +70,7 @@ impl Reader<'_> {
         let _inside = runtime.enter();
         let notices = Notices::new(&config.client, None);
         let source = match connection.target()? {
-            Target::Cluster(list) => runtime.block_on(Source::cluster(&list, config))?,
+            Target::Cluster(_) => runtime.block_on(Source::cluster(connection, config))?,
             Target::Dir(dir) => {
                 let _spinner = reading_spinner();
                 let directory = files.map_or_else(|| open_directory(&dir, output), Ok)?;

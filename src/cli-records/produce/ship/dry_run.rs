@@ -97,7 +97,7 @@ async fn load(
     let id = config.producer.transactional_id.take().unwrap_or_default();
     config.consumer.retries_forever = false;
     let source = match args.connection.target()? {
-        Target::Cluster(list) => Source::cluster(&list, config).await?,
+        Target::Cluster(_) => Source::cluster(&args.connection, config).await?,
         Target::Dir(dir) if dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) => {
             Source::directory(
                 open_directory(&dir, output)?,

@@ -9,7 +9,6 @@ use anyhow::{Context as _, anyhow};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::denial;
 use klamm_cli_base::directory::open_directory;
-use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::output::takes_hints;
 use klamm_cli_base::partitions::{Partitions, no_such_topic};
@@ -18,7 +17,7 @@ use klamm_cli_base::topics::{did_you_mean, names_in};
 use klamm_cli_base::transactions::hidden::HighWatermarks;
 use klamm_client::admin::{EARLIEST, LATEST};
 use klamm_client::{
-    Assignment, Bootstrap, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
+    Assignment, ClientConfig, ClientError, Cluster, Consumer, ConsumerOptions, IsolationLevel,
 };
 use klamm_directory::{Directory, follow};
 use klamm_log_reader::{LogReader, OtherTimes};
@@ -113,9 +112,8 @@ pub(crate) async fn read_to_end(
 }
 
 impl Source {
-    pub(crate) async fn cluster(list: &str, config: ClientConfig) -> anyhow::Result<Self> {
-        let bootstrap = Bootstrap::parse(list).map_err(|error| usage(format!("'--bootstrap': {error}")))?;
-        let cluster = Cluster::connect(bootstrap, config.client).await?;
+    pub(crate) async fn cluster(connection: &Connection, config: ClientConfig) -> anyhow::Result<Self> {
+        let cluster = Cluster::connect(connection.servers()?, config.client).await?;
         Ok(Self::Cluster { cluster, options: config.consumer })
     }
 

@@ -50,6 +50,27 @@ fn errors_list_the_known_names_or_name_the_file() {
 }
 
 #[test]
+fn the_error_for_an_invalid_address_names_where_it_was_given() {
+    let broker = Server::start(&["--topic", "t"]);
+    let cwd = WorkingDir::new();
+    cwd.save("klamm/bad.properties", "bootstrap.servers=host:port\n");
+    let check = |line: &str, variables: &[(&str, &str)], origin: &str| {
+        let error = run_in(&cwd, &Vec::from_iter(line.split(' ')), variables).failed(2);
+        assert!(error.contains(&format!("{origin}: \"host:port\" is not")), "{line}: {error}");
+    };
+    for line in
+        ["topics list", "topics create t", "consume t", "check", "metrics", "cluster wait", "bench consume t"]
+    {
+        check(line, &[("KLAMM_BOOTSTRAP", "host:port")], "KLAMM_BOOTSTRAP");
+    }
+    check("topics list", &[("KLAMM_CLIENT_CONFIG", "klamm/bad.properties")], "KLAMM_CLIENT_CONFIG");
+    check("topics list -F klamm/bad.properties", &[], "'--command-config'");
+    check("topics list -b @bad", &[], "bad.properties");
+    check(&format!("mirror run --from host:port -b {}", broker.address()), &[], "'--from'");
+    check(&format!("verify --against host:port -b {}", broker.address()), &[], "'--against'");
+}
+
+#[test]
 fn flags_override_the_file_and_the_file_replaces_the_environments_properties() {
     let broker = Server::start(&[]);
     let cwd = WorkingDir::new();
