@@ -207,6 +207,8 @@ async fn each_incremental_response_equals_that_of_a_complete_pass() {
         ("super.users", "User:ANONYMOUS"),
         ("transaction.partition.verification.enable", "false"),
     ]);
+    // An incremental fetch leaves a locked partition for the next one.
+    pair.leader.skip_flush_after_first_append();
     // Node 2 never gets its logs, so the test can fetch in its place.
     let _gate = pair.follower.hold(|_, path| path.starts_with("replicated"));
     for topic in TOPICS {

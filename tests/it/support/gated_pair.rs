@@ -1,6 +1,7 @@
 //! Two nodes in this process, each with the runtime of `serve` and a disk whose operations a test can hold.
 
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, mpsc};
 use std::thread;
 
@@ -75,6 +76,11 @@ impl GatedNode {
         let _in_runtime = runtime.enter();
         node.attach_as(UnixStream::from_std(theirs).unwrap(), principal);
         Client::over(ours)
+    }
+
+    /// From now on, no flusher locks a partition after its first append, as in a command's embedded broker.
+    pub fn skip_flush_after_first_append(&self) {
+        self.disk.flushes_early.store(true, Ordering::Relaxed);
     }
 
     /// Holds the operations that `is_held` chooses by name and relative path, until the receiver is dropped.

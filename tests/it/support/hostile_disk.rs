@@ -52,11 +52,16 @@ impl Faults {
 pub struct FaultyDisk {
     inner: Arc<RealDisk>,
     pub faults: Arc<Faults>,
+    pub flushes_early: AtomicBool,
 }
 
 impl FaultyDisk {
     pub fn new() -> Arc<Self> {
-        Arc::new(Self { inner: RealDisk::new(), faults: Arc::default() })
+        Arc::new(Self {
+            inner: RealDisk::new(),
+            faults: Arc::default(),
+            flushes_early: AtomicBool::new(false),
+        })
     }
 }
 
@@ -77,6 +82,10 @@ impl Disk for FaultyDisk {
         }
         let inner = self.inner.open(path, access)?;
         Ok(Arc::new(HostileFile { inner, faults: Arc::clone(&self.faults), path: path.to_owned() }))
+    }
+
+    fn flushes_early(&self) -> bool {
+        self.flushes_early.load(Ordering::Relaxed)
     }
 
     fn list(&self, log_dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
