@@ -155,6 +155,10 @@ impl<'a> PartitionChange<'a> {
         if self.removing.is_empty() && self.adding.is_empty() {
             return;
         }
+        // An unclean election replaces the ISR, and its leader may be a replica that the reassignment removes.
+        if self.unclean_leader.is_some() {
+            return;
+        }
         let stays = |replica: &&i32| !self.removing.contains(replica);
         let isr: Vec<i32> = self.isr.iter().filter(stays).copied().collect();
         let replicas: Vec<i32> = self.replicas.iter().filter(stays).copied().collect();

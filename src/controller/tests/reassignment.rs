@@ -27,7 +27,7 @@ fn reassign_with(cluster: &mut Cluster, replicas: Option<&[i32]>, may_change_fac
     ErrorCode::from_wire(response.responses[0].partitions[0].error_code)
 }
 
-fn reassign(cluster: &mut Cluster, replicas: &[i32]) -> ErrorCode {
+pub(super) fn reassign(cluster: &mut Cluster, replicas: &[i32]) -> ErrorCode {
     reassign_with(cluster, Some(replicas), true)
 }
 

@@ -115,6 +115,31 @@ fn the_highest_epoch_leads_and_then_the_longest_log() {
 }
 
 #[test]
+fn an_unclean_election_does_not_complete_a_reassignment_that_removes_its_leader() {
+    let mut cluster = Cluster::at_level(30, false);
+    cluster.runs_klamm = true;
+    cluster.quorum.voters = vec![4];
+    (1..=4).for_each(|broker| cluster.start(broker));
+    cluster.create("t", &[&[1, 2]], &[]);
+    cluster.kill(2);
+    reassignment::reassign(&mut cluster, &[2]);
+    cluster.kill(1);
+    cluster.restart(2, end(0, 5));
+    assert_eq!(cluster.elect_uncleanly(), 2);
+    cluster.start(1);
+    // Without ELR, broker 2 stays in the ISR.
+    cluster.kill(2);
+    cluster.report(1, end(0, 9));
+    assert_eq!(cluster.elect_uncleanly(), 1);
+    assert_eq!(cluster.partition("t", 0).replicas, [2, 1]);
+    cluster.start(2);
+    for isr in [&[1][..], &[1, 2]] {
+        cluster.set_isr("t", isr);
+    }
+    assert_eq!(cluster.partition("t", 0).replicas, [2]);
+}
+
+#[test]
 fn one_lost_disk_needs_no_operator_in_any_order_of_events() {
     // The first mention of a broker fences it, and the second starts it.
     let orders =
