@@ -1,6 +1,6 @@
 //! Commands against a broker behind a proxy that has the APIs and limits of Azure Event Hubs.
 
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Write as _};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -10,6 +10,7 @@ use klamm_protocol::frame::{self, RequestHeader};
 use klamm_protocol::messages::api_versions_response::{ApiVersion, ApiVersionsResponse};
 use klamm_protocol::{ApiKey, Decoder};
 
+use crate::support::frames::{read_frame, write_frame};
 use crate::support::ports::free_port;
 use crate::support::{CommandOutput, Process, Server, eventually_blocking, klamm, run_with_input};
 
@@ -73,20 +74,12 @@ impl Hubs {
     }
 }
 
-fn relay(
-    mut client: &TcpStream,
-    mut broker: &TcpStream,
-    bytes_max: usize,
-    counts: &Counts,
-) -> io::Result<()> {
+fn relay(mut client: &TcpStream, broker: &TcpStream, bytes_max: usize, counts: &Counts) -> io::Result<()> {
     let number = counts.connections.fetch_add(1, Ordering::SeqCst);
     let (mut from, mut to) = (broker.try_clone()?, client.try_clone()?);
     thread::spawn(move || io::copy(&mut from, &mut to));
     loop {
-        let mut size = [0; 4];
-        client.read_exact(&mut size)?;
-        let mut request = vec![0; u32::from_be_bytes(size) as usize];
-        client.read_exact(&mut request)?;
+        let request = read_frame(client)?;
         let header = RequestHeader::decode(&mut Decoder::new(request.clone().into())).unwrap();
         if request.len() > bytes_max || number < counts.silent_below.load(Ordering::SeqCst) {
             counts.lost.fetch_add(1, Ordering::SeqCst);
@@ -99,7 +92,7 @@ fn relay(
                 frame::encode_response(header.correlation_id, ApiKey::ApiVersions, version, &response);
             client.write_all(&frame::join(&pieces.unwrap()).unwrap())?;
         } else {
-            broker.write_all(&[&size[..], &request].concat())?;
+            write_frame(broker, &request)?;
         }
     }
 }

@@ -3,6 +3,7 @@
 pub mod allocation;
 pub mod bucket;
 pub mod every_message;
+pub mod frames;
 pub mod gated_pair;
 pub mod hostile_disk;
 pub mod in_process;

@@ -1,14 +1,15 @@
 //! A source or a standby that returns without its data, or with older data, under its cluster ID.
 
-use std::io::{Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread;
 
+use klamm_protocol::ApiKey;
 use nix::sys::signal::Signal;
 
 use super::*;
 use crate::support::PATIENCE;
+use crate::support::frames::{read_frame, write_frame};
 use crate::support::ports::free_port;
 
 /// A broker that keeps its address and its cluster ID when its directory is replaced.
@@ -128,21 +129,18 @@ fn a_mirror_keeps_the_access_rules_of_an_emptied_source() {
 type Hook = Arc<Mutex<Option<Box<dyn FnOnce() + Send>>>>;
 
 /// Forwards a connection. If the hook is set, DescribeAcls runs it and breaks the connection.
-fn relay(mut client: TcpStream, broker: &str, hook: &Hook) -> std::io::Result<()> {
-    const DESCRIBE_ACLS: [u8; 2] = 29_i16.to_be_bytes();
-    let mut broker = TcpStream::connect(broker)?;
+fn relay(client: &TcpStream, broker: &str, hook: &Hook) -> std::io::Result<()> {
+    let describe_acls = ApiKey::DescribeAcls.key().to_be_bytes();
+    let broker = TcpStream::connect(broker)?;
     let (mut responses, mut back) = (broker.try_clone()?, client.try_clone()?);
     thread::spawn(move || std::io::copy(&mut responses, &mut back).and(back.shutdown(Shutdown::Both)));
     loop {
-        let mut size = [0; 4];
-        client.read_exact(&mut size)?;
-        let mut request = vec![0; u32::from_be_bytes(size) as usize];
-        client.read_exact(&mut request)?;
-        if let Some(hook) = hook.lock().unwrap().take_if(|_| request.starts_with(&DESCRIBE_ACLS)) {
+        let request = read_frame(client)?;
+        if let Some(hook) = hook.lock().unwrap().take_if(|_| request.starts_with(&describe_acls)) {
             hook();
             return client.shutdown(Shutdown::Both);
         }
-        broker.write_all(&[&size[..], &request].concat())?;
+        write_frame(&broker, &request)?;
     }
 }
 
@@ -157,7 +155,7 @@ fn a_mirror_keeps_the_access_rules_of_a_source_that_is_emptied_between_two_reque
     thread::spawn(move || {
         for client in listener.incoming().flatten() {
             let (address, hook) = (address.clone(), Arc::clone(&shared));
-            thread::spawn(move || relay(client, &address, &hook));
+            thread::spawn(move || relay(&client, &address, &hook));
         }
     });
     source.restart_after("true");
