@@ -26,7 +26,7 @@ from mixed_load import Load
 from nodes import PATIENCE
 from suites.chaos import findings
 
-RELEASED = "ba40afe2"
+RELEASED = "74714c0f"
 KLAMM, KAFKA_4, KAFKA_3 = Klamm(), Kafka("4.4.0"), Kafka("3.9.1")
 COMBINATIONS = [
     (KAFKA_4, Layout("static", "combined", "plaintext")),
