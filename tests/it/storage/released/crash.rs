@@ -1,20 +1,14 @@
 //! What version 0.6.0 wrote: a killed broker's log with a recovery snapshot, a log that was repaired from a copy, and that copy.
 
 use std::fs;
-use std::path::Path;
 
-use super::{KEEP_EVERYTHING, lines, read, released, take};
+use super::{KEEP_EVERYTHING, lines, read, released, succeed_in, take};
 use crate::support::{Server, klamm, run, run_with_input};
 
 const ARCHIVE: &str = "ba40afe2.tar.zst";
 
 fn notes() -> String {
     (0..40).map(|offset| format!("note {}.{}\n", offset / 10 + 1, offset % 10 + 1)).collect()
-}
-
-#[track_caller]
-fn succeed_in(dir: &Path, line: &str) {
-    run(klamm().args(line.split(' ')).current_dir(dir)).succeeded();
 }
 
 #[test]

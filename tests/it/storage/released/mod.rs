@@ -2,6 +2,7 @@
 
 mod buckets;
 mod crash;
+mod ends;
 mod rescue;
 mod times;
 
@@ -43,6 +44,11 @@ fn read(dir: &Path, arguments: &[&str]) -> String {
     let output = run(klamm().args(arguments).arg("-d").arg(dir));
     assert_eq!(output.err, "", "{arguments:?}");
     output.succeeded()
+}
+
+#[track_caller]
+fn succeed_in(dir: &Path, line: &str) -> String {
+    run(klamm().args(line.split(' ')).current_dir(dir)).succeeded()
 }
 
 /// The positions belong to a host, and to a path below `logs`.
