@@ -4,7 +4,8 @@ use super::markdown::{Page, manual, pages_in, root};
 
 fn all_pages() -> Vec<Page> {
     let mut pages = manual();
-    pages.extend(["ARCHITECTURE.md", "CONTRIBUTING.md", "packages/README.md"].map(Page::read));
+    pages
+        .extend(["ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "packages/README.md"].map(Page::read));
     pages
 }
 
