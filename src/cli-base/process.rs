@@ -1,8 +1,13 @@
-//! Sets up the process: its allocator, and what it must note before `main`.
+//! Sets up the process: its allocator, what it must note before `main`, and what it asks of its standard output.
 
-#![allow(unsafe_code, reason = "an allocator and a function that runs before main have no safe interface")]
+#![allow(
+    unsafe_code,
+    reason = "an allocator, a function that runs before main and an ioctl have no safe interface"
+)]
 
 use std::alloc::{GlobalAlloc, Layout, System};
+use std::io;
+use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -64,6 +69,15 @@ extern "C" fn note_stdout() {
 /// Whether the process was started without a standard output. By `main`, Rust has opened /dev/null in its place.
 pub fn was_stdout_closed() -> bool {
     WAS_STDOUT_CLOSED.load(Ordering::Relaxed)
+}
+
+/// The memory that a socket's unread data takes, which is at least its length. TCP counts what is not acknowledged.
+pub(crate) fn queued_in_socket(socket: BorrowedFd<'_>) -> io::Result<u64> {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: the descriptor is open, and TIOCOUTQ writes one integer.
+    let outcome = unsafe { libc::ioctl(socket.as_raw_fd(), libc::TIOCOUTQ, &raw mut bytes) };
+    nix::errno::Errno::result(outcome)?;
+    Ok(bytes.unsigned_abs().into())
 }
 
 static LACK_OF_MEMORY: OnceLock<&str> = OnceLock::new();

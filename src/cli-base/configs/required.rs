@@ -1,6 +1,6 @@
 //! Topic and group configurations that other commands require: setting them on new topics and groups.
 
-use klamm_client::admin::{ConfigChange, ConfigResource, NewTopic};
+use klamm_client::admin::{ConfigChange, ConfigResource, Configs, NewTopic};
 use klamm_client::{BrokerError, ClientError, Cluster};
 use klamm_config::InternalTopic;
 use klamm_metadata::ConfigResourceType;
@@ -18,16 +18,21 @@ pub async fn set_for_group(cluster: &Cluster, group: &str, pairs: &[(&str, &str)
     Ok(())
 }
 
-/// Creates a topic with the cluster's defaults and `key=true`, and waits until the brokers know it.
-pub async fn create_topic_with(cluster: &Cluster, name: &str, key: &str) -> Result<(), ClientError> {
+/// Creates a topic with the cluster's defaults and these settings, and waits until the brokers know it.
+pub async fn create_topic_with(
+    cluster: &Cluster,
+    name: &str,
+    pairs: &[(&str, &str)],
+) -> Result<(), ClientError> {
     if InternalTopic::named(name).is_some() {
         let message = Some("that is the name of an internal topic; choose another".to_owned());
         let about = format!("topic {name}");
         return Err(BrokerError { code: ErrorCode::InvalidTopicException, about, message }.into());
     }
-    let configs = vec![(key.to_owned(), "true".to_owned())];
+    let configs = pairs.iter().map(|&(key, value)| (key.to_owned(), value.to_owned())).collect();
     cluster.create_topic(NewTopic { name: name.to_owned(), configs, ..NewTopic::default() }, false).await?;
-    cluster.await_configs(&ConfigResource::topic(name), |configs| configs.is(key, "true")).await;
+    let has_all = |configs: &Configs| pairs.iter().all(|(key, value)| configs.is(key, value));
+    cluster.await_configs(&ConfigResource::topic(name), has_all).await;
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 //! through [`io::Write`] (records) are passed through unchanged.
 
 mod bars;
+mod delivery;
 mod pipeline;
 mod stdout;
 mod table;
@@ -14,7 +15,6 @@ use std::fmt;
 use std::fs::File;
 use std::io::{self, BufWriter, IsTerminal, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::FileTypeExt as _;
 use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
@@ -22,15 +22,16 @@ use anstream::{AutoStream, ColorChoice};
 use anstyle::{AnsiColor, Style};
 pub use bars::{pause_bars, progress_bar, reading_spinner, shows_progress};
 use clap::error::ErrorKind;
+pub use delivery::{Destination, Undelivered};
+use delivery::{Kind, closing_events};
 use indicatif::{MultiProgress, ProgressBar};
 use klamm_directory::{Findings, Severity};
 use klamm_observe::journal::{self, Level};
 use klamm_observe::{acts, printable, streams};
-use klamm_types::{Clock as _, SystemClock};
+use klamm_types::{Clock, SystemClock};
 use nix::fcntl::{FcntlArg, fcntl};
-use rustix::event::{PollFd, PollFlags, Timespec};
 use serde::Serialize;
-use stdout::Stdout;
+use stdout::{Patience, Stdout};
 pub use table::Table;
 use tokio::sync::watch;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
@@ -38,14 +39,13 @@ use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 use crate::exit::{StdoutClosed, is_signalled};
 
 const BUFFER_BYTES: usize = 64 << 10;
-const NO_WAIT: Timespec = Timespec { tv_sec: 0, tv_nsec: 0 };
 
 /// Set by a dedicated thread, which is started on first use.
 static STDOUT_IS_CLOSED: LazyLock<watch::Receiver<bool>> = LazyLock::new(|| {
     let (sender, is_closed) = watch::channel(false);
     // If the thread cannot be started, the next write detects the closed pipe.
     let _ = std::thread::Builder::new().name("stdout".to_owned()).spawn(move || {
-        sender.send_replace(is_unread(io::stdout(), None));
+        sender.send_replace(!closing_events(io::stdout(), None).is_empty());
     });
     is_closed
 });
@@ -75,25 +75,14 @@ pub enum WhenClosed {
 pub struct Output {
     sink: Sink,
     is_terminal: bool,
-    is_pipe: bool,
-    /// Some shells, and Node.js, connect processes with a socket instead of a pipe.
-    is_socket: bool,
     /// Data bytes written so far, including buffered ones.
     accepted_bytes: u64,
+    delivered_bytes: u64,
     is_closed: bool,
     when_closed: WhenClosed,
     has_printed_error: bool,
     is_optional_after_signal: bool,
     findings: Findings,
-}
-
-/// How much of stdout its reader has consumed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReaderProgress {
-    /// Bytes read so far. If stdout is not a pipe, this is all bytes written.
-    pub taken_bytes: u64,
-    /// Whether the reader has closed its end.
-    pub is_gone: bool,
 }
 
 impl Output {
@@ -103,11 +92,8 @@ impl Output {
         let Ok(file) = stdout.as_fd().try_clone_to_owned().map(File::from) else {
             return Self { is_terminal, ..Self::to(Sink::Missing) };
         };
-        let kind = file.metadata().map(|metadata| metadata.file_type());
-        let (is_pipe, is_socket) = kind.map_or((false, false), |kind| (kind.is_fifo(), kind.is_socket()));
-        let stdout = Stdout { file, is_terminal, is_unused_pipe: is_pipe || is_socket };
-        let sink = Sink::Stdout(BufWriter::with_capacity(BUFFER_BYTES, stdout));
-        Self { is_terminal, is_pipe, is_socket, ..Self::to(sink) }
+        let stdout = Stdout::new(Destination::new(file), is_terminal);
+        Self { is_terminal, ..Self::to(Sink::Stdout(BufWriter::with_capacity(BUFFER_BYTES, stdout))) }
     }
 
     pub fn discard() -> Self {
@@ -118,9 +104,8 @@ impl Output {
         Self {
             sink,
             is_terminal: false,
-            is_pipe: false,
-            is_socket: false,
             accepted_bytes: 0,
+            delivered_bytes: 0,
             is_closed: false,
             when_closed: WhenClosed::Continue,
             has_printed_error: false,
@@ -142,9 +127,56 @@ impl Output {
         self.accepted_bytes
     }
 
-    /// The reader of a pipe may exit without consuming what it contains.
+    /// The bytes that [`Output::deliver`] has found delivered. A position may be stored only for those.
+    pub fn delivered_bytes(&self) -> u64 {
+        self.delivered_bytes
+    }
+
+    /// Flushes the data, syncs a file, and counts what is delivered. That count also holds after a failure.
+    pub fn deliver(&mut self) -> io::Result<()> {
+        let flushed = self.flush();
+        let Sink::Stdout(stdout) = &self.sink else {
+            self.delivered_bytes = self.accepted_bytes;
+            return flushed;
+        };
+        let Stdout { destination, written_bytes, .. } = stdout.get_ref();
+        // The write that has failed has taken the socket's only sign of unread data.
+        let is_unknown = self.is_closed && destination.kind == Kind::Socket;
+        if self.delivered_bytes < *written_bytes && !is_unknown {
+            let delivered = written_bytes.saturating_sub(destination.deliver()?);
+            self.delivered_bytes = self.delivered_bytes.max(delivered);
+        }
+        flushed
+    }
+
+    /// After [`Output::deliver`], resolves when there is no more to wait for: all is delivered, the reader is gone, or a signal has
+    /// ended the wait.
+    pub async fn await_delivery(&self, clock: &dyn Clock) -> io::Result<()> {
+        if let Some(destination) = self.destination()
+            && self.delivered_bytes < self.accepted_bytes
+            && !self.is_closed
+        {
+            destination.await_delivery(clock).await?;
+        }
+        Ok(())
+    }
+
+    /// Lets a signal end a write to a full pipe. It is for commands that print again what was not delivered.
+    pub fn stop_waiting_at_signal(&mut self) {
+        if let Sink::Stdout(stdout) = &mut self.sink
+            && stdout.get_ref().destination.has_reader()
+        {
+            stdout.get_mut().patience = Patience::UntilSignal;
+        }
+    }
+
+    pub fn destination(&self) -> Option<&Destination> {
+        let Sink::Stdout(stdout) = &self.sink else { return None };
+        Some(&stdout.get_ref().destination)
+    }
+
     pub fn is_pipe(&self) -> bool {
-        self.is_pipe
+        self.destination().is_some_and(|destination| destination.kind == Kind::Pipe)
     }
 
     /// Lets a pipe take a write of `bytes` at once, so that its two ends wait for each other less often.
@@ -157,20 +189,9 @@ impl Output {
         }
     }
 
-    pub fn reader(&self) -> ReaderProgress {
-        let all = ReaderProgress { taken_bytes: self.accepted_bytes, is_gone: false };
-        let Sink::Stdout(stdout) = &self.sink else { return all };
-        if !self.is_pipe {
-            return ReaderProgress {
-                is_gone: self.is_socket && is_unread(stdout.get_ref(), Some(&NO_WAIT)),
-                ..all
-            };
-        }
-        // Check this first: once the reader is gone, the unread count is final.
-        let is_gone = is_unread(stdout.get_ref(), Some(&NO_WAIT));
-        let unread = rustix::io::ioctl_fionread(stdout.get_ref()).unwrap_or(0);
-        let unwritten = stdout.buffer().len() as u64;
-        ReaderProgress { taken_bytes: self.accepted_bytes.saturating_sub(unread + unwritten), is_gone }
+    /// Whether the reader has closed its end, also if no write has found that yet.
+    pub fn is_reader_gone(&self) -> bool {
+        self.destination().is_some_and(Destination::is_reader_gone)
     }
 
     pub fn when_closed(&mut self, rule: WhenClosed) {
@@ -185,7 +206,8 @@ impl Output {
     /// Resolves when the reader closes the pipe or socket. Commands that wait for data select on this too; otherwise
     /// they would notice only at their next write.
     pub fn closed(&self) -> impl Future<Output = StdoutClosed> + use<> {
-        let watched = (self.is_pipe || self.is_socket).then(|| STDOUT_IS_CLOSED.clone());
+        let watched =
+            self.destination().is_some_and(Destination::has_reader).then(|| STDOUT_IS_CLOSED.clone());
         async move {
             if let Some(mut watched) = watched
                 && watched.wait_for(|is_closed| *is_closed).await.is_ok()
@@ -210,16 +232,6 @@ impl Output {
     /// The terminal's width, or the usual one if that is unknown.
     pub fn line_columns(&self) -> usize {
         self.screen_columns().unwrap_or(80)
-    }
-
-    /// Makes the flushed data durable, if stdout is a file.
-    pub fn sync(&self) -> io::Result<()> {
-        match &self.sink {
-            Sink::Stdout(stdout) if stdout.get_ref().file.metadata()?.is_file() => {
-                stdout.get_ref().file.sync_data()
-            }
-            _ => Ok(()),
-        }
     }
 
     pub fn line(&mut self, line: impl fmt::Display) -> io::Result<()> {
@@ -507,13 +519,6 @@ impl Write for Output {
             Sink::Memory(_) => Ok(()),
         }
     }
-}
-
-/// Whether the other end of a pipe or socket is closed, or will be within `timeout`.
-fn is_unread(stream: impl AsFd, timeout: Option<&Timespec>) -> bool {
-    let mut watched = [PollFd::new(&stream, PollFlags::empty())];
-    rustix::io::retry_on_intr(|| rustix::event::poll(&mut watched, timeout)).is_ok()
-        && watched[0].revents().intersects(PollFlags::ERR | PollFlags::HUP)
 }
 
 /// The terminal's width; `None` if `stream` is not a terminal.

@@ -9,7 +9,7 @@ use klamm_directory::Directory;
 use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
 
 use super::{Args, ReadOptions, has_view, read_options};
-use crate::read::cursor_file::CursorFile;
+use crate::read::cursor_file::{CursorFile, SAVE_INTERVAL};
 use crate::read::discovery::Discovery;
 use crate::read::held::Order;
 use crate::read::range::Range;
@@ -20,8 +20,6 @@ use crate::read::{backward, follow, reverse, topics};
 
 /// How often a following consumer looks for new partitions, and for records that `--where` has skipped.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// How often a cursor is saved.
-const CURSOR_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) fn run(
     args: &Args,
@@ -97,7 +95,7 @@ fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow
     let discovery = (may_grow && !options.ends)
         .then(|| Discovery::start(&reader.source, options.requested, CHECK_INTERVAL));
     let report_interval = match reader.sink.cursor {
-        Some(_) => CURSOR_INTERVAL,
+        Some(_) => SAVE_INTERVAL,
         None if options.ends => Duration::MAX,
         None => CHECK_INTERVAL,
     };

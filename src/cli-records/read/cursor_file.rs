@@ -1,20 +1,20 @@
 //! `consume --cursor FILE`: keeps the position of each partition in a file, in place of a group's offsets.
 //!
 //! The file has one JSON object per line and partition. It is replaced as a whole, and locked while a command uses it.
-//! A position is saved only after the records before it have left stdout, so a killed command repeats records but loses
-//! none.
+//! A position is saved only after the records before it are delivered, so a killed command repeats records but loses none.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::Context as _;
 use bytes::Bytes;
 use klamm_cli_base::exit::bad_file;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, Undelivered};
 use klamm_cli_base::text_file;
 use klamm_client::{Assignment, Fetched, Mark};
 use klamm_storage::disk::{
@@ -42,6 +42,8 @@ struct Entry {
     last_record: Option<Mark>,
 }
 
+/// How often a cursor is saved.
+pub(crate) const SAVE_INTERVAL: Duration = Duration::from_secs(1);
 /// The batches of so many partitions may be kept in memory for their marks.
 const UNMARKED_MAX: usize = 16;
 
@@ -60,8 +62,7 @@ pub(crate) struct CursorFile {
     held: BTreeSet<PartitionId>,
     /// Whether a run has looked for its partitions. If it found none, the file has an empty line.
     has_run: bool,
-    /// Positions that wait for the reader of stdout, each with the number of bytes that it must have taken.
-    pending: VecDeque<(u64, Entries)>,
+    undelivered: Undelivered<Entries>,
 }
 
 /// `None` for a cluster whose topics have no ids.
@@ -94,7 +95,7 @@ impl CursorFile {
             unmarked: BTreeMap::new(),
             held: BTreeSet::new(),
             has_run,
-            pending: VecDeque::new(),
+            undelivered: Undelivered::default(),
         };
         // Whatever keeps it from being replaced shows before a record is printed.
         cursor.save(cursor.entries.clone())?;
@@ -298,22 +299,18 @@ impl CursorFile {
         }
     }
 
-    /// Flushes stdout, and saves the latest positions whose records its reader has taken. Returns whether those are the
-    /// current ones.
-    pub(super) fn save_taken(&mut self, output: &mut Output) -> anyhow::Result<bool> {
+    /// Flushes stdout, and saves the latest positions whose records are delivered.
+    pub(super) fn save_delivered(&mut self, output: &mut Output) -> anyhow::Result<()> {
         self.take_marks();
-        let flushed = output.flush_all().and_then(|()| output.sync());
-        if flushed.is_ok() && *self.pending.back().map_or(&self.saved, |(_, last)| last) != self.entries {
-            self.pending.push_back((output.accepted_bytes(), self.entries.clone()));
+        if *self.undelivered.last().unwrap_or(&self.saved) != self.entries {
+            self.undelivered.after(output.accepted_bytes()).clone_from(&self.entries);
         }
-        let taken_bytes = output.reader().taken_bytes;
-        let taken = self.pending.partition_point(|(bytes, _)| *bytes <= taken_bytes);
-        let latest = self.pending.drain(..taken).next_back();
-        if let Some((_, entries)) = latest {
+        let flushed = output.deliver();
+        let latest = self.undelivered.take(output.delivered_bytes()).next_back();
+        if let Some(entries) = latest {
             self.save(entries)?;
         }
-        flushed?;
-        Ok(self.pending.is_empty())
+        Ok(flushed?)
     }
 
     fn save(&mut self, entries: Entries) -> anyhow::Result<()> {

@@ -130,7 +130,7 @@ impl Follower<'_, '_> {
         if now >= self.report_at {
             self.reader.sink.report_early(self.reader.output);
             if let Some(cursor) = &mut self.reader.sink.cursor {
-                cursor.save_taken(self.reader.output)?;
+                cursor.save_delivered(self.reader.output)?;
             }
             self.report_at = now.saturating_add(self.options.report_interval);
         }

@@ -39,11 +39,19 @@ pub(super) struct Expiry<'a> {
     topic: String,
     /// The first offset of each partition that was neither done nor reported at the last check.
     undone: BTreeMap<TopicPartition, i64>,
+    /// Whether jobs were certainly deleted before they were done.
+    pub(super) has_found_loss: bool,
 }
 
 impl<'a> Expiry<'a> {
     pub(super) fn new(group: &Group, topic: &str, received: &'a Received) -> Self {
-        Self { received, group: group.clone(), topic: topic.to_owned(), undone: BTreeMap::new() }
+        Self {
+            received,
+            group: group.clone(),
+            topic: topic.to_owned(),
+            undone: BTreeMap::new(),
+            has_found_loss: false,
+        }
     }
 
     /// Checks again and again, and never returns.
@@ -78,6 +86,7 @@ impl<'a> Expiry<'a> {
                 None => continue,
             };
             if first < start {
+                self.has_found_loss |= offset < start;
                 warn_directly(format_args!(
                     "{partition}: the jobs at {}, from {first} to {}, expired or were trimmed {how}",
                     plural((start - first).unsigned_abs(), "offset"),

@@ -1,16 +1,17 @@
-//! Prevents a command that has never succeeded from emptying the queue.
+//! Decides whether failed jobs may be given up. That takes a dead-letter topic, and a command that is known to work.
 //!
-//! Until a job succeeds, jobs that would be rejected or archived stay locked. The first success shows that the command
-//! works, and the held acknowledgements are sent. If no job succeeds, the jobs are released without counting the
-//! delivery, so the same command line can be run any number of times. One or two failed jobs say too little about the
-//! command, and are discarded as usual.
+//! Until then, jobs that would be rejected or archived stay locked. If it never comes to that, they are released without counting
+//! the delivery, so the same command line can be run any number of times. One or two failed jobs say too little about the command,
+//! and get their dead letters.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::Context as _;
-use klamm_client::{AcknowledgeType, BrokerError, Group, OffsetRange};
+use klamm_client::{AcknowledgeType, Group, OffsetRange};
 use klamm_types::{TopicName, TopicPartition, plural, suggest};
+
+use super::setup::set_starts;
 
 /// A queue of at most this many jobs is allowed to fail completely.
 const SMALL_QUEUE_JOBS: u64 = 2;
@@ -35,25 +36,56 @@ pub(super) struct Verdict {
 pub(super) enum Decision {
     /// Another job may still succeed.
     Wait,
-    /// The queue is small: send the held acknowledgements.
+    /// Send the held acknowledgements.
     Discard,
     /// Stop the worker and return the jobs to the queue.
     Stop,
 }
 
-/// The state of a worker whose command has not succeeded yet.
+/// What is known about the group's dead-letter topic.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum DeadLetters {
+    Unchecked,
+    Ready,
+    /// The cluster did not answer.
+    Unknown(String),
+    Refused(String),
+    /// They are refused, and `--allow-all-failures` does without them.
+    Waived,
+}
+
 pub(super) struct Guard {
     deliveries_max: i16,
+    /// Whether a job has succeeded, or the user has said where failed jobs go.
+    pub(super) trusts_command: bool,
+    pub(super) dead_letters: DeadLetters,
     held: Vec<Verdict>,
     held_jobs: u64,
-    /// The number of jobs that were discarded because the queue was small.
+    /// Jobs that the command has not failed at, and whose release could archive them. Each has its delivery count.
+    pub(super) returned: Vec<(OffsetRange, i16)>,
+    /// The number of held jobs that were given up.
     archived: u64,
 }
 
 impl Guard {
     pub(super) fn new(deliveries_max: Option<i16>) -> Self {
-        let deliveries_max = deliveries_max.unwrap_or(DELIVERIES_MAX_DEFAULT);
-        Self { deliveries_max, held: Vec::new(), held_jobs: 0, archived: 0 }
+        Self {
+            deliveries_max: deliveries_max.unwrap_or(DELIVERIES_MAX_DEFAULT),
+            trusts_command: false,
+            dead_letters: DeadLetters::Unchecked,
+            held: Vec::new(),
+            held_jobs: 0,
+            returned: Vec::new(),
+            archived: 0,
+        }
+    }
+
+    pub(super) fn may_give_up(&self) -> bool {
+        self.trusts_command && self.has_dead_letters()
+    }
+
+    fn has_dead_letters(&self) -> bool {
+        matches!(self.dead_letters, DeadLetters::Ready | DeadLetters::Waived)
     }
 
     /// Whether releasing a job with this delivery count would archive it.
@@ -81,9 +113,11 @@ impl Guard {
         std::mem::take(&mut self.held)
     }
 
-    /// Whether the queue is small. `backlog` is the number of unfinished jobs, including the held ones.
-    pub(super) fn is_small(&self, backlog: u64) -> bool {
-        self.archived + self.held_jobs.max(backlog) <= SMALL_QUEUE_JOBS
+    /// Whether the held jobs may be given up when no other job is in reach. `backlog` is the number of unfinished jobs, including
+    /// the held ones.
+    pub(super) fn may_give_up_last(&self, backlog: u64) -> bool {
+        let is_small = self.archived + self.held_jobs.max(backlog) <= SMALL_QUEUE_JOBS;
+        self.has_dead_letters() && (self.trusts_command || is_small)
     }
 
     /// Decides for an idle worker that has received no record for `drained_for`. If few jobs have failed, it waits up
@@ -97,9 +131,9 @@ impl Guard {
         let is_all_held = backlog.is_some_and(|backlog| backlog <= self.held_jobs);
         if !is_all_held && drained_for < DRAINED_AFTER {
             Decision::Wait
-        } else if self.is_small(backlog.unwrap_or(0)) {
+        } else if self.may_give_up_last(backlog.unwrap_or(0)) {
             Decision::Discard
-        } else if self.has_many() || drained_for >= others_wait {
+        } else if self.has_many() || !self.has_dead_letters() || drained_for >= others_wait {
             Decision::Stop
         } else {
             Decision::Wait
@@ -111,10 +145,16 @@ impl Guard {
         let first = self.held.iter().find_map(|verdict| verdict.failure.as_deref());
         let first = first.map(|failure| format!(" ({failure})")).unwrap_or_default();
         let jobs = plural(self.held_jobs, "job");
-        format!(
-            "{program} has not succeeded for any job{first}; {jobs} returned to the queue instead of discarded. \
-             Check the command; if the jobs are at fault, use '--allow-all-failures' to discard them"
-        )
+        match &self.dead_letters {
+            DeadLetters::Unknown(why) | DeadLetters::Refused(why) => format!(
+                "{jobs} failed{first} and returned to the queue, because no dead letter can be written: {why}. To discard such \
+                 jobs instead, use '--allow-all-failures'"
+            ),
+            _ => format!(
+                "{program} has not succeeded for any job{first}; {jobs} returned to the queue. Check the command; if the jobs are \
+                 at fault, '--allow-all-failures' moves them to the dead-letter topic"
+            ),
+        }
     }
 
     /// For brokers that count every delivery: resets the group to the first held job of each partition that had a job
@@ -122,7 +162,7 @@ impl Guard {
     /// redelivered too.
     pub(super) async fn restore(&self, group: &Group, topic: &str) -> anyhow::Result<bool> {
         let mut partitions: BTreeMap<i32, (i64, bool)> = BTreeMap::new();
-        for (span, count) in self.held.iter().flat_map(|verdict| &verdict.jobs) {
+        for (span, count) in self.held.iter().flat_map(|verdict| &verdict.jobs).chain(&self.returned) {
             let (first, is_lost) = partitions.entry(span.partition.1).or_insert((span.first, false));
             *first = span.first.min(*first);
             *is_lost |= self.is_last(*count);
@@ -145,9 +185,7 @@ impl Guard {
                 let start = offsets.get(partition).and_then(|offset| offset.as_ref().ok()?.start);
                 *first = start.map_or(*first, |start| start.min(*first));
             }
-            for (partition, code) in group.alter_share_offsets(&starts, false).await? {
-                BrokerError::check(code.code(), || partition.to_string(), None)?;
-            }
+            set_starts(group, &starts).await?;
             anyhow::Ok(true)
         };
         reset.await.with_context(|| {
@@ -166,7 +204,7 @@ mod tests {
     use super::*;
 
     fn holding(jobs: i64) -> Guard {
-        let mut guard = Guard::new(None);
+        let mut guard = Guard { dead_letters: DeadLetters::Ready, ..Guard::new(None) };
         let job = |offset| (OffsetRange { partition: Default::default(), first: offset, last: offset }, 1);
         guard.hold(Verdict {
             jobs: (0..jobs).map(job).collect(),
@@ -192,6 +230,17 @@ mod tests {
             let found =
                 holding(held).decide(backlog, Duration::from_secs(drained_seconds), Duration::from_secs(75));
             assert_eq!(found, decision, "{held} of {backlog:?} after {drained_seconds} s");
+        }
+    }
+
+    #[test]
+    fn no_job_is_given_up_without_a_dead_letter() {
+        for dead_letters in
+            [DeadLetters::Unchecked, DeadLetters::Unknown(String::new()), DeadLetters::Refused(String::new())]
+        {
+            let guard = Guard { dead_letters, trusts_command: true, ..holding(1) };
+            assert!(!guard.may_give_up());
+            assert_eq!(guard.decide(Some(1), Duration::ZERO, Duration::MAX), Decision::Stop);
         }
     }
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 use anyhow::bail;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use klamm_cli_base::output::Destination;
 use klamm_client::OffsetRange;
 use klamm_record::RecordRef;
 use klamm_types::Clock;
@@ -45,16 +46,36 @@ pub(super) enum Outcome {
     Exited(io::Result<ExitStatus>),
     /// It was terminated after this long. Its exit code then says nothing about the job.
     TimedOut(Duration),
-    /// It was terminated because the worker is stopping.
+    /// It was terminated because the worker is stopping, or its output was not delivered.
     Stopped,
 }
 
-/// Waits for the command, and terminates it after `limit` or when `stop` changes.
+/// Waits for the command, and if it succeeds, for the delivery of what it has printed.
 pub(super) async fn outcome(
+    command: Running,
+    limit: Option<Duration>,
+    stop: watch::Receiver<()>,
+    stdout: Option<Destination>,
+    clock: Arc<dyn Clock>,
+) -> Outcome {
+    let outcome = await_exit(command, limit, stop, &clock).await;
+    let (Outcome::Exited(Ok(status)), Some(stdout)) = (&outcome, stdout) else { return outcome };
+    if !status.success() {
+        return outcome;
+    }
+    match stdout.await_delivery(&*clock).await {
+        Ok(true) => outcome,
+        Ok(false) => Outcome::Stopped,
+        Err(error) => Outcome::Exited(Err(error)),
+    }
+}
+
+/// Terminates the command after `limit`, or when `stop` changes.
+async fn await_exit(
     mut command: Running,
     limit: Option<Duration>,
     mut stop: watch::Receiver<()>,
-    clock: Arc<dyn Clock>,
+    clock: &Arc<dyn Clock>,
 ) -> Outcome {
     let outcome = tokio::select! {
         biased;
@@ -62,12 +83,12 @@ pub(super) async fn outcome(
         _ = stop.changed() => Outcome::Stopped,
         () = clock.wait(limit.unwrap_or_default()), if limit.is_some() => Outcome::TimedOut(limit.unwrap_or_default()),
     };
-    command.stop(&clock).await;
+    command.stop(clock).await;
     outcome
 }
 
 /// Starts the command with `records` as its input.
-pub(super) fn start(args: &Args, records: &mut [Delivery]) -> io::Result<Running> {
+pub(super) fn start(args: &Args, records: &[Delivery]) -> io::Result<Running> {
     let mut command = command(&args.command)?;
     // A worker started by a job must not pass on that job's variables.
     for (name, _) in std::env::vars_os() {
@@ -88,7 +109,7 @@ pub(super) fn start(args: &Args, records: &mut [Delivery]) -> io::Result<Running
         ]);
         command.envs(&first.key_and_headers);
     }
-    let inputs: Vec<Vec<u8>> = records.iter_mut().map(|record| std::mem::take(&mut record.input)).collect();
+    let inputs: Vec<&[u8]> = records.iter().map(|record| record.input.as_slice()).collect();
     Running::spawn(&mut command, inputs.concat())
 }
 

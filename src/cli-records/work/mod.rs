@@ -1,12 +1,14 @@
 //! `klamm work`: uses a topic as a job queue, with any program as the worker.
 //!
 //! `setup` prepares the share group, `worker` is the main loop, and `job` starts the command. `end` and `tally`
-//! implement `-e` and its summary. `guard` prevents a mistyped command from emptying the queue.
+//! implement `-e` and its summary. `guard` keeps failed jobs until `dead_letters` can take them, and `pauses` spaces the failures.
 
+mod dead_letters;
 mod end;
 mod expiry;
 mod guard;
 mod job;
+mod pauses;
 mod setup;
 mod tally;
 mod worker;
@@ -34,13 +36,14 @@ use crate::program::Input;
 /// The command receives a record's value on standard input. Its exit code acknowledges the record: 0 accepts it, 2
 /// rejects it, and any other code releases it for redelivery. After 5 deliveries (the group's
 /// share.delivery.count.limit) the broker archives the record. Rejected and archived records are never redelivered;
-/// they are copied to the group's dead-letter topic, if it has one. The command inherits klamm's standard output; if
-/// that is closed, klamm exits.
+/// they are copied to the group's dead-letter topic, which is created as dlq.GROUP at the first failure. If that is refused,
+/// they return to the queue and klamm exits with 1.
 ///
-/// A command that has never succeeded cannot empty the queue. Until one job succeeds, jobs that would be rejected or
-/// archived stay locked. If none of the available jobs succeeds, they are returned to the queue and klamm exits with 1.
-/// This protection does not apply to a queue of one or two jobs, to a group with a dead-letter topic, or with
-/// --allow-all-failures.
+/// The command inherits klamm's standard output. A record is accepted once that is synced, if it is a file, or taken by its
+/// reader, if it is a pipe. If it is closed, klamm exits.
+///
+/// A command that has never succeeded cannot empty the queue. If more than two jobs are available and none succeeds, they
+/// return to the queue and klamm exits with 1, unless --dead-letters or --allow-all-failures is given.
 ///
 /// Run the same command line on several machines to share the records among them, in no fixed order. A record stays
 /// locked while its command runs. If a worker or a broker fails, the record is redelivered, so each record is processed
@@ -65,9 +68,9 @@ use crate::program::Input;
 /// records.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit codes: 0 finished (-e, -c) or stopped by SIGTERM, even if some jobs failed; 1 the cluster failed, the \
-command cannot be started (or its first two runs exit with the shell's 126 or 127), or it did not succeed for any job; \
-130 interrupted.
+Exit codes: 0 finished (-e, -c) or stopped by SIGTERM; 1 with -e a job was not done, failed jobs returned to the queue, the \
+cluster failed, or the command cannot be started (or its first two runs exit with the shell's 126 or 127); 3 with -e jobs \
+expired before they were done; 130 interrupted.
 
 Examples:
   klamm work orders -g print -e -d data -- cat
@@ -104,16 +107,17 @@ pub struct Args {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     job_timeout: Option<Duration>,
 
-    /// How long to hold a failed record before releasing it; other records are processed in the meantime
+    /// How long to hold a failed record before releasing it; other records are processed in the meantime. The time doubles
+    /// with each delivery. While one new job after another fails, the worker also pauses between them, for up to a minute
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = parse_duration)]
     retry_after: Duration,
 
     /// Configure the group to copy rejected and archived records to this dead-letter topic, creating it if necessary.
-    /// The setting persists. By default, brokers require the name to begin with "dlq."
+    /// The setting persists. By default, brokers require the name to begin with "dlq." [default: the group's, or else dlq.GROUP]
     #[arg(long, value_name = "TOPIC")]
     dead_letters: Option<String>,
 
-    /// Reject and archive failed jobs even if the command has not succeeded yet
+    /// Give up failed jobs without slowing down, even if the command has not succeeded yet or a dead-letter topic is refused
     #[arg(long)]
     allow_all_failures: bool,
 
@@ -134,7 +138,8 @@ pub struct Args {
     json: bool,
 
     /// Stop when the existing records are finished, except for delayed records that are not yet due, and print a
-    /// summary to stderr. Waits up to 75 seconds for records held by other workers
+    /// summary to stderr. Waits up to 75 seconds for records held by other workers, and stops after more than 10 new jobs in a row
+    /// have failed in each of --jobs. Exits with 1 if a job was not done
     #[arg(short, long)]
     exit: bool,
 
@@ -213,5 +218,5 @@ async fn work(
     if args.exit && exit == Exit::Done {
         expiry.check().await;
     }
-    Ok(exit)
+    Ok(if args.exit && expiry.has_found_loss && exit != Exit::Interrupted { Exit::Damage } else { exit })
 }

@@ -4,36 +4,31 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, bail};
-use klamm_cli_base::configs::required::{create_topic_with, has_topic, set_for_group};
+use klamm_cli_base::configs::required::{has_topic, set_for_group};
 use klamm_cli_base::groups::describe;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::partition_hint;
-use klamm_cli_base::topics::single_replica_warning;
 use klamm_cli_base::transactions::hidden;
-use klamm_client::admin::{ConfigResource, Configs};
-use klamm_client::{ClientError, Cluster, Group, IsolationLevel, optional};
-use klamm_config::{DEAD_LETTER_TOPIC, DEAD_LETTERS_ENABLE};
+use klamm_client::admin::{ConfigResource, Configs, EARLIEST};
+use klamm_client::{BrokerError, ClientError, Cluster, Group, IsolationLevel, optional};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
 use klamm_types::{TopicName, TopicPartition, suggest};
 
-use super::Args;
+use super::{Args, dead_letters};
+use crate::member::offsets;
 
 const OFFSET_RESET: &str = "share.auto.offset.reset";
 const ISOLATION_LEVEL: &str = "share.isolation.level";
 /// With Kafka's defaults, a new group would skip existing jobs and run jobs from aborted transactions.
 const NEW_GROUP_CONFIGS: [(&str, &str); 2] =
     [(OFFSET_RESET, "earliest"), (ISOLATION_LEVEL, "read_committed")];
-const COPY_RECORD: &str = "errors.deadletterqueue.copy.record.enable";
-const NAME_PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
 
 /// A group that is ready to be joined.
 pub(super) struct Queue {
     pub(super) group: Group,
     /// `share.delivery.count.limit`, if it can be described.
     pub(super) deliveries_max: Option<i16>,
-    /// Whether rejected and archived jobs are copied to a dead-letter topic.
-    pub(super) has_dead_letters: bool,
     /// With `-e`, the end offsets of the non-empty partitions.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
 }
@@ -62,24 +57,26 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     }
     // The READ permission on a group does not imply DESCRIBE_CONFIGS.
     let settings = optional(cluster.configs_of(None, ConfigResource::group(name)).await)?;
-    if let Some(letters) = &args.dead_letters {
-        set_dead_letters(group, letters, settings.as_ref(), output).await.context("'--dead-letters'")?;
+    if args.dead_letters.is_some() {
+        dead_letters::ensure(args, group, output).await.context("'--dead-letters'")?;
     }
-    if may_skip(group, topic, settings.as_ref(), kind.is_none()).await? {
-        output.warn(format_args!(
-            "group {name} will skip the records already in topic {topic}, unless its {OFFSET_RESET} says \
-             otherwise; to process them, run {}",
-            suggest!("groups reset {} {} --to earliest --execute", name, topic)
-        ));
-    }
-    let copies = |own: &Configs| {
-        own.is(COPY_RECORD, "true") && own.value(DEAD_LETTER_TOPIC).is_some_and(|name| !name.is_empty())
+    let is_configured = match &settings {
+        Some(settings) if kind.is_none() => configure_new(group, settings).await?,
+        Some(settings) => settings.is_set(OFFSET_RESET),
+        None => false,
     };
-    let has_dead_letters = args.dead_letters.is_some() || settings.as_ref().is_some_and(copies);
+    if !is_configured {
+        start_at_earliest(group, topic).await.with_context(|| {
+            format!(
+                "group {name} would skip the jobs that are waiting in topic {topic}; to run them, an administrator can use {}",
+                suggest!("configs set group:{} {}=earliest", name, OFFSET_RESET)
+            )
+        })?;
+    }
     let deliveries_max = settings.and_then(|own| own.value("share.delivery.count.limit")?.parse().ok());
     let ends = if args.exit { ends(cluster, topic).await? } else { BTreeMap::new() };
     warn_of_hidden(group, &Vec::from_iter(ends.keys().cloned()), output).await;
-    Ok(Queue { group: group.clone(), deliveries_max, has_dead_letters, ends })
+    Ok(Queue { group: group.clone(), deliveries_max, ends })
 }
 
 /// `-e` waits for the jobs behind an open transaction, which takes until its timeout if its writer has died.
@@ -98,80 +95,63 @@ async fn warn_of_hidden(group: &Group, partitions: &[TopicPartition], output: &m
     }
 }
 
-/// Configures a new group to start at the earliest offset. Returns true if the group may start at the latest offset
-/// without the user having chosen that.
-async fn may_skip(
-    group: &Group,
-    topic: &str,
-    settings: Option<&Configs>,
-    is_new: bool,
-) -> anyhow::Result<bool> {
-    if let Some(settings) = settings {
-        let unset: Vec<_> = NEW_GROUP_CONFIGS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
-        let is_done = is_new && set_if_allowed(group, &unset).await?;
-        if is_done || settings.is_set(OFFSET_RESET) {
-            return Ok(false);
-        }
-    }
-    let offsets = match optional(group.share_offsets().await) {
-        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => None,
-        offsets => offsets?,
-    };
-    Ok(!offsets.unwrap_or_default().keys().any(|partition| partition.topic.as_str() == topic))
-}
-
-/// Returns false if the cluster refuses the settings.
-async fn set_if_allowed(group: &Group, settings: &[(&str, &str)]) -> anyhow::Result<bool> {
-    match set_for_group(group.cluster(), group.id(), settings).await {
+/// Configures a new group to start at the earliest offset. Returns whether a setting now says where it starts.
+async fn configure_new(group: &Group, settings: &Configs) -> anyhow::Result<bool> {
+    let unset: Vec<_> = NEW_GROUP_CONFIGS.into_iter().filter(|(key, _)| !settings.is_set(key)).collect();
+    match set_for_group(group.cluster(), group.id(), &unset).await {
         Ok(()) => Ok(true),
         Err(error) if error.downcast_ref().is_some_and(|it: &ClientError| !it.is_refusal()) => Err(error),
-        Err(_) => Ok(false),
+        Err(_) => Ok(settings.is_set(OFFSET_RESET)),
     }
 }
 
-async fn set_dead_letters(
-    group: &Group,
-    topic: &str,
-    settings: Option<&Configs>,
-    output: &mut Output,
-) -> anyhow::Result<()> {
+/// Gives the group an offset in each partition where it has none. That needs only the permission to consume, but also an empty group.
+async fn start_at_earliest(group: &Group, topic: &str) -> anyhow::Result<()> {
     let cluster = group.cluster();
-    if settings.is_some_and(|own| own.value(COPY_RECORD).is_none()) {
-        bail!(
-            "the cluster does not support dead-letter queues: they require klamm, or Apache Kafka 4.4 or later"
-        );
+    let new = without_start(group, partitions_of(cluster, topic).await?).await?;
+    if new.is_empty() {
+        return Ok(());
     }
-    if let Some(prefix) = cluster.broker_configs().await?.value(NAME_PREFIX)
-        && !topic.starts_with(prefix)
-    {
-        bail!("the topic name must begin with the brokers' {NAME_PREFIX}, such as {prefix}{topic}");
+    let starts = offsets::at(cluster, &new, EARLIEST, IsolationLevel::ReadUncommitted).await?;
+    let Err(error) = set_starts(group, &Vec::from_iter(starts)).await else { return Ok(()) };
+    // A worker that has started at the same time may have done it.
+    let waiting = without_start(group, ends(cluster, topic).await?.into_keys().collect()).await?;
+    if waiting.is_empty() { Ok(()) } else { Err(error.into()) }
+}
+
+async fn without_start(
+    group: &Group,
+    mut partitions: Vec<TopicPartition>,
+) -> Result<Vec<TopicPartition>, ClientError> {
+    let offsets = match group.share_offsets().await {
+        Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => return Ok(partitions),
+        offsets => offsets?,
+    };
+    // An offset that cannot be read now must not be replaced.
+    partitions.retain(|partition| match offsets.get(partition) {
+        Some(Ok(offset)) => offset.start.is_none(),
+        Some(Err(_)) => false,
+        None => true,
+    });
+    Ok(partitions)
+}
+
+pub(super) async fn set_starts(group: &Group, starts: &[(TopicPartition, i64)]) -> Result<(), ClientError> {
+    for (partition, code) in group.alter_share_offsets(starts, false).await? {
+        BrokerError::check(code.code(), || partition.to_string(), None)?;
     }
-    if !has_topic(cluster, topic).await? {
-        create_topic_with(cluster, topic, DEAD_LETTERS_ENABLE).await?;
-        let created = cluster.topic(topic, true).await?;
-        if created.partitions.iter().all(|partition| partition.replicas.len() == 1)
-            && let Some(warning) = single_replica_warning(cluster, topic)
-        {
-            output.warn(warning);
-        }
-    }
-    if !cluster.configs_of(None, ConfigResource::topic(topic)).await?.is(DEAD_LETTERS_ENABLE, "true") {
-        bail!(
-            "topic {topic} does not accept dead letters; enable them with {}",
-            suggest!("configs set topic:{} {}=true", topic, DEAD_LETTERS_ENABLE)
-        );
-    }
-    let mut changes = vec![(DEAD_LETTER_TOPIC, topic), (COPY_RECORD, "true")];
-    changes.retain(|&(key, value)| settings.is_none_or(|own| own.value(key) != Some(value)));
-    set_for_group(cluster, group.id(), &changes).await
+    Ok(())
+}
+
+async fn partitions_of(cluster: &Cluster, topic: &str) -> anyhow::Result<Vec<TopicPartition>> {
+    let name = TopicName::new(topic)?;
+    let known = cluster.topic(topic, false).await?;
+    Ok(known.partitions.iter().map(|one| TopicPartition::new(name.clone(), one.partition)).collect())
 }
 
 /// The end offsets of the non-empty partitions.
 pub(super) async fn ends(cluster: &Cluster, topic: &str) -> anyhow::Result<BTreeMap<TopicPartition, i64>> {
-    let name = TopicName::new(topic)?;
-    let known = cluster.topic(topic, false).await?;
-    let all: Vec<_> =
-        known.partitions.iter().map(|one| TopicPartition::new(name.clone(), one.partition)).collect();
+    let all = partitions_of(cluster, topic).await?;
     let mut ends = BTreeMap::new();
     for (partition, bounds) in cluster.bounds_of(&all).await {
         let (start, end) = bounds?;

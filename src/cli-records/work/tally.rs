@@ -32,6 +32,15 @@ impl Tally {
         *count += 1;
         self.unfinished.remove(&job);
     }
+
+    /// Notes that other workers have finished the jobs that this one has released.
+    pub(super) fn finish_released(&mut self) {
+        self.unfinished.clear();
+    }
+
+    pub(super) fn are_all_done(&self) -> bool {
+        self.rejected == 0 && self.archived == 0 && self.unfinished.is_empty()
+    }
 }
 
 impl fmt::Display for Tally {

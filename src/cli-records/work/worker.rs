@@ -17,13 +17,14 @@ use klamm_types::{Clock, plural, print_duration};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::Args;
 use super::end::{self, Unfinished};
 use super::expiry::Received;
-use super::guard::{Decision, Guard, Verdict};
+use super::guard::{DeadLetters, Decision, Guard, Verdict};
 use super::job::{self, Delivery, Outcome};
+use super::pauses::Pauses;
 use super::setup::Queue;
 use super::tally::Tally;
+use super::{Args, dead_letters};
 use crate::program::Input;
 use crate::program::failure_message;
 
@@ -39,8 +40,8 @@ const IDLE_WITH_LAG: Duration = Duration::from_secs(75);
 /// The result of a background task.
 enum Done {
     Job(Vec<Delivery>, Outcome),
-    /// `--retry-after` has elapsed.
-    Pause(OffsetRange),
+    /// A failed job's pause has elapsed.
+    Pause(Delivery),
     Progress(Result<Unfinished, ClientError>),
     /// The number of unfinished jobs, for the guard.
     Backlog(Option<u64>),
@@ -65,8 +66,10 @@ pub(super) struct Worker<'a> {
     received: u64,
     /// The number of runs that exited with [`NOT_STARTED`]; `None` once any run has not.
     false_starts: Option<u32>,
-    /// `None` once a job has succeeded.
-    guard: Option<Guard>,
+    guard: Guard,
+    pauses: Pauses,
+    /// No command starts before this time.
+    resume_at: Duration,
     /// Whether a [`Done::Backlog`] task is in progress.
     is_counting: bool,
     /// The number of records waiting for `--retry-after`.
@@ -88,9 +91,12 @@ impl<'a> Worker<'a> {
         output: &'a mut Output,
     ) -> Self {
         let topics = std::slice::from_ref(&args.topic);
-        let is_guarded = !args.allow_all_failures && !queue.has_dead_letters;
+        let mut guard = Guard::new(queue.deliveries_max);
+        guard.trusts_command = args.allow_all_failures || args.dead_letters.is_some();
         Self {
-            guard: is_guarded.then(|| Guard::new(queue.deliveries_max)),
+            guard,
+            pauses: Pauses::new(args.retry_after, args.jobs),
+            resume_at: Duration::ZERO,
             is_counting: false,
             pausing: 0,
             tally: Tally::default(),
@@ -136,31 +142,36 @@ impl<'a> Worker<'a> {
 
     /// Leaves the group. Jobs that the guard still holds return to the queue.
     async fn finish(mut self) -> Exit {
-        if let Some(guard) = self.guard.as_ref().filter(|guard| guard.is_holding() && !guard.has_many()) {
+        if self.guard.is_holding() {
+            self.check_dead_letters().await;
             let backlog = end::backlog(self.queue.group.clone(), self.args.topic.clone()).await;
-            if guard.is_small(backlog.unwrap_or(0)) {
+            if self.guard.may_give_up_last(backlog.unwrap_or(0)) {
                 self.send_held();
             }
         }
         let program = self.program();
-        let guard = self.guard.filter(Guard::is_holding);
-        let (unconfirmed, is_uncounted) = match guard {
-            Some(_) => self.consumer.close_uncounted().await,
-            None => (self.consumer.close().await, false),
+        let must_return = self.guard.is_holding() || !self.guard.returned.is_empty();
+        let (unconfirmed, is_uncounted) = if must_return || self.may_archive_unseen() {
+            self.consumer.close_uncounted().await
+        } else {
+            (self.consumer.close().await, false)
         };
         unconfirmed.iter().for_each(|why| self.output.error(why));
-        if let Some(guard) = &guard {
-            self.output.error(guard.failure_message(&program));
+        if self.guard.is_holding() {
+            self.output.error(self.guard.failure_message(&program));
         }
-        if let Some(guard) = guard.as_ref().filter(|_| !is_uncounted) {
-            match guard.restore(&self.queue.group, &self.args.topic).await {
+        if !is_uncounted {
+            match self.guard.restore(&self.queue.group, &self.args.topic).await {
                 Ok(false) => {}
                 Ok(true) => self.output.warn(format_args!(
                     "these brokers count every delivery, so group {} was reset to those jobs; completed jobs after \
                      them will be redelivered",
                     self.args.group
                 )),
-                Err(error) => self.output.error(in_one_line(&error)),
+                Err(error) => {
+                    self.output.error(in_one_line(&error));
+                    self.has_failed = true;
+                }
             }
         }
         if self.args.exit {
@@ -169,28 +180,34 @@ impl<'a> Worker<'a> {
         match self.signalled {
             _ if self.has_failed || !unconfirmed.is_empty() => Exit::Failed,
             Some(Exit::Interrupted) => Exit::Interrupted,
-            _ => Exit::failed_if(guard.is_some()),
+            _ => Exit::failed_if(self.guard.is_holding() || (self.args.exit && !self.tally.are_all_done())),
         }
     }
 
     async fn step(&mut self, signals: &mut Signals) -> anyhow::Result<()> {
-        let room = (self.args.jobs - self.running).saturating_mul(self.args.batch).min(self.left);
+        let is_paused = self.clock.elapsed() < self.resume_at;
+        let slots = if is_paused { 0 } else { self.args.jobs - self.running };
+        let room =
+            slots.saturating_mul(self.args.batch).min(self.left).saturating_sub(self.ready.len() as u64);
         tokio::select! {
             biased;
             exit = signals.next() => self.handle_signal(exit),
             Some(done) = self.tasks.join_next() => match done? {
-                Done::Job(records, outcome) => self.on_job_exit(&records, outcome)?,
-                Done::Pause(span) => {
-                    self.pausing -= 1;
-                    self.decide(span, AcknowledgeType::Release);
-                }
+                Done::Job(records, outcome) => self.on_job_exit(records, outcome).await?,
+                Done::Pause(record) => self.on_pause_end(record),
                 Done::Progress(open) => self.on_progress(&open?),
-                Done::Backlog(backlog) => self.on_backlog(backlog),
+                Done::Backlog(backlog) => self.on_backlog(backlog).await,
             },
+            () = self.clock.wait_until(self.resume_at), if is_paused => {}
             event = self.consumer.next(room.try_into().unwrap_or(usize::MAX)) => match event? {
                 ShareEvent::Acquired(all) => all.iter().try_for_each(|acquired| self.take(acquired))?,
                 ShareEvent::Warning(why) | ShareEvent::Unconfirmed(why) => self.output.warn(why),
             },
+        }
+        // If a last delivery kills this worker, as the earlier ones may have killed others, the broker archives the job.
+        let has_last = self.ready.iter().any(|record| self.guard.is_last(record.count));
+        if has_last && self.guard.dead_letters == DeadLetters::Unchecked {
+            self.check_dead_letters().await;
         }
         self.start_jobs()?;
         if self.only_holds() && !std::mem::replace(&mut self.is_counting, true) {
@@ -245,21 +262,27 @@ impl<'a> Worker<'a> {
     }
 
     fn start_jobs(&mut self) -> anyhow::Result<()> {
-        while self.running < self.args.jobs && self.left > 0 && !self.ready.is_empty() {
+        let is_paused = self.clock.elapsed() < self.resume_at;
+        while self.running < self.args.jobs && self.left > 0 && !self.ready.is_empty() && !is_paused {
             // A last delivery runs alone, so that no record is archived because of another.
             let most = self.args.batch.min(self.left).try_into().unwrap_or(usize::MAX);
-            let count =
-                self.ready.iter().take(most).take_while(|record| !self.is_last(record.count)).count().max(1)
-                    as u64;
-            let mut records: Vec<Delivery> = self.ready.drain(..count as usize).collect();
-            let command = job::start(self.args, &mut records).map_err(|error| {
+            let count = self
+                .ready
+                .iter()
+                .take(most)
+                .take_while(|record| !self.guard.is_last(record.count))
+                .count()
+                .max(1) as u64;
+            let records: Vec<Delivery> = self.ready.drain(..count as usize).collect();
+            let command = job::start(self.args, &records).map_err(|error| {
                 self.abandon(&records);
                 anyhow!("{} cannot be started: {error}", self.program())
             })?;
             self.running += 1;
             self.left -= count;
-            let outcome =
-                job::outcome(command, self.args.job_timeout, self.stop.subscribe(), Arc::clone(&self.clock));
+            let stdout = self.output.destination().cloned();
+            let clock = Arc::clone(&self.clock);
+            let outcome = job::outcome(command, self.args.job_timeout, self.stop.subscribe(), stdout, clock);
             self.tasks.spawn(async move { Done::Job(records, outcome.await) });
         }
         // Release these now, so that other workers need not wait for the running commands.
@@ -271,11 +294,11 @@ impl<'a> Worker<'a> {
     }
 
     /// Acknowledges a command's records according to its exit status.
-    fn on_job_exit(&mut self, records: &[Delivery], outcome: Outcome) -> anyhow::Result<()> {
+    async fn on_job_exit(&mut self, records: Vec<Delivery>, outcome: Outcome) -> anyhow::Result<()> {
         self.running -= 1;
         let ended = match outcome {
             Outcome::Exited(status) => {
-                let status = status.inspect_err(|_| self.abandon(records))?;
+                let status = status.inspect_err(|_| self.abandon(&records))?;
                 Some((status.code(), failure_message(status)))
             }
             Outcome::TimedOut(limit) => {
@@ -284,21 +307,21 @@ impl<'a> Worker<'a> {
             Outcome::Stopped => None,
         };
         // With stdout closed, every command that prints would fail regardless of its record.
-        let is_unread = self.output.reader().is_gone;
+        let is_unread = self.output.is_reader_gone();
         if is_unread {
             self.left = 0;
         }
         let (Some((code, failure)), Some(first)) =
             (ended.filter(|(_, failure)| failure.is_none() || !is_unread), records.first())
         else {
-            self.abandon(records);
+            self.abandon(&records);
             return Ok(());
         };
         let not_started = code.filter(|code| NOT_STARTED.contains(code));
         self.false_starts = not_started.and(self.false_starts).map(|count| count + 1);
         // A single occurrence may be caused by the record.
         if let (Some(code), Some(2..)) = (not_started, self.false_starts) {
-            self.abandon(records);
+            self.abandon(&records);
             bail!(
                 "{} exited with code {code}: it cannot start a program, so every record would fail",
                 self.program()
@@ -306,19 +329,55 @@ impl<'a> Worker<'a> {
         }
         let failure = failure.map(|failure| self.describe(first, records.len() - 1, &failure));
         let jobs = records.iter().map(|record| (record.span, record.count)).collect();
-        match code {
-            Some(0) => {
-                self.send_held();
-                self.guard = None;
-                self.send(Verdict { jobs, acknowledge: AcknowledgeType::Accept, failure });
-            }
-            Some(REJECT) => self.discard(Verdict { jobs, acknowledge: AcknowledgeType::Reject, failure }),
-            _ if self.is_last(first.count) => {
-                self.discard(Verdict { jobs, acknowledge: AcknowledgeType::Release, failure });
-            }
-            _ => self.retry(records, &failure.unwrap_or_default()),
+        if code == Some(0) {
+            self.on_success(jobs).await;
+            return Ok(());
+        }
+        let is_final = code == Some(REJECT) || self.guard.is_last(first.count);
+        if is_final || self.guard.dead_letters == DeadLetters::Unchecked {
+            self.check_dead_letters().await;
+        }
+        if code == Some(REJECT) {
+            self.give_up(Verdict { jobs, acknowledge: AcknowledgeType::Reject, failure });
+        } else if is_final {
+            self.give_up(Verdict { jobs, acknowledge: AcknowledgeType::Release, failure });
+        } else {
+            self.retry(records, &failure.unwrap_or_default());
         }
         Ok(())
+    }
+
+    async fn on_success(&mut self, jobs: Vec<(OffsetRange, i16)>) {
+        self.pauses.failures = 0;
+        self.resume_at = Duration::ZERO;
+        self.guard.trusts_command = true;
+        if self.guard.is_holding() {
+            self.check_dead_letters().await;
+            if self.guard.may_give_up() {
+                self.send_held();
+            }
+        }
+        self.send(Verdict { jobs, acknowledge: AcknowledgeType::Accept, failure: None });
+    }
+
+    /// Call it before a job is given up: the topic may have been deleted since the last time.
+    async fn check_dead_letters(&mut self) {
+        if matches!(self.guard.dead_letters, DeadLetters::Refused(_) | DeadLetters::Waived) {
+            return;
+        }
+        // Meanwhile no lock is renewed.
+        let group = self.queue.group.through(self.queue.group.cluster().briefly());
+        self.guard.dead_letters = match dead_letters::ensure(self.args, &group, self.output).await {
+            Ok(()) => DeadLetters::Ready,
+            Err(error) if error.downcast_ref().is_some_and(ClientError::is_transient) => {
+                DeadLetters::Unknown(in_one_line(&error))
+            }
+            Err(error) if self.args.allow_all_failures => {
+                self.output.warn(format_args!("failed jobs get no dead letters: {}", in_one_line(&error)));
+                DeadLetters::Waived
+            }
+            Err(error) => DeadLetters::Refused(in_one_line(&error)),
+        };
     }
 
     fn describe(&self, first: &Delivery, others: usize, failure_message: &str) -> String {
@@ -328,49 +387,90 @@ impl<'a> Worker<'a> {
         format!("{location}, delivery {}: {} {failure_message}", first.count, self.program())
     }
 
-    /// Releases records after `--retry-after`, or when the worker exits.
-    fn retry(&mut self, records: &[Delivery], failure: &str) {
-        let pause = self.args.retry_after;
+    /// Releases records after their pause, or when the worker exits.
+    fn retry(&mut self, records: Vec<Delivery>, failure: &str) {
+        let count = records.first().map_or(1, |first| first.count);
+        let pause = self.pauses.of_job(count);
         if pause.is_zero() || self.left == 0 {
             self.output.warn(format_args!("{failure}; released"));
         } else {
             self.output.warn(format_args!("{failure}; retrying in {}", print_duration(pause)));
         }
+        if records.iter().any(|record| record.count == 1) && !self.args.allow_all_failures {
+            self.slow_down();
+        }
         for record in records {
             let clock = Arc::clone(&self.clock);
-            let span = record.span;
             self.pausing += 1;
             self.tasks.spawn(async move {
                 clock.wait(pause).await;
-                Done::Pause(span)
+                Done::Pause(record)
             });
         }
+    }
+
+    /// Counts a new job that has failed.
+    fn slow_down(&mut self) {
+        self.pauses.failures += 1;
+        self.resume_at = self.clock.elapsed() + self.pauses.of_worker();
+        if self.args.exit && self.pauses.are_exhausted() && self.left > 0 {
+            self.left = 0;
+            self.output.error(format_args!(
+                "{} in a row have failed, so the rest is left to the next run; '--allow-all-failures' goes on instead",
+                plural(self.pauses.failures, "job")
+            ));
+        }
+    }
+
+    fn on_pause_end(&mut self, record: Delivery) {
+        self.pausing -= 1;
+        if self.may_archive_unseen() {
+            self.ready.push_front(Delivery { count: record.count + 1, ..record });
+        } else {
+            self.decide(record.span, AcknowledgeType::Release);
+        }
+    }
+
+    /// Whether any release may be a job's last, because the group's limit is unknown. The worker then keeps its jobs between tries.
+    fn may_archive_unseen(&self) -> bool {
+        self.queue.deliveries_max.is_none() && !self.args.allow_all_failures
     }
 
     /// Releases records that the command did not process. The worker stops afterward.
     fn abandon(&mut self, records: &[Delivery]) {
         for record in records {
-            let verdict = Verdict {
-                jobs: vec![(record.span, record.count)],
-                acknowledge: AcknowledgeType::Release,
-                failure: None,
-            };
-            if self.is_last(record.count) { self.discard(verdict) } else { self.send(verdict) }
+            if self.guard.is_last(record.count) || self.may_archive_unseen() {
+                self.guard.returned.push((record.span, record.count));
+            } else {
+                self.decide(record.span, AcknowledgeType::Release);
+            }
         }
     }
 
     /// Sends an acknowledgement that prevents redelivery, unless the guard holds it.
-    fn discard(&mut self, verdict: Verdict) {
-        let Some(guard) = &mut self.guard else { return self.send(verdict) };
-        let had_many = guard.has_many();
-        guard.hold(verdict);
-        if !had_many && guard.has_many() && self.left > 0 {
-            self.output.warn("no job has succeeded yet; failed jobs stay locked until one does");
+    fn give_up(&mut self, verdict: Verdict) {
+        if self.guard.may_give_up() {
+            return self.send(verdict);
+        }
+        let had_many = self.guard.has_many();
+        let was_holding = self.guard.is_holding();
+        self.guard.hold(verdict);
+        match &self.guard.dead_letters {
+            _ if self.left == 0 => {}
+            DeadLetters::Refused(why) if !was_holding => {
+                self.output.warn(format_args!(
+                    "failed jobs stay locked, because they can get no dead letter: {why}"
+                ));
+            }
+            DeadLetters::Ready if !had_many && self.guard.has_many() => {
+                self.output.warn("no job has succeeded yet; failed jobs stay locked until one does");
+            }
+            _ => {}
         }
     }
 
     fn send_held(&mut self) {
-        for verdict in self.guard.as_mut().map(Guard::take).unwrap_or_default() {
+        for verdict in self.guard.take() {
             self.send(verdict);
         }
     }
@@ -393,24 +493,19 @@ impl<'a> Worker<'a> {
 
     /// Whether the only jobs that the worker has are those held by the guard.
     fn only_holds(&self) -> bool {
-        self.running == 0 && self.pausing == 0 && self.guard.as_ref().is_some_and(Guard::is_holding)
+        self.running == 0 && self.pausing == 0 && self.ready.is_empty() && self.guard.is_holding()
     }
 
-    fn on_backlog(&mut self, backlog: Option<u64>) {
+    async fn on_backlog(&mut self, backlog: Option<u64>) {
         self.is_counting = false;
-        let Some(guard) = self.guard.as_ref().filter(|_| self.only_holds()) else { return };
-        match guard.decide(backlog, self.consumer.drained_for(), IDLE_WITH_LAG) {
+        if !self.only_holds() {
+            return;
+        }
+        self.check_dead_letters().await;
+        match self.guard.decide(backlog, self.consumer.drained_for(), IDLE_WITH_LAG) {
             Decision::Wait => {}
             Decision::Discard => self.send_held(),
             Decision::Stop => self.left = 0,
-        }
-    }
-
-    /// Whether this delivery count is the last one, as far as the limit is known.
-    fn is_last(&self, count: i16) -> bool {
-        match &self.guard {
-            Some(guard) => guard.is_last(count),
-            None => self.queue.deliveries_max.is_some_and(|most| count >= most),
         }
     }
 
@@ -433,9 +528,13 @@ impl<'a> Worker<'a> {
         });
         match unfinished {
             Some(_) if idle < IDLE_WITH_LAG => return self.poll_progress(),
-            Some((partition, _)) => self.output.warn(format_args!(
-                "{partition} is not finished: other members hold its records, or a transaction is open"
-            )),
+            Some((partition, _)) => {
+                self.output.error(format_args!(
+                    "{partition} is not finished: other members hold its records, or a transaction is open"
+                ));
+                self.has_failed = true;
+            }
+            None if self.unacknowledged.is_empty() => self.tally.finish_released(),
             None => {}
         }
         self.left = 0;

@@ -122,8 +122,8 @@ fn with_printer(mut rest: Vec<OsString>) -> Vec<OsString> {
     let has = |flag: &str| has_flag(&rest, flag);
     let group = (!has("--group")).then_some("--group=console-share-consumer");
     let command: &[&str] = match (has("--reject"), has("--release")) {
-        (true, _) => &["--", "sh", "-c", "cat; exit 2"],
-        (_, true) => &["--retry-after=0s", "--", "sh", "-c", "cat; exit 1"],
+        (true, _) => &["--allow-all-failures", "--", "sh", "-c", "cat; exit 2"],
+        (_, true) => &["--allow-all-failures", "--retry-after=0s", "--", "sh", "-c", "cat; exit 1"],
         _ => &["--", "cat"],
     };
     rest.retain(|word| word != "--reject" && word != "--release");

@@ -11,7 +11,7 @@ use nix::sys::stat::Mode;
 use nix::unistd::mkfifo;
 use serde_json::{Value, json};
 
-use crate::support::{CommandOutput, Process, Server, klamm, run};
+use crate::support::{CommandOutput, Process, Server, eventually_blocking, klamm, run};
 
 /// Prints a record with its delivery count, and leaves the record in `$job`.
 const PRINT_JOB: &str = r#"read job; echo "$job $KLAMM_DELIVERY_COUNT""#;
@@ -95,7 +95,8 @@ fn exit_codes_confirm_reject_and_give_back() {
     );
     assert!(output.err.contains("t-0, offset 1, delivery 1: sh exited with code 2; rejected"), "{output:?}");
     assert!(output.err.contains("t-0, offset 2, delivery 5: sh exited with code 1; archived"), "{output:?}");
-    assert_eq!(output.succeeded(), "0 1\n2 1\n1 1\n1 2\n1 3\n1 4\n1 5\n");
+    assert_eq!(output.code, Some(1));
+    assert_eq!(output.out, "0 1\n2 1\n1 1\n1 2\n1 3\n1 4\n1 5\n");
     assert_eq!(broker.run(&["consume", "dlq.t", "-e"]).succeeded(), "2\n1\n");
     assert!(work(&broker, &["--dead-letters=failed"], PRINT_JOB).failed(1).contains("such as dlq.failed"));
 }
@@ -202,7 +203,8 @@ fn a_late_success_lets_the_earlier_verdicts_count() {
         "{output:?}"
     );
     assert!(output.err.ends_with("1 job done, 30 rejected, 1 archived\n"), "{output:?}");
-    assert_eq!((output.code, lag(&broker)), (Some(0), json!(0)));
+    assert_eq!((output.code, lag(&broker)), (Some(1), json!(0)));
+    assert_eq!(broker.run(&["count", "dlq.g"]).succeeded(), "31\n");
 }
 
 #[test]
@@ -213,16 +215,87 @@ fn jobs_that_succeed_only_on_their_last_delivery_are_done() {
 }
 
 #[test]
-fn small_queues_dead_letters_and_the_flag_let_all_jobs_fail() {
+fn a_small_queue_or_a_flag_lets_all_jobs_become_dead_letters() {
     for (jobs, flag) in [
         ("2\n", "-j1"),
         ("1\n2\n", "-j2"),
-        ("1\n2\n2\n", "--dead-letters=dlq.t"),
+        ("1\n2\n2\n", "--dead-letters=dlq.g"),
         ("1\n2\n2\n", "--allow-all-failures"),
     ] {
         let broker = queue(jobs, &[]);
-        work(&broker, &["-e", "--retry-after=0s", flag], "exit $(cat)").succeeded();
+        work(&broker, &["-e", "--retry-after=0s", flag], "exit $(cat)").failed(1);
         assert_eq!(lag(&broker), 0, "{flag}");
+        assert_eq!(
+            broker.run(&["count", "dlq.g"]).succeeded(),
+            format!("{}\n", jobs.lines().count()),
+            "{flag}"
+        );
+    }
+}
+
+#[test]
+fn the_dead_letter_topic_is_created_at_the_first_failure_and_again_after_its_deletion() {
+    let broker = queue("0\n", &[]);
+    work(&broker, &["-e"], "exit $(cat)").succeeded();
+    assert_eq!(broker.run(&["topics", "list"]).succeeded(), "t\n");
+    let _worker = Process::start(&mut worker(&broker, &[], &["sh", "-c", "read code rest; exit $code"]));
+    let largest = format!("2 {}\n", "x".repeat((1 << 20) - 200));
+    for job in ["2 first\n", &largest] {
+        produce(&broker, &format!("0\n{job}"), &[]).succeeded();
+        eventually_blocking("a dead letter", || broker.run(&["consume", "dlq.g", "-e"]).out == job);
+        broker.run(&["topics", "delete", "dlq.g", "--execute"]).succeeded();
+    }
+}
+
+#[test]
+fn a_job_that_can_get_no_dead_letter_stays_in_the_queue_and_blocks_no_other() {
+    for obstacle in [
+        "acls deny User:ANONYMOUS create topic:dlq.g",
+        "acls deny User:ANONYMOUS describe-configs group:g",
+        "topics create dlq.g",
+        "cluster set-feature share.version=1 --downgrade --execute",
+    ] {
+        let broker = queue("1\n2\n0\n", &[]);
+        broker.run(&["configs", "set", "group:g", "share.delivery.count.limit=2"]).succeeded();
+        broker.run(&["acls", "allow", "User:ANONYMOUS", "all", "group:g"]).succeeded();
+        broker.run(&Vec::from_iter(obstacle.split(' '))).succeeded();
+        for _ in 0..2 {
+            let message = work(&broker, &["-e", "--retry-after=0s"], "exit $(cat)").failed(1);
+            assert!(message.contains("no dead letter can be written"), "{obstacle}: {message}");
+        }
+        assert_eq!(work(&broker, &["-e"], "cat").succeeded(), "1\n2\n", "{obstacle}");
+    }
+}
+
+#[test]
+fn a_job_that_kills_its_workers_gets_a_dead_letter() {
+    let broker = queue("a\n", &[]);
+    broker.run(&["configs", "set", "group:g", "share.delivery.count.limit=2"]).succeeded();
+    for _ in 0..2 {
+        assert_eq!(work(&broker, &["-e"], "kill -9 $PPID").signal, Some(9));
+    }
+    eventually_blocking("a dead letter", || broker.run(&["consume", "dlq.g", "-e"]).out == "a\n");
+}
+
+#[test]
+fn pauses_grow_while_jobs_fail_and_exit_leaves_the_rest_in_the_queue() {
+    let broker = queue(&format!("0\n{}", "1\n".repeat(100)), &[]);
+    let message = work(&broker, &["-e", "--retry-after=40ms"], "exit $(cat)").failed(1);
+    assert!(message.contains("delivery 3: sh exited with code 1; retrying in 160ms"), "{message}");
+    assert!(message.contains("11 jobs in a row have failed"), "{message}");
+    let waiting = work(&broker, &["-e", "--batch=100"], "cat").succeeded().lines().count();
+    let letters = broker.run(&["consume", "dlq.g", "-e"]).succeeded().lines().count();
+    assert!(waiting >= 90 && waiting + letters == 100, "{waiting} and {letters}");
+}
+
+#[test]
+fn a_worker_that_may_only_consume_runs_the_jobs_that_are_waiting() {
+    for denied in ["alter-configs", "describe-configs,alter-configs"] {
+        let broker = queue("a\nb\n", &[]);
+        broker.run(&["acls", "allow", "User:ANONYMOUS", "all", "group:g"]).succeeded();
+        broker.run(&["acls", "deny", "User:ANONYMOUS", denied, "group:g"]).succeeded();
+        assert_eq!(work(&broker, &["-e"], "cat").succeeded(), "a\nb\n", "{denied}");
+        assert_eq!(work(&broker, &["-e"], "cat").succeeded(), "", "{denied}");
     }
 }
 
@@ -244,7 +317,7 @@ fn a_bad_job_in_a_batch_takes_none_of_other_partitions_with_it() {
         produce(&broker, "good\n", &["-p", partition]).succeeded();
     }
     work(&broker, &["-e", "--batch=10", "--retry-after=0s", "--dead-letters=dlq.t"], "! grep -qx bad")
-        .succeeded();
+        .failed(1);
     assert_eq!(broker.run(&["consume", "dlq.t", "-e"]).succeeded(), "bad\n");
 }
 
@@ -262,7 +335,7 @@ fn a_closed_pipe_ends_the_worker_and_costs_no_job() {
     let broker = queue("a\nb\n", &[]);
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);
-    run(worker(&broker, &["-e", "--retry-after=0s"], &["cat"]).stdout(writer)).succeeded();
+    run(worker(&broker, &["-e", "--retry-after=0s"], &["cat"]).stdout(writer)).failed(1);
     assert_eq!(work(&broker, &["-e"], PRINT_JOB).succeeded(), "a 2\nb 1\n");
 }
 

@@ -10,6 +10,7 @@ pub mod in_process;
 pub mod nodes;
 pub mod ports;
 pub mod power_failures;
+pub mod preload;
 mod process;
 pub mod random;
 pub mod random_message;

@@ -1,10 +1,11 @@
 //! `consume -g`: consumes as a member of a consumer group.
 //!
-//! Starts at the group's committed offsets, or according to `auto.offset.reset`. Offsets of records written to stdout
+//! Starts at the group's committed offsets, or according to `auto.offset.reset`. Offsets of delivered records
 //! are committed every `auto.commit.interval.ms`, before a partition is revoked, and on exit for any reason. `--commit
 //! before` commits an offset before its record is written, which gives at-most-once instead of at-least-once delivery.
 //! On SIGINT, SIGTERM and SIGHUP the member leaves the group, so that the others take over immediately.
 
+mod commits;
 mod ends;
 mod positions;
 
@@ -18,8 +19,8 @@ use klamm_cli_base::output::{Output, WhenClosed, hint};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::admin::EARLIEST;
 use klamm_client::{
-    Bootstrap, ClientConfig, ClientError, Cluster, Committed, ConsumeError, Consumer, ConsumerEvent,
-    ConsumerOptions, Fetched, Group, Membership, MembershipEvent, Subscription, Topics,
+    ClientConfig, ClientError, Cluster, ConsumeError, Consumer, ConsumerEvent, ConsumerOptions, Fetched,
+    Group, Membership, MembershipEvent, Subscription, Topics,
 };
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, TopicName, TopicPartition, random};
@@ -34,13 +35,6 @@ use crate::read::progress::ReadProgress;
 use crate::read::sink::{Progress, Sink};
 use crate::read::writer::Pause;
 
-/// The minimum timeout of the final commit.
-const LAST_COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// The delay before retrying a commit that was rejected during a rebalance.
-const COMMIT_BACKOFF: Duration = Duration::from_millis(100);
-/// How long to wait on exit for the reader of stdout to drain the pipe, and how often to check.
-const READER_TIMEOUT: Duration = Duration::from_secs(5);
-const READER_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// The longest time spent writing records before handling rebalances, signals and commits.
 const WRITE_SLICE: Duration = Duration::from_millis(500);
 /// The delay before retrying a failed lookup of start offsets.
@@ -127,6 +121,10 @@ fn run_member(
         output,
     };
     member.output.when_closed(WhenClosed::Stop);
+    // Records that are already committed must be printed.
+    if commit != CommitWhen::Before {
+        member.output.stop_waiting_at_signal();
+    }
     let outcome = if sink.is_done() { Ok(()) } else { member.read(sink) };
     let exit = member.finish(outcome)?;
     Ok(if interrupt.is_set() && interrupt.exit() == Exit::Interrupted { Exit::Interrupted } else { exit })
@@ -219,8 +217,8 @@ impl Member<'_> {
                 return Ok(());
             }
             if self.commit == CommitWhen::After && self.clock.elapsed() >= self.commit_from {
-                self.flush()?;
-                self.commit_written(|_| true);
+                self.deliver()?;
+                self.commit_delivered(|_| true);
                 if !self.ends {
                     sink.report_early(self.output);
                 }
@@ -242,10 +240,10 @@ impl Member<'_> {
         if let Some(event) = self.consumer.as_mut().and_then(Consumer::try_next) {
             return Ok(Next::ConsumerEvent(event));
         }
-        self.flush()?;
+        self.output.flush_all()?;
+        self.check_reader()?;
         self.membership.start_waiting();
-        let has_uncommitted =
-            self.commit == CommitWhen::After && !self.positions.to_commit(|_| true).is_empty();
+        let has_uncommitted = self.commit == CommitWhen::After && self.positions.has_uncommitted(|_| true);
         let now = self.clock.elapsed();
         let looks_at_others = self.ends && self.has_assignment && self.positions.is_empty();
         let looks = [
@@ -277,35 +275,17 @@ impl Member<'_> {
         }))
     }
 
-    /// Writes all buffered records to stdout and marks them as written.
-    fn flush(&mut self) -> anyhow::Result<()> {
-        self.output.flush_all()?;
-        self.positions.written(self.output.accepted_bytes());
-        self.check_reader()
-    }
-
     /// Fails if stdout was closed, as the next write would.
-    fn check_reader(&mut self) -> anyhow::Result<()> {
-        let reader = self.output.reader();
-        if reader.is_gone {
-            self.positions.rewind_unread(reader.taken_bytes);
-            return Err(StdoutClosed.into());
-        }
-        Ok(())
+    fn check_reader(&self) -> anyhow::Result<()> {
+        if self.output.is_reader_gone() { Err(StdoutClosed.into()) } else { Ok(()) }
     }
 
-    /// Waits briefly for the reader of stdout to drain the pipe: it may be about to exit without doing so.
-    fn wait_for_reader(&mut self) -> anyhow::Result<()> {
-        let deadline = self.clock.elapsed() + READER_TIMEOUT;
-        while self.output.reader().taken_bytes < self.output.accepted_bytes() {
-            self.check_reader()?;
-            if self.clock.elapsed() >= deadline {
-                return Ok(());
-            }
-            let clock = Arc::clone(&self.clock);
-            self.runtime.block_on(clock.wait(READER_POLL_INTERVAL));
+    /// Notes that stdout has accepted the records of `partition` before `position`.
+    fn note_read(&mut self, partition: &TopicPartition, position: (i64, i32)) {
+        self.positions.read(partition, position);
+        if self.commit == CommitWhen::After {
+            self.positions.printed(partition, self.output.accepted_bytes());
         }
-        self.check_reader()
     }
 
     fn handle_rebalance(&mut self, event: MembershipEvent) -> anyhow::Result<()> {
@@ -317,17 +297,21 @@ impl Member<'_> {
                 self.initialize_positions()?;
             }
             MembershipEvent::Revoked(partitions) => {
-                self.flush()?;
+                self.output.flush_all()?;
                 if self.commit == CommitWhen::After {
-                    let gone: BTreeSet<&TopicPartition> = partitions.iter().collect();
-                    self.commit_written(|partition| gone.contains(partition));
+                    self.hand_over(&partitions)?;
                 }
                 self.drop_partitions(&partitions);
                 self.membership.released();
             }
             MembershipEvent::Lost(partitions) => {
-                let uncommitted = self.positions.to_commit(|partition| partitions.contains(partition));
-                self.output.warn(lost(self.group.id(), &partitions, uncommitted.len()));
+                let names: Vec<String> = partitions.iter().map(ToString::to_string).collect();
+                let mut warning =
+                    format!("group {} has taken {} from this member", self.group.id(), names.join(", "));
+                if self.positions.has_uncommitted(|partition| partitions.contains(partition)) {
+                    warning += "; records printed since the last commit may be read again";
+                }
+                self.output.warn(warning);
                 self.drop_partitions(&partitions);
             }
             MembershipEvent::Failed(error) => return Err(membership_failure(&self.group, error)),
@@ -429,7 +413,7 @@ impl Member<'_> {
             self.positions.add(partition, topic_id, start, committed, end);
         }
         if !recovered.is_empty() {
-            self.commit_written(|partition| recovered.contains_key(partition));
+            self.commit_delivered(|partition| recovered.contains_key(partition));
         }
         Ok(())
     }
@@ -458,7 +442,7 @@ impl Member<'_> {
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
                 self.positions.ended(&partition);
             }
-            ConsumerEvent::PositionReset { partition, to, .. } => self.positions.read(&partition, (to, -1)),
+            ConsumerEvent::PositionReset { partition, to, .. } => self.note_read(&partition, (to, -1)),
             ConsumerEvent::TopicRecreated { partition, topic_id } => {
                 self.positions.restart_for_new_topic(&partition, topic_id);
                 self.membership.refresh_topics();
@@ -511,7 +495,7 @@ impl Member<'_> {
         if !matches!(outcome, Err(PrintError::Output(_)))
             && let Some(position) = progress.position
         {
-            self.positions.read(&partition, position);
+            self.note_read(&partition, position);
         }
         outcome.map_err(|error| self.notices.explain(error, &fetched, self.output))?;
         if progress.has_paused
@@ -522,148 +506,21 @@ impl Member<'_> {
         Ok(())
     }
 
-    /// Commits an offset before its records are written. Returns false if the commit fails.
-    fn commit_ahead(&mut self, partition: &TopicPartition, (offset, leader_epoch): (i64, i32)) -> bool {
-        let committed = Committed { offset, leader_epoch, ..Default::default() };
-        let due = BTreeMap::from([(partition.clone(), committed)]);
-        let rejected = self.send_commit(&due, self.config.client.api_timeout);
-        if rejected.is_empty() {
-            return true;
-        }
-        self.wait_for_rebalance();
-        false
-    }
-
-    /// Nothing can be committed during a rebalance, so back off briefly.
-    fn wait_for_rebalance(&mut self) {
-        let clock = Arc::clone(&self.clock);
-        self.runtime.block_on(clock.wait(COMMIT_BACKOFF));
-    }
-
-    /// Commits the written offsets of the selected partitions, and reports failures.
-    fn commit_written(&mut self, selected: impl Fn(&TopicPartition) -> bool) {
-        self.commit_from = self.clock.elapsed() + self.config.group.commit_interval;
-        let due = self.positions.to_commit(selected);
-        if due.is_empty() {
-            return;
-        }
-        for (partition, why) in self.send_commit(&due, self.config.client.api_timeout) {
-            // While the broker is down the same commit fails every few seconds; report it once.
-            let offset = due.get(&partition).map_or(0, |committed| committed.offset);
-            if self.uncommitted.insert(partition.clone(), offset) != Some(offset) {
-                self.output.warn(not_committed(&partition, &due, &why));
-            }
-        }
-    }
-
-    /// Commits `due`, retrying during a rebalance. Returns the partitions that failed, with the reason.
-    fn send_commit(
-        &mut self,
-        due: &BTreeMap<TopicPartition, Committed>,
-        timeout: Duration,
-    ) -> Vec<(TopicPartition, String)> {
-        let deadline = self.clock.elapsed() + timeout;
-        let mut left = due.clone();
-        loop {
-            let identity = self.membership.identity();
-            let topic_ids = left.keys().map(|it| (it.topic.clone(), self.positions.topic_id(it))).collect();
-            if !identity.is_member() {
-                let why = || "this member is no longer in the group".to_owned();
-                return left.into_keys().map(|partition| (partition, why())).collect();
-            }
-            let outcome = {
-                let Self { runtime, group, clock, .. } = self;
-                runtime.block_on(async {
-                    tokio::select! {
-                        outcome = group.commit(&identity, &left, &topic_ids) => outcome.map_err(|error| error.to_string()),
-                        () = clock.wait_until(deadline) => Err("the request to the group coordinator timed out".to_owned()),
-                    }
-                })
-            };
-            let outcomes = match outcome {
-                Ok(outcomes) => outcomes,
-                Err(why) => return left.into_keys().map(|partition| (partition, why.clone())).collect(),
-            };
-            for (partition, code) in &outcomes {
-                if *code == ErrorCode::None
-                    && let Some(committed) = left.remove(partition)
-                {
-                    self.positions.committed(partition, committed.offset);
-                }
-            }
-            let is_unknown = |code: &ErrorCode| {
-                matches!(code, ErrorCode::UnknownTopicOrPartition | ErrorCode::UnknownTopicId)
-            };
-            left.retain(|partition, _| {
-                !(outcomes.get(partition).is_some_and(is_unknown) && self.is_topic_gone(partition))
-            });
-            let between = |code: &ErrorCode| {
-                matches!(code, ErrorCode::RebalanceInProgress | ErrorCode::StaleMemberEpoch)
-            };
-            let is_between = left.keys().any(|partition| outcomes.get(partition).is_some_and(between));
-            // A rebalancing classic group accepts commits only after this member has rejoined. With `--commit before`,
-            // return so that the caller can handle the rebalance.
-            let may_wait =
-                (is_between && self.commit != CommitWhen::Before) || self.membership.identity() != identity;
-            if left.is_empty() || !may_wait || self.clock.elapsed() >= deadline {
-                let why = |partition: &TopicPartition| match outcomes.get(partition) {
-                    Some(code) => format!("{} ({})", code.message(), code.name()),
-                    None => "the partition is missing from the coordinator's response".to_owned(),
-                };
-                return left.keys().map(|partition| (partition.clone(), why(partition))).collect();
-            }
-            self.wait_for_rebalance();
-        }
-    }
-
-    /// A member that has done its work outlasts an outage, unless the user is waiting for it to stop.
-    fn last_commit_timeout(&self, has_failed: bool) -> Duration {
-        let options = self.cluster.options();
-        let least = match self.cluster.bootstrap() {
-            // If the process that holds the directory is unresponsive, that is a separate error; this only waits for a
-            // busy one.
-            Bootstrap::Dial(_) => options.api_timeout,
-            Bootstrap::Addresses(_) if has_failed || self.interrupt.is_set() => LAST_COMMIT_TIMEOUT,
-            Bootstrap::Addresses(_) => options.read_timeout().max(LAST_COMMIT_TIMEOUT),
-        };
-        least.max(options.bootstrap_timeout)
-    }
-
-    /// Commits the records that stdout accepted and leaves the group, whatever the `outcome`.
+    /// Commits the records that are delivered and leaves the group, whatever the `outcome`.
     fn finish(mut self, outcome: anyhow::Result<()>) -> anyhow::Result<Exit> {
-        self.membership.start_processing();
         self.progress.finish();
-        let flushed = self.flush().and_then(|()| self.wait_for_reader());
-        if flushed.is_err() {
-            // Commit only the records that the reader of stdout actually consumed.
-            let reader = self.output.reader();
-            self.positions.rewind_unread(reader.taken_bytes);
-        }
-        if self.commit == CommitWhen::After {
-            let due = self.positions.to_commit(|_| true);
-            for (partition, why) in self.send_commit(&due, self.last_commit_timeout(outcome.is_err())) {
-                self.notices.fail();
-                self.output.error(not_committed(&partition, &due, &why));
-            }
-        }
         self.consumer = None;
+        let flushed = if self.commit == CommitWhen::After {
+            let delivered = self.await_last_delivery();
+            self.membership.start_processing();
+            self.commit_last(self.last_commit_timeout(outcome.is_err()));
+            delivered
+        } else {
+            self.output.flush_all().map_err(Into::into)
+        };
         self.runtime.block_on(self.membership.leave());
         StdoutClosed::ignore(outcome)?;
         StdoutClosed::ignore(flushed)?;
         Ok(self.notices.exit())
     }
-}
-
-fn not_committed(partition: &TopicPartition, due: &BTreeMap<TopicPartition, Committed>, why: &str) -> String {
-    let offset = due.get(partition).map_or(0, |committed| committed.offset);
-    format!(
-        "{partition}: failed to commit offset {offset}, so the group will read the printed records again: {why}"
-    )
-}
-
-fn lost(group: &str, partitions: &[TopicPartition], uncommitted: usize) -> String {
-    let names: Vec<String> = partitions.iter().map(ToString::to_string).collect();
-    let again =
-        if uncommitted > 0 { "; records printed since the last commit may be read again" } else { "" };
-    format!("group {group} has taken {} from this member{again}", names.join(", "))
 }

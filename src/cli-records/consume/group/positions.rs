@@ -1,11 +1,10 @@
-//! Tracks how far each assigned partition has been read, written to stdout and committed.
+//! Tracks how far each assigned partition has been read, delivered and committed.
 //!
-//! For each partition, `committed <= written <= read`. Records become written once stdout has accepted them, and only
-//! written records are committed. If stdout is a pipe whose reader has exited, the bytes left in the pipe do not count
-//! as written.
+//! For each partition, `committed <= delivered <= read`. A record is read once stdout has accepted it.
 
 use std::collections::BTreeMap;
 
+use klamm_cli_base::output::Undelivered;
 use klamm_client::{Assignment, Committed};
 use klamm_types::{TopicName, TopicPartition, Uuid};
 
@@ -14,11 +13,10 @@ use klamm_types::{TopicName, TopicPartition, Uuid};
 struct Position {
     /// The topic that the offsets belong to; zero if the cluster has no topic ids.
     topic_id: Uuid,
-    start: i64,
     read: i64,
     read_epoch: i32,
-    written: i64,
-    written_epoch: i32,
+    delivered: i64,
+    delivered_epoch: i32,
     /// `None` if the group has no committed offset.
     committed: Option<i64>,
     /// The end offset for `-e`.
@@ -31,8 +29,7 @@ struct Position {
 #[derive(Debug, Default)]
 pub(super) struct Positions {
     of: BTreeMap<TopicPartition, Position>,
-    /// Positions written since the last commit, each with the number of bytes that stdout had accepted by then.
-    written: Vec<(u64, TopicPartition, (i64, i32))>,
+    undelivered: Undelivered<BTreeMap<TopicPartition, (i64, i32)>>,
     /// The id of every topic that was read, even if its partitions have since been revoked.
     known: BTreeMap<TopicName, Uuid>,
 }
@@ -50,11 +47,10 @@ impl Positions {
         self.known.insert(partition.topic.clone(), topic_id);
         let position = Position {
             topic_id,
-            start,
             read: start,
             read_epoch: epoch,
-            written: start,
-            written_epoch: epoch,
+            delivered: start,
+            delivered_epoch: epoch,
             committed,
             end,
             // A start beyond the end does not count as finished: the fetch must report it as out of range.
@@ -71,7 +67,7 @@ impl Positions {
 
     /// Restarts a partition of a recreated topic at offset 0, discarding the uncommitted positions of the old topic.
     pub(super) fn restart_for_new_topic(&mut self, partition: &TopicPartition, topic_id: Uuid) {
-        self.written.retain(|(_, written, _)| written != partition);
+        self.forget_undelivered(partition);
         for (other, position) in &mut self.of {
             position.is_obsolete |= other.topic == partition.topic && position.topic_id != topic_id;
         }
@@ -88,6 +84,13 @@ impl Positions {
     pub(super) fn remove(&mut self, partitions: &[TopicPartition]) {
         for partition in partitions {
             self.of.remove(partition);
+            self.forget_undelivered(partition);
+        }
+    }
+
+    fn forget_undelivered(&mut self, partition: &TopicPartition) {
+        for positions in self.undelivered.iter_mut() {
+            positions.remove(partition);
         }
     }
 
@@ -123,32 +126,27 @@ impl Positions {
         }
     }
 
-    /// Marks everything read as written. `bytes` is the total that stdout has accepted.
-    pub(super) fn written(&mut self, bytes: u64) {
-        for (partition, position) in &mut self.of {
-            if position.written != position.read {
-                let read = (position.read, position.read_epoch);
-                (position.written, position.written_epoch) = read;
-                self.written.push((bytes, partition.clone(), read));
+    /// Notes that what has been read of `partition` lies in the first `bytes` of output.
+    pub(super) fn printed(&mut self, partition: &TopicPartition, bytes: u64) {
+        if let Some(position) = self.of.get(partition) {
+            self.undelivered.after(bytes).insert(partition.clone(), (position.read, position.read_epoch));
+        }
+    }
+
+    /// Notes that the first `bytes` of output are delivered.
+    pub(super) fn delivered(&mut self, bytes: u64) {
+        for (partition, reached) in self.undelivered.take(bytes).flatten() {
+            if let Some(position) = self.of.get_mut(&partition) {
+                (position.delivered, position.delivered_epoch) = reached;
             }
         }
     }
 
-    /// Rewinds the written positions to the first `bytes` of output, which is all that the reader of stdout consumed
-    /// before exiting.
-    pub(super) fn rewind_unread(&mut self, bytes: u64) {
-        for position in self.of.values_mut() {
-            position.written = position.committed.unwrap_or(position.start);
-            position.written_epoch = -1;
-        }
-        for (written, partition, (offset, epoch)) in &self.written {
-            if *written <= bytes
-                && let Some(position) = self.of.get_mut(partition)
-            {
-                position.written = *offset;
-                position.written_epoch = *epoch;
-            }
-        }
+    /// Whether a selected partition has been read beyond its committed offset.
+    pub(super) fn has_uncommitted(&self, selected: impl Fn(&TopicPartition) -> bool) -> bool {
+        self.of.iter().any(|(partition, position)| {
+            !position.is_obsolete && Some(position.read) != position.committed && selected(partition)
+        })
     }
 
     /// The offsets to commit for the selected partitions. A partition without a committed offset commits its start, so
@@ -158,12 +156,12 @@ impl Positions {
         selected: impl Fn(&TopicPartition) -> bool,
     ) -> BTreeMap<TopicPartition, Committed> {
         let due = self.of.iter().filter(|(partition, position)| {
-            !position.is_obsolete && Some(position.written) != position.committed && selected(partition)
+            !position.is_obsolete && Some(position.delivered) != position.committed && selected(partition)
         });
         due.map(|(partition, position)| {
             let committed = Committed {
-                offset: position.written,
-                leader_epoch: position.written_epoch,
+                offset: position.delivered,
+                leader_epoch: position.delivered_epoch,
                 ..Default::default()
             };
             (partition.clone(), committed)
@@ -172,7 +170,6 @@ impl Positions {
     }
 
     pub(super) fn committed(&mut self, partition: &TopicPartition, offset: i64) {
-        self.written.retain(|(_, written, _)| written != partition);
         if let Some(position) = self.of.get_mut(partition) {
             position.committed = Some(offset);
         }
@@ -202,13 +199,14 @@ mod tests {
     }
 
     #[test]
-    fn only_records_written_to_stdout_are_committed_and_only_once() {
+    fn only_delivered_records_are_committed_and_only_once() {
         let mut positions = Positions::default();
         positions.add(partition(0), ID, (5, -1), Some(5), None);
         positions.add(partition(1), ID, (0, -1), Some(0), None);
         positions.read(&partition(0), (9, 2));
-        assert!(positions.to_commit(|_| true).is_empty());
-        positions.written(100);
+        positions.printed(&partition(0), 100);
+        assert!(positions.to_commit(|_| true).is_empty() && positions.has_uncommitted(|_| true));
+        positions.delivered(100);
         positions.read(&partition(0), (20, 2));
         let due = positions.to_commit(|_| true);
         assert_eq!(due.len(), 1);
@@ -226,13 +224,14 @@ mod tests {
         positions.add(partition(0), ID, (5, -1), Some(5), None);
         for (offset, bytes) in [(9, 100), (12, 150), (20, 300)] {
             positions.read(&partition(0), (offset, 2));
-            positions.written(bytes);
+            positions.printed(&partition(0), bytes);
         }
-        positions.rewind_unread(299);
-        assert_eq!(positions.to_commit(|_| true)[&partition(0)].offset, 12);
-        positions.rewind_unread(99);
+        positions.delivered(99);
         assert!(positions.to_commit(|_| true).is_empty());
-        positions.rewind_unread(300);
+        positions.delivered(299);
+        assert_eq!(positions.to_commit(|_| true)[&partition(0)].offset, 12);
+        positions.committed(&partition(0), 12);
+        positions.delivered(300);
         assert_eq!(positions.to_commit(|_| true)[&partition(0)].offset, 20);
     }
 
@@ -250,10 +249,10 @@ mod tests {
         let mut positions = Positions::default();
         positions.add(partition(0), ID, (0, -1), None, None);
         positions.read(&partition(0), (9, 2));
-        positions.written(100);
+        positions.printed(&partition(0), 100);
         let new = Uuid([2; 16]);
         positions.restart_for_new_topic(&partition(0), new);
-        positions.rewind_unread(1_000);
+        positions.delivered(1_000);
         assert_eq!(positions.to_commit(|_| true)[&partition(0)].offset, 0);
         let assigned = &positions.assignments()[0];
         assert_eq!((assigned.topic_id, assigned.start, assigned.start_epoch), (new, 0, None));

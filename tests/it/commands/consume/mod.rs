@@ -5,6 +5,7 @@ mod aged;
 mod answers;
 mod cursor;
 mod damaged;
+mod delivery;
 mod directories;
 mod following;
 mod full_pipes;

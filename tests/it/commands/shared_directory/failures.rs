@@ -1,7 +1,7 @@
 //! A failed sync or write, and a segment that is removed, are final for every command that uses the directory.
 
 use super::*;
-use crate::support::{CommandOutput, Process, run, run_with_input};
+use crate::support::{CommandOutput, Process, preload, run_with_input};
 
 /// Fails the syncs of topic `b`, and only in the process that loads it.
 const FAILING_SYNC: &str = r#"
@@ -34,12 +34,8 @@ fn with_failing_sync(dir: &Dir, line: &str) -> Command {
 }
 
 fn with_library(dir: &Dir, text: &str, line: &str) -> Command {
-    let source = dir.above.path().join("preloaded.c");
-    let library = source.with_extension("so");
-    fs::write(&source, text).unwrap();
-    run(Command::new("cc").args(["-shared", "-fPIC", "-o"]).args([&library, &source])).succeeded();
     let mut command = dir.command(line);
-    command.env("LD_PRELOAD", library);
+    command.env("LD_PRELOAD", preload::library(dir.above.path(), text));
     command
 }
 
