@@ -125,7 +125,8 @@ impl Chosen {
 }
 
 pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let (bootstrap, options) = client_settings(&args.connection, output)?;
+    let (bootstrap, mut options) = client_settings(&args.connection, output)?;
+    options.follows_replacement = true;
     match &args.listen {
         Some(address) => {
             scrapes::serve(address, Scrapes::new(bootstrap, options, args.chosen.clone()), output)

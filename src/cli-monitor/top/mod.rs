@@ -79,6 +79,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             // Every round tries every broker again.
             options.unresponsive_timeout = None;
             options.warn = |_| {};
+            options.follows_replacement = true;
             options.limit(args.connection.timeout.time);
         });
         let cluster = cluster.await?;

@@ -40,8 +40,9 @@ const LINE_FORMATS: [&str; 4] = ["delimiter", "key_delimiter", "format", "record
 By default each line, even an empty one, is the value of one record. Lines, CSV and JSON may be compressed with gzip or zstd.
 Format strings (-f) are the same as for 'klamm consume -f', so the output of one is valid input for the other.
 Timestamps in the input (--json, %T) are milliseconds and are sent unchanged. The record size limit is 1MiB \
-(-X max.request.size); --json or -f raises it to the topic's max.message.bytes. Lines wait up to two minutes for a broker \
-(-X delivery.timeout.ms), and those of an open pipe also for disk space. Then they are reported as not sent.
+(-X max.request.size); --json or -f raises it to the topic's max.message.bytes. While a pipe is open, its lines wait for a broker \
+and for disk space, unless --timeout limits that. Other lines wait up to two minutes for a broker (-X delivery.timeout.ms), and \
+are then reported as not sent.
 
 Exit codes: 0 success, 1 failure or a record was not sent, 3 shipped lines were lost, 130 interrupted.
 
@@ -147,10 +148,10 @@ pub struct Args {
     pub(super) null: bool,
 
     /// After a signal, go on reading a pipe for so long. The program that writes into it can then log its shutdown. A second
-    /// signal ends the wait, and 0 stops reading at once
-    #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = parse_duration, hide_short_help = true,
+    /// signal ends the wait, and 0 stops reading at once [default: 60s, or until no input has come for 15s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration, hide_short_help = true,
           help_heading = INPUT)]
-    pub(super) drain: Duration,
+    pub(super) drain: Option<Duration>,
 
     /// Stop after N records
     #[arg(short = 'c', long, value_name = "N", help_heading = INPUT)]
@@ -284,8 +285,8 @@ pub struct Args {
     #[arg(long, value_name = "RATE", help_heading = DELIVERY)]
     pub(super) rate: Option<Rate>,
 
-    /// Wait without limit for a broker, disk space or a restore. No line is dropped then, but the program that writes into the pipe is
-    /// blocked while the buffer is full. After a signal, the delivery timeout applies again
+    /// Always wait without limit for a broker, disk space or a restore. Without it, only the lines of an open pipe or terminal do,
+    /// once a broker has answered. After a signal, the delivery timeout applies again
     #[arg(long, help_heading = DELIVERY)]
     pub(super) wait: bool,
 

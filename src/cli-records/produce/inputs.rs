@@ -33,6 +33,10 @@ impl CheckedInput {
         matches!(self, Self::Open(source) if source.is_pipe)
     }
 
+    pub(super) fn is_stream(&self) -> bool {
+        matches!(self, Self::Open(source) if source.is_pipe || source.is_terminal)
+    }
+
     /// A second reader, if it is a regular file.
     pub(super) fn reopen(&self) -> Option<Source> {
         match self {

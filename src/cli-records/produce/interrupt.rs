@@ -1,7 +1,7 @@
 //! The signals that end the input of `produce`, and its wait for acknowledgements.
 //!
 //! A signal to a pipeline also reaches the program that writes into the pipe, and that logs while it shuts down. So the first signal
-//! only begins the drain: a limited time in which a pipe is still read.
+//! only begins the drain: a limited time in which a pipe is still read, and its lines still wait for a broker.
 
 use std::io;
 use std::sync::Arc;
@@ -28,6 +28,24 @@ const LAST_LINES_WAIT: Duration = Duration::from_secs(1);
 /// The unit in which the time of the drain is counted.
 const DRAIN_STEP: Duration = Duration::from_millis(250);
 
+/// How long the drain lasts.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Drain {
+    pub(super) time: Duration,
+    /// It ends earlier if no input comes for this long. The signal may not have reached the program.
+    idle: Duration,
+}
+
+impl Drain {
+    /// A program may be silent for several seconds before it logs its last line.
+    pub(super) const DEFAULT: Self = Self { time: Duration::from_secs(60), idle: Duration::from_secs(15) };
+
+    /// The user knows how long the program takes.
+    pub(super) fn given(time: Duration) -> Self {
+        Self { time, idle: Duration::MAX }
+    }
+}
+
 /// The signals after which what has been read is committed, and not aborted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum CommittingSignals {
@@ -48,6 +66,10 @@ pub(super) struct Interrupt {
     /// Whether the current input is one that is drained.
     drains: AtomicBool,
     is_drain_over: AtomicBool,
+    /// Whether the drain's time has passed, or a second signal has come. The drain can also end by its size.
+    is_time_over: AtomicBool,
+    /// Whether input has come since the last step of the drain.
+    has_input: AtomicBool,
     /// For how many steps of the drain the input has waited for a transaction, if it does.
     blocked_steps: Mutex<Option<u32>>,
     notify: Notify,
@@ -59,7 +81,7 @@ impl Interrupt {
     pub(super) fn listen(
         runtime: &Runtime,
         committing: CommittingSignals,
-        drain: Duration,
+        drain: Drain,
     ) -> io::Result<Arc<Self>> {
         let _inside = runtime.enter();
         let signals = Signals::all()?;
@@ -69,7 +91,9 @@ impl Interrupt {
             ends_input: false.into(),
             is_termination: false.into(),
             drains: false.into(),
-            is_drain_over: drain.is_zero().into(),
+            is_drain_over: drain.time.is_zero().into(),
+            is_time_over: false.into(),
+            has_input: false.into(),
             blocked_steps: Mutex::default(),
             notify: Notify::new(),
             waker: Arc::new(Waker::new()?),
@@ -78,7 +102,7 @@ impl Interrupt {
         Ok(interrupt)
     }
 
-    async fn count_signals(self: Arc<Self>, mut signals: Signals, drain: Duration) {
+    async fn count_signals(self: Arc<Self>, mut signals: Signals, drain: Drain) {
         self.count(signals.next().await);
         let clock = SystemClock::new();
         let second = tokio::select! {
@@ -91,27 +115,39 @@ impl Interrupt {
             clock.wait(if was_draining { LAST_LINES_WAIT } else { Duration::ZERO }).await;
             self.count(second);
         }
+        self.is_time_over.store(true, Ordering::Relaxed);
+        self.wake();
         loop {
             self.count(next_request(&mut signals, &*clock).await);
         }
     }
 
-    async fn drain_time(&self, clock: &dyn Clock, drain: Duration) {
-        clock.wait_until(drain.min(SILENT_WAIT)).await;
-        if drain > SILENT_WAIT && self.is_draining() {
-            let drain = print_duration(drain);
+    async fn drain_time(&self, clock: &dyn Clock, drain: Drain) {
+        clock.wait_until(drain.time.min(SILENT_WAIT)).await;
+        if drain.time > SILENT_WAIT && self.is_draining() {
+            let time = print_duration(drain.time);
             hint(format_args!(
-                "reading until the input ends, for at most {drain}; press Ctrl-C again to stop now"
+                "reading until the input ends, for at most {time}; press Ctrl-C again to stop now"
             ));
         }
-        let mut end = drain;
-        while clock.elapsed() < end {
+        let mut end = drain.time;
+        let mut idle_at = drain.idle;
+        while clock.elapsed() < end.min(idle_at) {
             clock.wait_until(end.min(clock.elapsed() + DRAIN_STEP)).await;
             if let Some(steps) = &mut *self.blocked_steps.lock() {
                 *steps += 1;
                 end = end.saturating_add(if *steps > 1 { DRAIN_STEP } else { Duration::ZERO });
+                self.note_input();
+            }
+            if self.has_input.swap(false, Ordering::Relaxed) {
+                idle_at = clock.elapsed().saturating_add(drain.idle);
             }
         }
+    }
+
+    /// Notes that the input is not idle: it has brought bytes, or these wait to be read.
+    pub(super) fn note_input(&self) {
+        self.has_input.store(true, Ordering::Relaxed);
     }
 
     /// No input is read while a transaction begins or ends. If an outage makes that long, the time is added to the drain.
@@ -152,6 +188,18 @@ impl Interrupt {
     /// Whether a signal has arrived, and no drain is going on.
     pub(super) fn stops_reading(&self) -> bool {
         self.ends_input() && !self.is_draining()
+    }
+
+    /// Whether the lines of a pipe no longer wait for the end of an outage.
+    pub(super) fn is_time_over(&self) -> bool {
+        self.is_time_over.load(Ordering::Relaxed)
+    }
+
+    /// Resolves once [`Self::is_time_over`].
+    pub(super) async fn time_over(&self) {
+        while !self.is_time_over() {
+            self.notify.notified().await;
+        }
     }
 
     pub(super) fn is_repeated(&self) -> bool {

@@ -36,7 +36,7 @@ use args::{AcksArg, CommitInterval};
 use decompress::IfCompressed;
 use feed::Feed;
 use inputs::CheckedInput;
-use interrupt::{CommittingSignals, Interrupt};
+use interrupt::{CommittingSignals, Drain, Interrupt};
 use klamm_cli_base::args::Target;
 use klamm_cli_base::csv;
 use klamm_cli_base::embedded::Embedded;
@@ -124,13 +124,16 @@ fn send(
     syntax: &Syntax,
     mut options: SendOptions,
     shipping: Option<&Shipping>,
-    config: ClientConfig,
+    mut config: ClientConfig,
     schemas: Schemas<'_>,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
     let limit = SizeLimit::new(syntax, args.has_schema(), &config.producer);
     let inputs =
         if args.ships() { Vec::new() } else { inputs::check_all(topic(args), args, syntax, output)? };
+    if inputs.iter().any(CheckedInput::is_stream) {
+        limit_outages(args, &mut config.producer);
+    }
     let runtime = Runtime::new(2)?;
     // A usage error must come before a directory is opened.
     args.audit.check()?;
@@ -143,7 +146,7 @@ fn send(
         options.transaction.as_ref().map_or(CommittingSignals::None, TransactionOptions::committing_signals);
     let listen = || Interrupt::listen(&runtime, signals, options.drain);
     // A program may be writing already. For other input, a signal ends the process until it has a broker.
-    let drains = !options.drain.is_zero() && inputs.iter().any(CheckedInput::is_pipe);
+    let drains = !options.drain.time.is_zero() && inputs.iter().any(CheckedInput::is_pipe);
     if drains {
         output.ignore_errors_after_signal();
     }
@@ -200,11 +203,27 @@ async fn connect(
             args.connection.connect(config.client.clone()).await
         }
     };
-    let patience = if args.wait { config.producer.delivery_timeout } else { args.drain };
     match interrupt {
-        Some(interrupt) => start_or_give_up(connected, interrupt, patience).await,
+        Some(interrupt) => start_or_give_up(connected, interrupt).await,
         None => connected.await,
     }
+}
+
+/// The lines of a stream wait without a limit, unless the user has named one.
+fn limit_outages(args: &Args, producer: &mut ProducerOptions) {
+    let timeout = args.connection.timeout;
+    let has_own_limit =
+        args.wait || producer.is_delivery_timeout_given || producer.transactional_id.is_some();
+    if timeout.is_given && !has_own_limit {
+        producer.set_delivery_timeout(timeout.time);
+    }
+}
+
+fn drain(args: &Args) -> Drain {
+    if args.rate.is_some() || args.is_all_or_nothing() {
+        return Drain::given(Duration::ZERO);
+    }
+    args.drain.map_or(Drain::DEFAULT, Drain::given)
 }
 
 /// Whether a flag is checked against the topic, or writes to one, also without input.
@@ -382,7 +401,7 @@ fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
         fixed: fixed(args, topic.is_some())?,
         invalid_records: invalid_records(args, &fields),
         fields,
-        drain: if args.rate.is_some() || args.is_all_or_nothing() { Duration::ZERO } else { args.drain },
+        drain: drain(args),
         waits: args.wait,
         rate: args.rate,
         linger: Linger::default(),

@@ -19,7 +19,7 @@ use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::{Disk as _, DiskSpace, RealDisk, lacks_inodes};
 use klamm_types::{Clock, SystemClock, print_duration};
 
-use super::interrupt::Interrupt;
+use super::interrupt::{Interrupt, SILENT_WAIT};
 use super::waker::Waker;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
@@ -103,13 +103,19 @@ impl<'a> Session<'a> {
 }
 
 /// Repeats `attempt` for as long as the cluster is unavailable, and says so.
-pub(super) async fn outlast_outage<T>(
+pub(super) async fn outlast_outage<T>(attempt: impl AsyncFnMut() -> anyhow::Result<T>) -> anyhow::Result<T> {
+    outlast_outage_while(|| true, attempt).await
+}
+
+pub(super) async fn outlast_outage_while<T>(
+    may_wait: impl Fn() -> bool,
     mut attempt: impl AsyncFnMut() -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let clock = SystemClock::new();
     let mut has_waited = false;
     loop {
         match attempt().await {
+            Err(error) if !may_wait() => return Err(error),
             Err(error) if error.downcast_ref().is_some_and(is_outage) || error.is::<Unavailable>() => {
                 if !std::mem::replace(&mut has_waited, true) {
                     warn_directly(format_args!("{}; waiting without a limit", in_one_line(&error)));
@@ -178,19 +184,15 @@ fn is_outage(error: &ClientError) -> bool {
     error.is_transient() && error.code() != Some(ErrorCode::UnknownTopicOrPartition)
 }
 
-/// Runs `start`, which the input has to wait for. After a signal, it has `patience` left to succeed.
+/// Runs `start`, which the input has to wait for. After a signal, it has the time of the drain to succeed.
 pub(super) async fn start_or_give_up<T>(
     start: impl Future<Output = anyhow::Result<T>>,
     interrupt: &Interrupt,
-    patience: Duration,
 ) -> anyhow::Result<T> {
     let given_up = async {
-        interrupt.ended().await;
-        let clock = SystemClock::new();
-        tokio::select! {
-            () = clock.wait(patience) => {}
-            () = interrupt.reached(2) => {}
-        }
+        // Without a drain, a broker that is up still gets the lines that were read.
+        SystemClock::new().wait(SILENT_WAIT).await;
+        interrupt.time_over().await;
     };
     let why = tokio::select! {
         started = start => match started {

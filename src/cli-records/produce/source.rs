@@ -217,15 +217,21 @@ impl Source {
         }
     }
 
+    /// `None` for an input that can be read again. Call it before [`Self::decompress`], which replaces the input by a pipe.
+    pub(super) fn stream(&self) -> io::Result<Option<Stream>> {
+        if !self.is_pipe && !self.is_terminal {
+            return Ok(None);
+        }
+        Ok(Some(Stream(self.file.try_clone()?)))
+    }
+
     /// Whether the writer of a pipe has closed it, so that only what the pipe holds is left.
     pub(super) fn is_closed(&self) -> bool {
         self.closes_within(0)
     }
 
     pub(super) fn closes_within(&self, wait_ms: u16) -> bool {
-        let mut fds = [PollFd::new(self.file.as_fd(), PollFlags::empty())];
-        poll(&mut fds, wait_ms).is_ok()
-            && fds[0].revents().is_some_and(|events| events.contains(PollFlags::POLLHUP))
+        closes_within(&self.file, wait_ms)
     }
 
     /// Reads more input, growing the buffer up to `limit` bytes. Returns false if the buffer is full at the limit.
@@ -269,6 +275,24 @@ impl Source {
             && line.strip_suffix(b"\n").unwrap_or(line).len() >= TERMINAL_LINE_BYTES_MAX
             && tcgetattr(&self.file).is_ok_and(|modes| modes.local_flags.contains(LocalFlags::ICANON))
     }
+}
+
+/// A pipe, a socket or a terminal, whose lines exist nowhere else.
+pub(super) struct Stream(File);
+
+impl Stream {
+    /// Whether more may still be written to it.
+    pub(super) fn is_open(&self) -> bool {
+        !closes_within(&self.0, 0)
+    }
+}
+
+/// The peer of a socket may close only its direction.
+fn closes_within(file: &File, wait_ms: u16) -> bool {
+    use rustix::event::{PollFd, PollFlags, Timespec, poll};
+    let timeout = Timespec::try_from(Duration::from_millis(wait_ms.into())).unwrap_or_default();
+    let mut fds = [PollFd::new(file, PollFlags::RDHUP)];
+    poll(&mut fds, Some(&timeout)).is_ok() && fds[0].revents().intersects(PollFlags::HUP | PollFlags::RDHUP)
 }
 
 fn modified_ms(metadata: &std::fs::Metadata) -> Option<i64> {

@@ -23,8 +23,6 @@ use super::range::Range;
 use super::sink::Sink;
 use super::source::{Source, Span};
 
-const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(5);
-
 pub(crate) struct Reader<'a> {
     pub(crate) runtime: &'a Runtime,
     pub(crate) source: Source,
@@ -64,6 +62,7 @@ impl Reader<'_> {
         if connection.timeout.is_given {
             config.client.leader_timeout = Some(connection.timeout.time);
         }
+        config.client.follows_replacement = true;
         config.consumer.retries_forever = !connection.timeout.is_given;
         let clock: Arc<dyn Clock> = SystemClock::new();
         let runtime = Runtime::new(2)?;
@@ -79,8 +78,10 @@ impl Reader<'_> {
         };
         // A cursor is saved at the end, so every request to stop must lead there.
         let interrupt = Interrupt::listen(&runtime, sink.cursor.is_some());
-        // A cursor moves past the records that the renderer has taken.
-        if sink.cursor.is_none() {
+        if sink.cursor.is_some() {
+            output.stop_waiting_at_signal();
+        } else {
+            // A cursor would move past the records that the renderer holds.
             sink.renderer.hold_output();
         }
         if sink.context.is_some() {
@@ -115,16 +116,12 @@ impl Reader<'_> {
         Ok(exit)
     }
 
-    /// Waits until the reader of stdout has taken everything: it may exit without doing so.
+    /// Waits until everything is delivered: the reader of stdout may exit without taking it.
     fn save_last_cursor(&mut self) -> anyhow::Result<()> {
         let Some(cursor) = &mut self.sink.cursor else { return Ok(()) };
-        loop {
-            let is_gone = self.output.reader().is_gone;
-            if cursor.save_taken(self.output)? || is_gone {
-                return Ok(());
-            }
-            self.runtime.block_on(self.clock.wait(DRAIN_POLL_INTERVAL));
-        }
+        cursor.save_delivered(self.output)?;
+        self.runtime.block_on(self.output.await_delivery(&*self.clock))?;
+        cursor.save_delivered(self.output)
     }
 
     /// See [`Source::partitions`].

@@ -10,6 +10,7 @@ use std::time::Duration;
 use klamm_config::ListenAddress;
 use klamm_net::outgoing::{Address, Connection, ConnectionError, ExpectedNode, api_versions_request};
 use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_types::BrokerId;
 
@@ -20,9 +21,11 @@ use crate::metadata::{ClusterMetadata, Topics};
 
 /// Longer than a cluster's DNS caches an address, and shorter than a call is retried.
 const REPLACEMENT_WAIT: Duration = Duration::from_secs(40);
+/// From this version on, ApiVersions says which cluster the client expects.
+const EXPECTS_FROM: i16 = 5;
 
 impl Cluster {
-    /// Connects to any broker of the known cluster, or of one that has replaced it.
+    /// Connects to any broker of the known cluster, or if the options allow that, of one that has replaced it.
     pub(super) async fn open_any(
         &self,
         address: &Address,
@@ -33,17 +36,18 @@ impl Cluster {
         let Some(known) = self.latest().cluster_id.clone().filter(|_| self.options().checks_nodes) else {
             return Ok(connection);
         };
-        let version = connection.version_of::<MetadataRequest>(i16::MAX)?;
-        let pending =
-            connection.start(&Topics::None.to_request(), version, self.options().connect_timeout)?;
-        let theirs = ClusterMetadata::new(&pending.response().await?);
+        let theirs = self.metadata_behind(&connection).await?;
         if let Some(other) = theirs.cluster_id.as_ref().filter(|id| **id != known) {
             let now = self.clock().elapsed();
             let since = *self.inner.replaced_since.lock().get_or_insert(now);
+            if since == now && !self.options().follows_replacement {
+                (self.options().warn)(&format!(
+                    "{address} now leads to another cluster ({other}); only cluster {known} is used"
+                ));
+            }
             let may_be_stale = !is_local(address) && now < since + REPLACEMENT_WAIT;
-            if may_be_stale || !bootstrap.contains(address) {
-                let source = Arc::new(io::Error::other(format!("it leads to another cluster ({other})")));
-                return Err(ConnectionError::Connect { peer: connection.peer().into(), source }.into());
+            if may_be_stale || !bootstrap.contains(address) || !self.options().follows_replacement {
+                return Err(leads_to(&connection, other));
             }
             (self.options().warn)(&format!(
                 "cluster {other} has replaced cluster {known} at {address}, and is used from now on"
@@ -52,6 +56,13 @@ impl Cluster {
         }
         *self.inner.replaced_since.lock() = None;
         Ok(connection)
+    }
+
+    async fn metadata_behind(&self, connection: &Connection) -> Result<ClusterMetadata, ClientError> {
+        let version = connection.version_of::<MetadataRequest>(i16::MAX)?;
+        let pending =
+            connection.start(&Topics::None.to_request(), version, self.options().connect_timeout)?;
+        Ok(ClusterMetadata::new(&pending.response().await?))
     }
 
     pub(super) async fn open_broker(&self, broker: BrokerId) -> Result<Connection, ClientError> {
@@ -100,9 +111,25 @@ impl Cluster {
             }
             opened => opened?,
         };
+        // Kafka before 4.4 does not reject a client that expects another cluster.
+        if let Some(known) = cluster_id
+            && !self.options().follows_replacement
+            && connection
+                .version_of::<ApiVersionsRequest>(i16::MAX)
+                .is_ok_and(|version| version < EXPECTS_FROM)
+            && let Some(other) = self.metadata_behind(&connection).await?.cluster_id
+            && other != known
+        {
+            return Err(leads_to(&connection, &other));
+        }
         self.note_reached();
         Ok(connection)
     }
+}
+
+fn leads_to(connection: &Connection, other_cluster: &str) -> ClientError {
+    let source = Arc::new(io::Error::other(format!("it leads to another cluster ({other_cluster})")));
+    ConnectionError::Connect { peer: connection.peer().into(), source }.into()
 }
 
 fn is_local(address: &Address) -> bool {
@@ -233,7 +260,7 @@ mod tests {
         // Only the resolver knows that this is the loopback.
         let address = Address::Tcp { host: "127.1".to_owned(), port: server.await.port() };
         let clock = ManualClock::new(0);
-        let options = ClientOptions { clock: clock.clone(), ..Default::default() };
+        let options = ClientOptions { clock: clock.clone(), follows_replacement: true, ..Default::default() };
         let cluster = Cluster::connect(Bootstrap::Addresses(vec![address.clone()]), options).await.unwrap();
         for (seconds, connects, id) in [
             (0, false, "ours"),

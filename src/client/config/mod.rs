@@ -76,6 +76,8 @@ pub struct ProducerOptions {
     pub buffer_bytes: usize,
     /// `delivery.timeout.ms`: an unacknowledged record fails after this long.
     pub delivery_timeout: Duration,
+    /// Whether the user has chosen `delivery_timeout`.
+    pub is_delivery_timeout_given: bool,
     /// How long records wait for a leaderless partition, if less than `delivery_timeout`.
     pub leader_timeout: Option<Duration>,
     /// `retries`: the maximum number of attempts after the first.
@@ -208,6 +210,7 @@ impl Default for ProducerOptions {
             request_bytes_max: REQUEST_BYTES,
             buffer_bytes: 32 << 20,
             delivery_timeout: Duration::from_secs(120),
+            is_delivery_timeout_given: false,
             leader_timeout: None,
             retries: i32::MAX as u32,
             codec: Codec::None,
@@ -221,6 +224,11 @@ impl Default for ProducerOptions {
 }
 
 impl ProducerOptions {
+    pub fn set_delivery_timeout(&mut self, timeout: Duration) {
+        self.delivery_timeout = timeout;
+        self.is_delivery_timeout_given = true;
+    }
+
     /// How large a batch or a request gets by combining records. A single record may have up to `request_bytes_max`.
     pub(crate) fn combined_bytes_max(&self) -> usize {
         if self.request_bytes_max == REQUEST_BYTES { COMBINED_BYTES } else { self.request_bytes_max }

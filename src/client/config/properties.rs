@@ -86,7 +86,7 @@ pub(crate) const PROPERTIES: &[(&[&str], Property)] = &[
     ),
     (
         &["delivery.timeout.ms", "message.timeout.ms"],
-        Sets(|c, v| millis(v).map(|d| c.producer.delivery_timeout = d)),
+        Sets(|c, v| millis(v).map(|d| c.producer.set_delivery_timeout(d))),
     ),
     (
         &["retries", "message.send.max.retries"],

@@ -51,6 +51,8 @@ pub struct ClientOptions {
     pub idle_max: Duration,
     /// `metadata.cluster.check.enable`: whether a broker is told which cluster and node the client expects.
     pub checks_nodes: bool,
+    /// Whether the client goes on in another cluster that has taken its bootstrap address. Only for a client that writes nothing.
+    pub follows_replacement: bool,
     /// `klamm.connect.to`.
     pub connect_to: ConnectTo,
     /// The flag whose file has the properties of a command's second cluster, to which `-X` does not apply.
@@ -88,6 +90,7 @@ impl Default for ClientOptions {
             // Azure drops a connection in silence after four minutes.
             idle_max: Duration::from_secs(180),
             checks_nodes: true,
+            follows_replacement: false,
             connect_to: ConnectTo::default(),
             properties_flag: None,
             tls: None,

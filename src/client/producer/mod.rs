@@ -186,6 +186,12 @@ impl Producer {
         self.send_event(Event::SetWaitPolicy(policy));
     }
 
+    /// Reports every record that has no outcome yet as timed out, without waiting for responses. Nothing is sent afterward.
+    pub fn give_up(&mut self) {
+        self.send_open();
+        self.send_event(Event::GiveUp);
+    }
+
     pub fn handle_invalid_records(&mut self, policy: InvalidRecords) {
         self.send_event(Event::HandleInvalidRecords(policy));
     }

@@ -469,6 +469,14 @@ impl Queue {
         self.timed_from = self.timed_from.max(time);
     }
 
+    /// Makes the batches in flight wait again. Their responses must not be handled.
+    pub(super) fn recall_in_flight(&mut self) {
+        while let Some(InFlightBatch { mut batch, state }) = self.in_flight.pop_back() {
+            batch.maybe_written |= state == State::NoResponse;
+            self.waiting.push_front(batch);
+        }
+    }
+
     /// Removes all waiting batches, so that they can be failed.
     pub(super) fn take_all_waiting(&mut self) -> impl Iterator<Item = Batch> + '_ {
         self.requeue_unconfirmed();

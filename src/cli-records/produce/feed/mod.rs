@@ -80,6 +80,7 @@ impl<'a> Feed<'a> {
         let is_transactional = self.options.transaction.is_some();
         let mut outcome = self.send_all(inputs);
         self.session.interrupt.set_drains(false);
+        self.sender.set_stream(None);
         if is_transactional {
             outcome = outcome.and_then(|()| self.commit());
             self.sender.give_up();
@@ -112,6 +113,7 @@ impl<'a> Feed<'a> {
                 break;
             }
             self.announce_terminal(&source);
+            self.sender.set_stream(source.stream().with_context(|| source.name.clone())?);
             if is_first {
                 is_first = false;
                 self.begin(&source)?;
@@ -142,7 +144,7 @@ impl<'a> Feed<'a> {
 
     /// Whether `source` is read on after a signal.
     fn drains(&self, source: &Source) -> bool {
-        source.is_pipe && !self.options.drain.is_zero() && !self.sender.cannot_send()
+        source.is_pipe && !self.options.drain.time.is_zero() && !self.sender.cannot_send()
     }
 
     /// Whether to stop reading. What a closed pipe still holds needs no wait, so it is read even after the drain.
@@ -210,7 +212,6 @@ impl<'a> Feed<'a> {
         self.sender.begin_input(&source.name, 0, source.size.is_none());
         self.sender.set_file_name(&source.name);
         self.sender.separate_file(size.unwrap_or(0));
-        self.sender.set_input_open(source.is_pipe || source.is_terminal);
         // The decompression counts the bytes of the file itself.
         let counted = Some(&bar).filter(|_| !source.is_decompressed());
         let parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
@@ -226,7 +227,6 @@ impl<'a> Feed<'a> {
         }
         let rejected = self.sender.rejected();
         let outcome = self.send_input(&mut input, counted);
-        self.sender.set_input_open(false);
         if outcome.is_ok()
             && !input.source.is_exhausted()
             && self.drains(&input.source)
@@ -370,6 +370,7 @@ impl<'a> Feed<'a> {
         let before = source.bytes().0.len();
         let has_room = source.fill(self.sender.input_bytes_max());
         if self.session.interrupt.ends_input() {
+            self.session.interrupt.note_input();
             self.drained_bytes += source.bytes().0.len().saturating_sub(before) as u64;
             if self.drained_bytes >= DRAINED_BYTES_MAX {
                 self.session.interrupt.end_drain();

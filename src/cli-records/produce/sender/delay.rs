@@ -50,7 +50,7 @@ pub(super) async fn prepare_topic(
                 suggest!("topics create {} --config {}=true", topic, DELAY_ENABLE)
             );
         }
-        match create_topic_with(cluster, topic, DELAY_ENABLE).await {
+        match create_topic_with(cluster, topic, &[(DELAY_ENABLE, "true")]).await {
             Err(error) if error.code() == Some(ErrorCode::InvalidConfig) => bail!(NOT_KLAMM),
             created => created?,
         }

@@ -115,7 +115,7 @@ impl<'a> Sender<'a> {
         tally: Option<Arc<Mutex<Tally>>>,
         output: &'a mut Output,
     ) -> anyhow::Result<Self> {
-        let delivery_timeout = producer_options.delivery_timeout;
+        let waiting = Waiting::new(&producer_options);
         let (mut producer, delivered) = Producer::start(session.cluster.clone(), producer_options)?;
         configure(&mut producer, options, limit);
         producer.set_send_interval(options.linger.interval);
@@ -138,7 +138,7 @@ impl<'a> Sender<'a> {
             output,
             producer,
             events,
-            waiting: Waiting::new(delivery_timeout),
+            waiting,
             reporter: Reporter::new(options, session.cluster.options().clone(), tally),
             transaction: options.transaction.as_ref().map(|options| Transaction::new(session, options)),
             failure: None,
@@ -176,10 +176,14 @@ impl<'a> Sender<'a> {
         if let Some(topic) = self.producer.opened(name) {
             return Ok(topic);
         }
-        if self.options.waits && self.transaction.is_none() {
-            topics::wait_for_broker(self.session, name, self.waiting.delivery_timeout)?;
+        let Self { session, options, producer, output, waiting, .. } = self;
+        let mut open =
+            async || topics::open(&session.cluster, producer, name, options.fixed.due, output).await;
+        let may_wait = || waiting.is_unlimited(options);
+        if options.transaction.is_some() || !may_wait() {
+            return session.runtime.block_on(open());
         }
-        topics::open(self.session, &mut self.producer, name, self.options.fixed.due, self.output)
+        session.runtime.block_on(topics::open_patiently(session, may_wait, open))
     }
 
     /// The next records are those of `name`, from after line `skipped`.
@@ -457,6 +461,7 @@ impl<'a> Sender<'a> {
         };
         match self.open_named(name) {
             Err(SendError::Client(error)) if error.is_fatal() => Err(error.into()),
+            Err(SendError::Interrupted) => Err(SendError::Interrupted),
             opened => Ok(opened.map_err(|error| anyhow::Error::from(error).to_string())),
         }
     }

@@ -1,7 +1,5 @@
 //! What the command line says about sending.
 
-use std::time::Duration;
-
 use klamm_client::InvalidRecords;
 
 use super::fields::Fields;
@@ -9,6 +7,7 @@ use super::linger::Linger;
 use super::record::{Encoders, Fixed};
 use super::transaction::TransactionOptions;
 use crate::produce::args::Rate;
+use crate::produce::interrupt::Drain;
 
 pub(in crate::produce) struct SendOptions {
     /// The topic of all records; `None` uses each record's own.
@@ -20,7 +19,7 @@ pub(in crate::produce) struct SendOptions {
     pub(in crate::produce) linger: Linger,
     pub(in crate::produce) count_max: u64,
     /// How long a pipe is read after a signal.
-    pub(in crate::produce) drain: Duration,
+    pub(in crate::produce) drain: Drain,
     /// `--wait`.
     pub(in crate::produce) waits: bool,
     pub(in crate::produce) invalid_records: InvalidRecords,

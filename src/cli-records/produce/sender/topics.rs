@@ -1,7 +1,5 @@
 //! Opens the destination topics, creating those that are missing.
 
-use std::time::Duration;
-
 use anyhow::anyhow;
 use klamm_cli_base::configs::required::has_topic;
 use klamm_cli_base::denial::explain;
@@ -14,11 +12,11 @@ use klamm_types::TopicPartition;
 
 use super::delay::{Due, prepare_topic};
 use crate::produce::error::SendError;
-use crate::produce::session::{Session, outlast_outage, start_or_give_up};
+use crate::produce::session::{Session, outlast_outage_while, start_or_give_up};
 
 /// With `due`, the topic must delay its records.
-pub(super) fn open(
-    Session { runtime, cluster, .. }: &Session<'_>,
+pub(super) async fn open(
+    cluster: &Cluster,
     producer: &mut Producer,
     name: &str,
     due: Option<Due>,
@@ -26,7 +24,7 @@ pub(super) fn open(
 ) -> Result<TopicHandle, SendError> {
     let resource = format!("topic:{name}");
     let not_created = |error| SendError::of_request(error, cluster.options(), "create", &resource);
-    let exists = runtime.block_on(has_topic(cluster, name)).map_err(|error| {
+    let exists = has_topic(cluster, name).await.map_err(|error| {
         if !is_denial(error.code()) {
             return SendError::Client(error);
         }
@@ -34,14 +32,14 @@ pub(super) fn open(
         anyhow!("{denial}; a topic that does not exist yet also requires the 'create' permission").into()
     })?;
     if let Some(due) = due {
-        let prepared = runtime.block_on(prepare_topic(cluster, name, due, output));
+        let prepared = prepare_topic(cluster, name, due, output).await;
         prepared.map_err(|error| error.downcast().map_or_else(SendError::Permanent, not_created))?;
     }
-    let topic = runtime.block_on(producer.open_topic(name)).map_err(not_created)?;
-    if !exists && runtime.block_on(is_partition(cluster, name)) {
+    let topic = producer.open_topic(name).await.map_err(not_created)?;
+    if !exists && is_partition(cluster, name).await {
         output.warn(format_args!("created topic {name}{}", partition_hint(name)));
     } else if !exists && takes_hints() {
-        let similar = runtime.block_on(names_in(cluster));
+        let similar = names_in(cluster).await;
         hint(format_args!("created topic {name}{}", did_you_mean(name, &similar)));
     }
     if !exists
@@ -62,10 +60,17 @@ async fn is_partition(cluster: &Cluster, name: &str) -> bool {
     })
 }
 
-/// With `--wait`, returns once a broker answers about the topic. After a signal, it waits only for `patience`.
-pub(super) fn wait_for_broker(session: &Session<'_>, name: &str, patience: Duration) -> anyhow::Result<()> {
-    let ask = async || Ok(session.cluster.metadata(Topics::Named { names: &[name], create: false }).await?);
-    session.runtime.block_on(start_or_give_up(outlast_outage(ask), &session.interrupt, patience)).map(drop)
+/// Repeats `open` through an outage for as long as `may_wait`, and after a signal for the time of the drain.
+pub(super) async fn open_patiently(
+    session: &Session<'_>,
+    may_wait: impl Fn() -> bool,
+    mut open: impl AsyncFnMut() -> Result<TopicHandle, SendError>,
+) -> Result<TopicHandle, SendError> {
+    let attempts = async { Ok(outlast_outage_while(may_wait, async || Ok(open().await?)).await) };
+    match start_or_give_up(attempts, &session.interrupt).await {
+        Ok(opened) => Ok(opened?),
+        Err(_) => Err(SendError::Interrupted),
+    }
 }
 
 /// Checks `-p` against a topic of `count` partitions.

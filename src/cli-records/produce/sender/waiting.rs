@@ -5,15 +5,17 @@ use std::time::Duration;
 
 use klamm_cli_base::output::message_time;
 use klamm_client::{
-    Delivery, DuplicateCause, Producer, ProducerNotice, Tags, WaitCause, WaitPolicy, producer_expiration,
+    Delivery, DuplicateCause, Producer, ProducerNotice, ProducerOptions, Tags, WaitCause, WaitPolicy,
+    producer_expiration,
 };
 use klamm_types::{BrokerId, MessageLimit, print_duration};
 use tokio::sync::mpsc::UnboundedReceiver;
 
-use super::Sender;
+use super::{SendOptions, Sender};
 use crate::produce::error::SendError;
 use crate::produce::interrupt::SILENT_WAIT;
 use crate::produce::session::Session;
+use crate::produce::source::Stream;
 use crate::produce::waker::Waker;
 
 /// How often a wait is interrupted for reports.
@@ -26,10 +28,12 @@ pub(super) enum Event {
 
 #[derive(Default)]
 pub(super) struct Waiting {
-    pub(super) delivery_timeout: Duration,
+    delivery_timeout: Duration,
+    is_timeout_given: bool,
     policy: WaitPolicy,
-    /// Whether a running program or a person may still write to the input.
-    is_input_open: bool,
+    /// The input that is being read, if its lines exist nowhere else.
+    stream: Option<Stream>,
+    has_read_stream: bool,
     has_seen_signal: bool,
     pub(super) is_in_outage: bool,
     clock_warnings: MessageLimit,
@@ -38,26 +42,46 @@ pub(super) struct Waiting {
 }
 
 impl Waiting {
-    pub(super) fn new(delivery_timeout: Duration) -> Self {
-        Self { delivery_timeout, ..Self::default() }
+    pub(super) fn new(options: &ProducerOptions) -> Self {
+        Self {
+            delivery_timeout: options.delivery_timeout,
+            is_timeout_given: options.is_delivery_timeout_given,
+            ..Self::default()
+        }
+    }
+
+    /// While a program or a person may still write to the input, its lines wait for a broker and for space. An import can be
+    /// repeated, so it fails at once without space.
+    fn policy(&self, options: &SendOptions) -> WaitPolicy {
+        if options.waits {
+            return if self.has_seen_signal { WaitPolicy::BrokerAndSpace } else { WaitPolicy::Unlimited };
+        }
+        if !self.stream.as_ref().is_some_and(Stream::is_open) {
+            WaitPolicy::Broker
+        } else if options.transaction.is_some() {
+            WaitPolicy::SpaceWhileBuffered
+        } else if self.is_timeout_given {
+            WaitPolicy::BrokerAndSpace
+        } else {
+            WaitPolicy::Unlimited
+        }
+    }
+
+    pub(super) fn is_unlimited(&self, options: &SendOptions) -> bool {
+        options.waits || self.policy(options) == WaitPolicy::Unlimited
     }
 }
 
 impl Sender<'_> {
-    /// While the input is open, records wait for disk space. An import can be repeated, so it fails at once.
-    pub(in crate::produce) fn set_input_open(&mut self, is_open: bool) {
-        self.waiting.is_input_open = is_open;
-        self.transaction.iter_mut().for_each(|transaction| transaction.waits_for_space = is_open);
+    pub(in crate::produce) fn set_stream(&mut self, stream: Option<Stream>) {
+        self.transaction.iter_mut().for_each(|transaction| transaction.waits_for_space = stream.is_some());
+        self.waiting.has_read_stream |= stream.is_some();
+        self.waiting.stream = stream;
         self.update_policy();
     }
 
     pub(super) fn update_policy(&mut self) {
-        let policy = match self.options.waits {
-            true if self.waiting.has_seen_signal => WaitPolicy::BrokerAndSpace,
-            true => WaitPolicy::Unlimited,
-            false if self.waiting.is_input_open => WaitPolicy::SpaceWhileBuffered,
-            false => WaitPolicy::Broker,
-        };
+        let policy = self.waiting.policy(self.options);
         if std::mem::replace(&mut self.waiting.policy, policy) != policy {
             self.producer.set_wait_policy(policy);
         }
@@ -158,7 +182,7 @@ impl Sender<'_> {
     }
 
     /// Waits for all acknowledgements. A second signal ends the wait; in a transaction, which can be aborted, the first
-    /// does.
+    /// does. The lines of a stream outlast an outage only until the end of the drain.
     pub(in crate::produce) fn flush(&mut self) -> Result<(), SendError> {
         let Session { clock, interrupt, .. } = self.session;
         let mut explain_at = None;
@@ -166,8 +190,14 @@ impl Sender<'_> {
         let mut reported = Ok(());
         while !self.wait_briefly(Producer::flush) {
             reported = reported.and(self.report_deliveries());
-            if interrupt.is_repeated() || (interrupt.is_set() && self.transaction.is_some()) {
+            if interrupt.is_set() && self.transaction.is_some() {
                 return reported;
+            }
+            let is_stream_stuck = self.waiting.has_read_stream && self.waiting.is_in_outage;
+            if interrupt.is_repeated() || (is_stream_stuck && interrupt.is_set() && interrupt.is_time_over())
+            {
+                self.producer.give_up();
+                break;
             }
             if interrupt.is_set()
                 && clock.elapsed() >= *explain_at.get_or_insert(clock.elapsed() + SILENT_WAIT)
@@ -194,6 +224,11 @@ impl Sender<'_> {
         let mut has_capacity = false;
         while !(has_capacity || (interrupt.ends_input() && (self.is_over() || self.waiting.is_in_outage))) {
             has_capacity = self.wait_briefly(Producer::wait_for_capacity);
+            if !has_capacity {
+                interrupt.note_input();
+                // The program may have exited meanwhile.
+                self.update_policy();
+            }
             self.report_deliveries()?;
         }
         // On a slow link, one block of input takes longer than a transaction may.

@@ -20,9 +20,11 @@ impl Sender {
             && state.queues.iter().any(|&queue| !self.routes[queue].queue.is_empty())
     }
 
-    /// Handles a failed metadata request. Whoever deleted the topic has the bootstrap timeout to create it again.
+    /// Handles a failed metadata request. Whoever deleted the topic has the bootstrap timeout to create it again, but
+    /// less than a batch may wait.
     pub(super) fn check_missing(&mut self, topic: usize, error: &ClientError) {
         let now = self.now();
+        let patience = self.cluster.options().bootstrap_timeout.min(self.options.delivery_timeout / 2);
         let state = &mut self.topics[topic];
         let is_unknown = error.code() == Some(ErrorCode::UnknownTopicOrPartition);
         if is_unknown {
@@ -31,7 +33,7 @@ impl Sender {
         }
         let Some(since) = state.missing_since.filter(|_| self.halt != Halt::Never) else { return };
         let name = &state.name;
-        let message = if is_unknown && now >= since + self.cluster.options().bootstrap_timeout {
+        let message = if is_unknown && now >= since + patience {
             format!(
                 "it has been deleted; create it with {}, and send the rest again",
                 suggest!("topics create {}", name)

@@ -1,5 +1,7 @@
 //! Halts the producer on an error that every later record would hit too, so that the caller can report how far it got.
 
+use std::time::Duration;
+
 use super::super::delivery::{DeliveryCause, DeliveryError};
 use super::Sender;
 
@@ -12,6 +14,8 @@ pub(super) enum Halt {
     OnFatalError,
     /// A fatal error has occurred, and nothing more is sent.
     Halted,
+    /// The caller has stopped waiting, so responses are ignored too.
+    GivenUp,
 }
 
 impl Sender {
@@ -28,6 +32,14 @@ impl Sender {
             self.fail_waiting(|_| true, &DeliveryCause::Halted);
         }
         has_halted
+    }
+
+    pub(super) fn give_up(&mut self) {
+        for queue in self.active.clone() {
+            self.routes[queue].queue.recall_in_flight();
+            self.fail_queue(queue, &DeliveryCause::TimedOut { after: Duration::ZERO, last: None });
+        }
+        self.halt = Halt::GivenUp;
     }
 
     /// Fails the waiting batches of the `chosen` topics.

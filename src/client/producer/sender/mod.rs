@@ -109,6 +109,7 @@ pub(super) enum Event {
     RecreateTopics(fn(&str)),
     SendNotices(mpsc::UnboundedSender<ProducerNotice>),
     SetWaitPolicy(WaitPolicy),
+    GiveUp,
     HandleInvalidRecords(InvalidRecords),
     ReportThrottling(fn(BrokerId)),
 }
@@ -254,9 +255,14 @@ impl Sender {
             };
             if let Some(event) = event {
                 self.handle_event(event);
-                while let Ok(event) = events.try_recv() {
+                while self.halt != Halt::GivenUp
+                    && let Ok(event) = events.try_recv()
+                {
                     self.handle_event(event);
                 }
+            }
+            if self.halt == Halt::GivenUp {
+                return;
             }
             self.report_wait();
             self.expire();
@@ -301,6 +307,7 @@ impl Sender {
             Event::RecreateTopics(report) => self.report_recreated = Some(report),
             Event::SendNotices(notices) => self.notices = Some(notices),
             Event::SetWaitPolicy(policy) => self.set_wait_policy(policy),
+            Event::GiveUp => self.give_up(),
             Event::HandleInvalidRecords(policy) => self.invalid_records = policy,
             Event::ReportThrottling(report) => self.throttling.report = Some(report),
         }

@@ -36,6 +36,58 @@ fn every_outage_reports_its_wait_its_dropped_lines_and_its_end() {
 }
 
 #[test]
+fn an_open_pipe_waits_without_a_limit_and_only_for_its_own_cluster() {
+    let (dir, other, address) = (LogDir::new(), LogDir::new(), format!("127.0.0.1:{}", free_port()));
+    let mut broker = Server::at(dir.0.path(), &["--listen", &address]);
+    let mut producer = produce(&address, "-X buffer.memory=1000");
+    producer.line();
+    broker.stop_with(SIGKILL);
+    let mut stranger = Server::at(other.0.path(), &["--listen", &address]);
+    producer.write(&"line\n".repeat(500));
+    producer.wait_for_log("now leads to another cluster");
+    producer.wait_for_log("waiting for the broker without a limit");
+    assert_eq!(stranger.run(&["topics", "list"]).succeeded(), "");
+    stranger.stop_with(SIGKILL);
+    let _broker = Server::at(dir.0.path(), &["--listen", &address]);
+    producer.lines(500);
+    producer.finish().succeeded();
+    assert_eq!(dir.klamm(&["count", "t"], b"").succeeded(), "501\n");
+}
+
+#[test]
+fn a_topic_that_an_open_pipe_names_in_an_outage_is_waited_for() {
+    let (dir, address) = (LogDir::new(), format!("127.0.0.1:{}", free_port()));
+    let mut broker = Server::at(dir.0.path(), &["--listen", &address]);
+    let line = format!("produce -f %t:%v\\n --report -X default.api.timeout.ms=1000 -b {address}");
+    let mut producer = Process::with_input(klamm().args(words(&line)), "a:1\n");
+    producer.line();
+    broker.stop_with(SIGKILL);
+    producer.write("t:2\n");
+    producer.wait_for_log("without a limit");
+    let _broker = Server::at(dir.0.path(), &["--listen", &address]);
+    producer.line();
+    producer.finish().succeeded();
+    assert_eq!(dir.consume("t", "%v"), "2");
+}
+
+#[test]
+fn a_timeout_or_the_end_of_the_drain_ends_the_wait_and_names_the_unsent_lines() {
+    for (flags, code) in [("--timeout 4s", 1), ("--drain 100ms", 130)] {
+        let broker = Server::start(&[]);
+        let mut producer = produce(broker.address(), flags);
+        producer.line();
+        broker.signal(if code == 1 { SIGKILL } else { SIGSTOP });
+        producer.write("second\nthird\n");
+        if code == 130 {
+            producer.wait_for_log("without a limit");
+            producer.signal(SIGTERM);
+        }
+        producer.wait_for_log("dropped 2 lines, stdin:2 to stdin:3");
+        producer.finish().failed(code);
+    }
+}
+
+#[test]
 fn wait_outlasts_a_late_broker_and_the_delivery_timeout_until_a_signal() {
     let (dir, address) = (LogDir::new(), format!("127.0.0.1:{}", free_port()));
     let mut producer =
