@@ -36,6 +36,7 @@ mod metadata;
 pub mod mirror;
 mod options;
 mod outages;
+pub mod overtaking;
 mod partitioner;
 pub mod planner;
 pub mod preview;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use klamm_client::overtaking::Coverage;
 use klamm_types::MessageLimit;
 use klamm_types::{Backoff, TopicName, TopicPartition};
 
@@ -45,6 +46,11 @@ pub(super) struct Partition {
     /// See [`Plan::first_offset`]. `None` until the target has told its position.
     first_offset: Option<i64>,
     source_end: Option<i64>,
+    /// Whether the source may have a cleaner.
+    pub(super) may_be_compacted: bool,
+    coverage: Coverage,
+    /// The copy lacks keys until it ends here, because the cleaner has overtaken it.
+    pub(super) needed_end: i64,
     /// The offsets that were copied or skipped in this process.
     pub(super) offsets: u64,
     records: u64,
@@ -73,6 +79,9 @@ impl Partition {
             is_verified: false,
             first_offset: None,
             source_end: None,
+            may_be_compacted: false,
+            coverage: Coverage::default(),
+            needed_end: 0,
             offsets: 0,
             records: 0,
             bytes: 0,
@@ -143,6 +152,9 @@ impl Partition {
         if let (Some(run), Some(copied)) = (&progress.run, &mut self.copied) {
             self.bytes += run.batches.len() as u64;
             self.offsets += u64::try_from(run.next - run.from.max(run.source_start)).unwrap_or(0);
+            if self.may_be_compacted {
+                self.coverage.add(run.from.max(run.source_start)..run.next, &run.batches);
+            }
             let moves_start = follows_start || copied.start == copied.end && run.gap.is_none();
             let start = if moves_start { copied.start.max(run.source_start) } else { copied.start };
             *copied = Bounds { start, end: run.next };
@@ -176,9 +188,28 @@ impl Partition {
         }
     }
 
-    pub(super) fn is_complete(&self) -> bool {
+    /// Whether the copy has come to the end of this round.
+    pub(super) fn has_reached_bounds(&self) -> bool {
         self.is_verified
             && self.copied.zip(self.bounds).is_some_and(|(copied, source)| copied.end >= source.end)
+    }
+
+    pub(super) fn is_complete(&self) -> bool {
+        self.has_reached_bounds()
+            && !self.coverage.lacks_offsets()
+            && self.copied.is_some_and(|copied| copied.end >= self.needed_end)
+    }
+
+    /// Whether only [`Self::note_cleanable_end`] can tell if it is complete.
+    pub(super) fn may_be_overtaken(&self) -> bool {
+        self.has_reached_bounds() && self.coverage.lacks_offsets()
+    }
+
+    pub(super) fn note_cleanable_end(&mut self, cleanable_end: i64) {
+        let end = self.copied.map_or(0, |copied| copied.end);
+        if std::mem::take(&mut self.coverage).is_overtaken(end, cleanable_end) {
+            self.needed_end = cleanable_end;
+        }
     }
 
     /// The offsets that remain.

@@ -25,6 +25,12 @@ pub trait Source: Send + Sync + 'static {
         Box::pin(std::future::ready(false))
     }
 
+    /// For each partition, where the cleaner's view of the log ends now; see [`klamm_client::overtaking`].
+    fn cleanable_ends<'a>(
+        &'a self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, Vec<Result<i64, PartitionError>>>;
+
     /// Returns one result for each cursor, in their order. Earlier cursors are served first; those for which
     /// [`ReadLimits::bytes_max`] leaves no room get no bytes.
     fn read<'a>(

@@ -13,6 +13,7 @@ mod target_state;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use execution::Outcome;
 use klamm_cli_base::args::{Connection, DryRun, Target, parse_property};
 use klamm_cli_base::buckets::require_local;
 use klamm_cli_base::embedded::Purpose;
@@ -239,10 +240,15 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
     };
     let options =
         CopyOptions { reads_to_log_end: args.to_log_end, is_partial: args.partial, is_continued: false };
-    let findings = output.findings();
+    let findings = output.findings().clone();
     let _kept = keep_source(&args.directory)?;
-    let directory = Directory::open_for_copy(&findings.locate(&args.directory), findings, options)?;
-    let contents = contents::read(directory, choice)?;
+    let read_contents = || {
+        contents::read(
+            Directory::open_for_copy(&findings.locate(&args.directory), &findings, options)?,
+            choice,
+        )
+    };
+    let contents = read_contents()?;
     if args.execute
         && let Target::Dir(dir) = args.connection.target()?
     {
@@ -257,13 +263,16 @@ async fn restore(args: &Args, until: Option<Until>, output: &mut Output) -> anyh
         options.unresponsive_timeout = options.unresponsive_timeout.filter(|_| is_limited || !args.execute);
     });
     let (cluster, embedded) = connected.await?;
-    let plan = Plan::new(args, until, contents, cluster).await?;
+    let mut plan = Plan::new(args, until, contents, cluster.clone()).await?;
     summary::announce(&plan, output);
-    let outcome = if args.execute && !plan.is_rejected() {
-        Some(execution::execute(args, &plan, output).await?)
-    } else {
-        None
-    };
+    let mut outcome: Option<Outcome> = None;
+    while args.execute && !plan.is_rejected() {
+        let run = execution::execute(args, &plan, output).await?.after(outcome.as_ref());
+        if !outcome.insert(run).must_read_on {
+            break;
+        }
+        plan = Plan::new(args, until, read_contents()?, cluster.clone()).await?;
+    }
     // The records must be on disk before they are reported as restored.
     if let Some(embedded) = embedded {
         embedded.stop_after(plan.is_rejected()).await?;

@@ -218,6 +218,8 @@ pub struct Pass {
     missing: Vec<String>,
     /// The metadata of each directory's node.
     known: BTreeMap<PathBuf, Arc<KnownMetadata>>,
+    /// Each directory's modification time before that was loaded. Every writer creates and removes files there.
+    modified_ms: BTreeMap<PathBuf, Option<i64>>,
     /// The directory with that metadata.
     pub(super) metadata_dirs: BTreeMap<PathBuf, PathBuf>,
     /// Findings from comparing a node's directories with each other, and from replaying its metadata log.
@@ -256,6 +258,7 @@ impl Pass {
             failed: Vec::new(),
             missing: Vec::new(),
             known: BTreeMap::new(),
+            modified_ms: BTreeMap::new(),
             metadata_dirs: BTreeMap::new(),
             together: BTreeMap::new(),
         }
@@ -316,6 +319,8 @@ impl Pass {
         self.known.clear();
         self.together.clear();
         let directories: BTreeSet<&Path> = self.targets.iter().filter_map(Target::directory).collect();
+        self.modified_ms =
+            directories.iter().map(|&path| (path.to_owned(), self.modified_ms_of(path))).collect();
         // An unreadable directory is reported when it is checked.
         let listed =
             directories.into_iter().filter_map(|path| DirectoryListing::read(&*self.disk, path).ok());
@@ -358,7 +363,12 @@ impl Pass {
     /// Whether a broker is using the directory, or has used it since it was checked.
     fn may_have_changed(&self, target: &Target, state: State) -> io::Result<bool> {
         let Some(directory) = target.directory() else { return Ok(false) };
-        Ok(state == State::Running || state_of(&*self.disk, directory)? != state)
+        let is_modified = self.modified_ms.get(directory) != Some(&self.modified_ms_of(directory));
+        Ok(is_modified || state == State::Running || state_of(&*self.disk, directory)? != state)
+    }
+
+    fn modified_ms_of(&self, directory: &Path) -> Option<i64> {
+        Some(self.disk.stat(directory).ok()??.modified_ms)
     }
 
     /// A bucket has checksums of all files, also of those that nothing here interprets.

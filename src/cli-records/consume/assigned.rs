@@ -16,7 +16,7 @@ use crate::read::range::Range;
 use crate::read::reader::Reader;
 use crate::read::sink::Sink;
 use crate::read::source::{Source, from_beginning};
-use crate::read::{backward, follow, reverse, topics};
+use crate::read::{backward, follow, overtaking, reverse, topics};
 
 /// How often a following consumer looks for new partitions, and for records that `--where` has skipped.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -68,7 +68,7 @@ fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow
     if let Some(count) = options.tail {
         backward::print_last(reader, &spans, count, Order::Timestamp)?;
         if options.ends || reader.sink.is_done() {
-            return Ok(());
+            return backward::complete_last(reader, &spans, count);
         }
         assignments.extend(spans.iter().map(|span| span.assignment(span.latest, None)));
     } else {
@@ -100,11 +100,9 @@ fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow
         None => CHECK_INTERVAL,
     };
     let hints_at_waiting = reader.idle.is_none();
-    follow::print(
-        reader,
-        assignments,
-        follow::Options { discovery, window: Duration::ZERO, report_interval, hints_at_waiting },
-    )
+    let following = follow::Options { discovery, window: Duration::ZERO, report_interval, hints_at_waiting };
+    follow::print(reader, assignments, following)?;
+    overtaking::read_on(reader, &spans, follow::print_to_end)
 }
 
 /// Removes offline partitions from `partitions`, and reports them as errors. A consumer that follows from the beginning

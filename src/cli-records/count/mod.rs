@@ -25,7 +25,7 @@ use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEA
 use crate::read::range::Range;
 use crate::read::reader::Reader;
 use crate::read::times::{TimeFlags, Times};
-use crate::read::{follow, topics};
+use crate::read::{follow, overtaking, topics};
 
 const PERCENTILES: [f64; 4] = [50.0, 90.0, 95.0, 99.0];
 
@@ -230,8 +230,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             let offline = reader.take_offline(&mut partitions);
             reader.skip(offline);
             let spans = reader.spans(partitions, &Range::beginning_at(times.start()))?;
-            let assignments = spans.iter().map(|span| span.assignment(span.start, Some(span.latest)));
-            let read = follow::print(reader, assignments.collect(), follow::Options::TO_END);
+            let read = follow::print_to_end(reader, &spans)
+                .and_then(|()| overtaking::read_on(reader, &spans, follow::print_to_end));
             is_corrupt = reader.notices.has_corruption;
             read
         });

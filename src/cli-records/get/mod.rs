@@ -26,11 +26,11 @@ use klamm_types::{TopicName, TopicPartition};
 
 use crate::read::backward::Backward;
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, Setup};
-use crate::read::held::{Held, Order, PartitionId};
-use crate::read::merge;
+use crate::read::held::{Held, Order, PartitionId, id_of};
 use crate::read::range::Range;
 use crate::read::reader::Reader;
 use crate::read::source::{Source, Span};
+use crate::read::{merge, overtaking};
 
 /// The number of offsets in the first round of reading backward.
 const FIRST_OFFSETS: i64 = 64;
@@ -193,7 +193,9 @@ fn get(
         return table::print(&spans, reader).map(|()| None);
     };
     let tombstone = if args.all {
-        merge::print_all(reader, &spans).map(|()| None)?
+        merge::print_all(reader, &spans)?;
+        overtaking::read_on(reader, &spans, merge::print_all)?;
+        None
     } else {
         print_newest(&spans, reader)?
     };
@@ -270,15 +272,11 @@ fn partitions(
 /// Prints the newest of the key's last records in each span. If that is a tombstone, returns its location instead.
 fn print_newest(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<Option<String>> {
     reader.source.skip_corrupt();
-    let mut backward = Backward::for_last(spans, FIRST_OFFSETS);
-    let mut last = BTreeMap::<PartitionId, Held>::new();
-    while backward.read(reader, |reader, fetched| {
-        let held = last.entry((Arc::clone(&fetched.topic), fetched.partition));
-        reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)))
-    })? {
-        let has_failed = reader.notices.exit() == Exit::Failed;
-        backward.step(|_, window| window.selected == 0 && !has_failed);
-    }
+    let mut last = BTreeMap::new();
+    find_last(spans, reader, &mut last)?;
+    let mut without_key = spans.to_vec();
+    without_key.retain(|span| last.get(&id_of(&span.partition)).is_none_or(|held| held.oldest().is_none()));
+    overtaking::read_on(reader, &without_key, |reader, later| find_last(later, reader, &mut last))?;
     // A newer record may be in what could not be read.
     if reader.notices.exit() == Exit::Failed {
         return Ok(None);
@@ -295,4 +293,21 @@ fn print_newest(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<Optio
         Some((_, None, mut held)) => reader.print_held(&mut held, |_| true).map(|()| None),
         newest => Ok(newest.and_then(|(_, tombstone, _)| tombstone)),
     }
+}
+
+/// Adds the key's last record in each span to `last`.
+fn find_last(
+    spans: &[Span],
+    reader: &mut Reader<'_>,
+    last: &mut BTreeMap<PartitionId, Held>,
+) -> anyhow::Result<()> {
+    let mut backward = Backward::for_last(spans, FIRST_OFFSETS);
+    while backward.read(reader, |reader, fetched| {
+        let held = last.entry((Arc::clone(&fetched.topic), fetched.partition));
+        reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)))
+    })? {
+        let has_failed = reader.notices.exit() == Exit::Failed;
+        backward.step(|_, window| window.selected == 0 && !has_failed);
+    }
+    Ok(())
 }

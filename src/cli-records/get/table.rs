@@ -13,7 +13,7 @@ use klamm_types::plural;
 
 use crate::read::reader::{Next, Reader};
 use crate::read::source::Span;
-use crate::read::{PrintError, follow};
+use crate::read::{PrintError, follow, overtaking};
 
 #[derive(Clone, Copy)]
 struct Newest {
@@ -40,7 +40,9 @@ pub(super) fn print(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<(
     // Within a partition the last record of a key is the newest, and only between partitions does the time decide.
     for span in spans {
         let earlier = std::mem::take(&mut keys.newest);
+        let span = std::slice::from_ref(span);
         keys.read(span, reader)?;
+        overtaking::read_on(reader, span, |reader, later| keys.read(later, reader))?;
         keys.keep_newer(earlier);
         // A newer record may be in what could not be read.
         if reader.is_done() || reader.notices.exit() == Exit::Failed {
@@ -75,8 +77,9 @@ pub(super) fn print(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<(
 }
 
 impl Keys {
-    fn read(&mut self, span: &Span, reader: &mut Reader<'_>) -> anyhow::Result<()> {
-        let mut consumer = reader.start(vec![span.assignment(span.start, Some(span.latest))])?;
+    fn read(&mut self, spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        let assignments = spans.iter().map(|span| span.assignment(span.start, Some(span.latest)));
+        let mut consumer = reader.start(assignments.collect())?;
         while let Next::Event(event) = reader.next(&mut consumer)? {
             if let ConsumerEvent::Data(fetched) = &event {
                 self.add(fetched).map_err(|error| reader.notices.explain(error, fetched, reader.output))?;

@@ -9,10 +9,10 @@ use std::sync::Arc;
 use klamm_client::{Assignment, ConsumerEvent, Fetched};
 
 use super::held::{Added, Held, Order, PartitionId, id_of};
-use super::merge;
 use super::progress::Direction;
 use super::reader::{Next, Reader};
 use super::source::Span;
+use super::{merge, overtaking};
 
 /// Each round multiplies the number of offsets read by this.
 pub(super) const GROWTH: i64 = 4;
@@ -191,6 +191,12 @@ pub(crate) fn print_last(
         reader.sink.renderer.selection.conditions.skipped = skipped;
     }
     Ok(())
+}
+
+/// Follows [`print_last`] in a command that ends there. With fewer than `count` records, that has read the whole spans.
+pub(crate) fn complete_last(reader: &mut Reader<'_>, spans: &[Span], count: usize) -> anyhow::Result<()> {
+    reader.sink.limit(count);
+    overtaking::read_on(reader, spans, merge::print_all)
 }
 
 fn offsets_of(mut held: Held) -> anyhow::Result<BTreeMap<PartitionId, BTreeSet<i64>>> {

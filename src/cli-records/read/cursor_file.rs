@@ -20,7 +20,7 @@ use klamm_client::{Assignment, Fetched, Mark};
 use klamm_storage::disk::{
     Disk as _, RealDisk, copy_acl, copy_permissions, create_private_file, open_or_create,
 };
-use klamm_types::{TopicPartition, Uuid, plural};
+use klamm_types::{TopicPartition, Uuid};
 use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use serde::{Deserialize, Serialize};
 
@@ -227,13 +227,7 @@ impl CursorFile {
                 *earliest
             }
             Some(entry) if entry.offset < *earliest => {
-                output.error(format_args!(
-                    "{partition}: {} expired or were trimmed unread, from {} to {}; reading continues at {earliest}",
-                    plural((earliest - entry.offset).unsigned_abs(), "offset"),
-                    entry.offset,
-                    earliest - 1
-                ));
-                notices.note_loss();
+                notices.missed(partition, &(entry.offset..*earliest), output);
                 *earliest
             }
             Some(entry) => entry.offset,

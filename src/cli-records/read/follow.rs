@@ -5,7 +5,6 @@
 
 use std::collections::VecDeque;
 use std::io::Write as _;
-use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_cli_base::exit::Exit;
@@ -23,7 +22,7 @@ use super::merge::HELD_BYTES;
 use super::pipeline::Pipeline;
 use super::reader::{Next, Reader};
 use super::source::marks::CAUSES;
-use super::source::{Source, from_beginning};
+use super::source::{Source, Span, from_beginning};
 
 /// A follower that is never idle prints its first aligned rows after this long.
 const HOLD_MAX: Duration = Duration::from_secs(2);
@@ -66,6 +65,12 @@ struct Follower<'a, 'r> {
     quiet_since: Option<Duration>,
     /// Keeps a consumer of no partitions from ending.
     placeholder: Option<mpsc::Sender<ConsumerEvent>>,
+}
+
+/// Prints each span from its `start` to its `latest`.
+pub(crate) fn print_to_end(reader: &mut Reader<'_>, spans: &[Span]) -> anyhow::Result<()> {
+    let assignments = spans.iter().map(|span| span.assignment(span.start, Some(span.latest)));
+    print(reader, assignments.collect(), Options::TO_END)
 }
 
 /// Prints records until all partitions end, a limit is reached or the command is interrupted.
@@ -313,11 +318,7 @@ impl Follower<'_, '_> {
         self.print_all()?;
         self.cursors.remove(&obsolete);
         self.cursors.add_new(listing);
-        if let Source::Directory { directory, other_times, .. } = &mut self.reader.source {
-            // A log may have been truncated or replaced since they were found.
-            other_times.clear();
-            *directory = Arc::new(directory.reopen()?);
-        }
+        self.reader.source.refresh()?;
         *consumer = self.start()?;
         Ok(())
     }

@@ -13,6 +13,8 @@
 //! | [`backward`] | The last records that are selected |
 //! | [`reverse`] | Existing records, the newest first |
 //!
+//! A read that has an end finishes with [`overtaking`].
+//!
 //! Records that are printed in another order than they arrive wait in [`held`]. `consume -g` has its own event loop,
 //! and uses only the sink and [`progress`].
 
@@ -31,6 +33,7 @@ pub(crate) mod held;
 pub(crate) mod interrupt;
 pub(crate) mod merge;
 pub(crate) mod notices;
+pub(crate) mod overtaking;
 mod pipeline;
 pub(crate) mod progress;
 pub(crate) mod reader;

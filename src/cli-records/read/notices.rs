@@ -2,6 +2,7 @@
 //! cannot be read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
@@ -10,7 +11,7 @@ use klamm_client::denial::not_authorized_message;
 use klamm_client::{ClientError, ClientOptions, ConsumeError, ConsumerEvent, Fetched};
 use klamm_protocol::ErrorCode;
 use klamm_record::batches;
-use klamm_types::{TopicName, TopicPartition, Uuid, suggest};
+use klamm_types::{TopicName, TopicPartition, Uuid, plural, suggest};
 
 use super::PrintError;
 
@@ -75,6 +76,18 @@ impl Notices {
             }
             ConsumerEvent::Failed(partition, error) => self.failed(partition, error, output),
         }
+    }
+
+    /// Reports offsets that were deleted before they were read.
+    pub(crate) fn missed(&mut self, partition: &TopicPartition, offsets: &Range<i64>, output: &mut Output) {
+        self.has_damage = true;
+        output.error(format_args!(
+            "{partition}: {} expired or were trimmed unread, from {} to {}; reading continues at {}",
+            plural((offsets.end - offsets.start).unsigned_abs(), "offset"),
+            offsets.start,
+            offsets.end - 1,
+            offsets.end
+        ));
     }
 
     /// Reports that an open transaction hides the records from `offset` on.

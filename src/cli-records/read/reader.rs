@@ -17,6 +17,7 @@ use super::gaps;
 use super::held::{Added, Held};
 use super::interrupt::Interrupt;
 use super::notices::Notices;
+use super::overtaking::Reads;
 use super::pipeline::PIPE_BYTES;
 use super::progress::{Direction, ReadProgress};
 use super::range::Range;
@@ -30,6 +31,7 @@ pub(crate) struct Reader<'a> {
     pub(crate) output: &'a mut Output,
     pub(crate) notices: Notices,
     pub(super) progress: ReadProgress,
+    pub(super) reads: Reads,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) interrupt: Arc<Interrupt>,
     /// Reading stops if no record arrives for this long.
@@ -95,6 +97,7 @@ impl Reader<'_> {
             output,
             notices,
             progress: ReadProgress::default(),
+            reads: Reads::default(),
             interrupt,
             idle: None,
             idle_since: clock.elapsed(),
@@ -206,6 +209,7 @@ impl Reader<'_> {
         share: Option<i32>,
     ) -> anyhow::Result<Consumer> {
         self.progress.note_consumer(&assignments, direction);
+        self.reads.note_consumer(&assignments, direction);
         self.source.start_limited(assignments, share)
     }
 
@@ -261,8 +265,12 @@ impl Reader<'_> {
     }
 
     pub(crate) fn report(&mut self, event: &ConsumerEvent) {
-        self.notices.report(event, self.output);
+        match self.reads.missed(event) {
+            Some((partition, offsets)) => self.notices.missed(&partition, &offsets, self.output),
+            None => self.notices.report(event, self.output),
+        }
         self.progress.note_event(event);
+        self.reads.note_event(event);
         if self.output.is_terminal() {
             // A search that never waits would keep its few matches in the buffer. The last flush reports a failure.
             let _ = self.output.flush_all();

@@ -12,7 +12,6 @@ use klamm_cli_base::render::LogRecord;
 use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
 use klamm_record::batches;
 
-use super::PrintError;
 use super::backward::{GROWTH, Window};
 use super::buffer::RecordBuffer;
 use super::held::{PartitionId, id_of};
@@ -20,6 +19,7 @@ use super::pipeline::PIPE_BYTES;
 use super::progress::Direction;
 use super::reader::{Next, Reader};
 use super::source::{Source, Span};
+use super::{PrintError, overtaking};
 
 /// The windows of one round share this much memory, within these limits for each.
 const ROUND_BYTES: usize = 16 << 20;
@@ -101,7 +101,7 @@ pub(crate) fn print(reader: &mut Reader<'_>, spans: &[Span], count: Option<usize
         }
         partitions.retain(|_, partition| partition.newest_ms().is_some());
     }
-    Ok(())
+    overtaking::fail_if_overtaken(reader, spans)
 }
 
 /// Prints until a partition needs its next window.

@@ -22,7 +22,7 @@ use crate::read::range::{Range, Start};
 use crate::read::reader::Reader;
 use crate::read::search_flags::SearchFlags;
 use crate::read::times::{TimeFlags, Times};
-use crate::read::{backward, follow, merge, reverse, topics};
+use crate::read::{backward, follow, merge, overtaking, reverse, topics};
 
 const LINES_DEFAULT: usize = 10;
 /// How often a cluster is polled for new topics and partitions.
@@ -230,7 +230,10 @@ fn tail(
         None => merge::print_all(reader, &spans)?,
     }
     if history.ends || reader.sink.is_done() {
-        return Ok(());
+        return match history.last {
+            Some(count) => backward::complete_last(reader, &spans, count),
+            None => overtaking::read_on(reader, &spans, merge::print_all),
+        };
     }
     reader.idle = args.idle;
     let discovery = Discovery::start(&reader.source, requested, DISCOVERY_INTERVAL);

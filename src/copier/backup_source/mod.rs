@@ -135,6 +135,13 @@ impl Source for BackupSource {
         self.source.is_purged(partition, offset)
     }
 
+    fn cleanable_ends<'a>(
+        &'a self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, Vec<Result<i64, PartitionError>>> {
+        self.source.cleanable_ends(partitions)
+    }
+
     fn read<'a>(
         &'a self,
         route: i32,

@@ -236,6 +236,13 @@ impl Source for ClusterSource {
         Box::pin(self.has_processed(partition, offset))
     }
 
+    fn cleanable_ends<'a>(
+        &'a self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, Vec<Result<i64, PartitionError>>> {
+        Box::pin(topics::stable_ends(self.cluster(), partitions))
+    }
+
     fn read<'a>(
         &'a self,
         route: i32,

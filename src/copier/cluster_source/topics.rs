@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use klamm_client::IsolationLevel::ReadUncommitted;
+use klamm_client::IsolationLevel::{ReadCommitted, ReadUncommitted};
 use klamm_client::admin::{ConfigResource, Configs, EARLIEST, LATEST, Offsets};
 use klamm_client::denial::not_authorized_message;
 use klamm_client::mirror::{MirrorState, Mirrors};
@@ -13,7 +13,9 @@ use klamm_config::ConfigSource;
 use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::{Bounds, Selection, SkippedItem, SkippedKind, Topic, absent_topic, kafka_default};
+use crate::{
+    Bounds, PartitionError, Selection, SkippedItem, SkippedKind, Topic, absent_topic, kafka_default,
+};
 
 const FROM_BROKER: [ConfigSource; 3] = [
     ConfigSource::DynamicBrokerConfig,
@@ -182,4 +184,17 @@ pub(crate) async fn add_bounds(cluster: &Cluster, topics: &mut [Topic]) {
         };
         topic.partitions = topic.topic_partitions().map(bounds).collect();
     }
+}
+
+/// The last stable offsets, beyond which no cleaner reads.
+pub(super) async fn stable_ends(
+    cluster: &Cluster,
+    partitions: &[TopicPartition],
+) -> Vec<Result<i64, PartitionError>> {
+    let mut ends = cluster.offsets_within(partitions, LATEST, ReadCommitted, ELECTION_WAIT).await;
+    let end = |partition| match ends.remove(partition).transpose() {
+        Ok(found) => Ok(found.and_then(|found| found.offset).map_or(0, |offset| offset.0)),
+        Err(error) => Err(PartitionError::Transient(error.to_string())),
+    };
+    partitions.iter().map(end).collect()
 }

@@ -32,6 +32,9 @@ pub struct StoredLog {
     pub offsets: Range<Offset>,
     /// Whether `offsets` ends where the files do, so that a lost end makes a difference.
     is_whole: bool,
+    /// [`LogReader::cleanable_end`] before the read, if the log is a broker's. It is beyond `offsets` in a replica that has
+    /// uncommitted segments.
+    cleanable_end: Option<Offset>,
     /// No batch in `offsets` has a later timestamp.
     until_ms: Option<i64>,
     /// The offsets that were left out for their timestamps.
@@ -51,6 +54,7 @@ impl StoredLog {
             pieces: pieces.into(),
             offsets,
             is_whole: false,
+            cleanable_end: None,
             until_ms: None,
             cut_off: Offset::ZERO..Offset::ZERO,
             interrupted: None,
@@ -72,6 +76,12 @@ impl StoredLog {
             log.begin_with_loss(offsets);
         }
         log
+    }
+
+    /// For a log that a cleaner may change while it is read.
+    #[must_use]
+    pub fn before_cleaning(self, cleanable_end: Offset) -> Self {
+        Self { cleanable_end: Some(cleanable_end), ..self }
     }
 
     /// From now on, offsets that cannot be read are read as a repair would leave them.
@@ -260,6 +270,14 @@ impl StoredLog {
                 Err(_) => return false,
             }
         }
+    }
+
+    /// Applies [the rule for compacted logs](klamm_client::overtaking) after a read from `offset` on.
+    pub fn is_overtaken(&self, offset: Offset) -> Result<bool, StorageError> {
+        let (Some(Piece { reader, offsets }), Some(before)) = (self.pieces.last(), self.cleanable_end) else {
+            return Ok(false);
+        };
+        Ok(reader.cleanable_end()? > offsets.end.max(before) && self.is_compacted_from(offset))
     }
 
     /// Whether its first batch begins at `offset`, which may be before its start.

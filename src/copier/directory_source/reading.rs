@@ -57,6 +57,14 @@ impl Source for DirectorySource {
         Box::pin(std::future::ready(Ok(self.description.clone())))
     }
 
+    /// Its description cannot grow, so the caller asks [`StoredLog::is_overtaken`].
+    fn cleanable_ends<'a>(
+        &'a self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, Vec<Result<i64, PartitionError>>> {
+        Box::pin(std::future::ready(vec![Ok(0); partitions.len()]))
+    }
+
     fn read<'a>(
         &'a self,
         _: i32,

@@ -108,6 +108,7 @@ impl Engine<'_> {
         let clock = Arc::clone(&self.clock);
         let interrupted = loop {
             self.start_reading().await?;
+            self.check_for_overtaking().await;
             let is_due = describing.is_empty() && self.next_round_at.is_some_and(|at| at <= clock.elapsed());
             if describing.is_empty() && self.is_over() {
                 break false;
@@ -335,6 +336,9 @@ impl Engine<'_> {
             (_, Some(PartitionError::Transient(why))) => why.as_str(),
             (_, None) if is_reading && self.options.follow.is_some() => return,
             (_, None) if bounds.is_none() => "the source's partition has no leader that responds",
+            (_, None) if bounds.is_some_and(|bounds| bounds.end < partition.needed_end) => {
+                "compaction may have replaced records with newer ones, which the source does not offer yet"
+            }
             (State::Waiting(_), None) => return,
             (_, None) => return partition.set_state(State::Waiting(Duration::ZERO)),
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_types::{TopicName, TopicPartition, print_duration};
 
-use super::{Engine, QUIET};
+use super::{Engine, QUIET, RETRY};
 use crate::fetcher::{Delivery, Update};
 use crate::partitions::{Partition, State};
 use crate::reading::{Reading, Step};
@@ -38,12 +38,44 @@ impl Engine<'_> {
             let (Some(topic), Some(partition)) = (topic, self.partitions.all.get_mut(&name)) else {
                 continue;
             };
+            partition.may_be_compacted = topic.is_compacted() || topic.settings.is_none();
             let plan = partition.plan(position, partition.bounds.unwrap_or_default(), self.clock.now_ms());
             let ticket = self.fetchers.assign(Reading::new(name, topic, plan, self.options));
             partition.state = State::Reading { _ticket: ticket };
         }
         self.fetchers.start();
         Ok(())
+    }
+
+    /// Applies [the rule for compacted logs](klamm_client::overtaking). A copy that does not follow reads on in another round, so
+    /// that the offsets of groups and the positions of shippers fit the later ends.
+    pub(super) async fn check_for_overtaking(&mut self) {
+        let is_read =
+            |one: &Partition| one.has_reached_bounds() || one.error().is_some() || one.bounds.is_none();
+        if self.options.follow.is_none() && !self.partitions.all.values().all(is_read) {
+            return;
+        }
+        let doubtful = self.partitions.all.iter().filter(|(_, one)| one.may_be_overtaken());
+        let names: Vec<TopicPartition> = doubtful.map(|(name, _)| name.clone()).collect();
+        if names.is_empty() {
+            return;
+        }
+        let ends = self.source.cleanable_ends(&names).await;
+        for (name, end) in names.iter().zip(ends) {
+            let Some(partition) = self.partitions.all.get_mut(name) else { continue };
+            match end {
+                Ok(end) => partition.note_cleanable_end(end),
+                Err(error) => {
+                    partition.bounds = None;
+                    self.fail(name, error);
+                    self.hasten_round(RETRY);
+                    continue;
+                }
+            }
+            if !partition.is_complete() && self.options.follow.is_none() {
+                self.hasten_round(Duration::ZERO);
+            }
+        }
     }
 
     /// Handles deliveries in order. Those for different partitions are written together, so that all of the target's
@@ -190,6 +222,7 @@ impl Engine<'_> {
     fn restart(&mut self, name: &TopicPartition) {
         if let Some(partition) = self.partitions.all.get_mut(name) {
             partition.set_state(State::Waiting(Duration::ZERO));
+            partition.needed_end = 0;
         }
     }
 

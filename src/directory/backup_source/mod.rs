@@ -169,6 +169,24 @@ impl Source for FileSource {
         })
     }
 
+    fn cleanable_ends<'a>(
+        &'a self,
+        partitions: &'a [TopicPartition],
+    ) -> Boxed<'a, Vec<Result<i64, PartitionError>>> {
+        let owned = partitions.to_vec();
+        Box::pin(async move {
+            let ends = self.with_state(move |state| {
+                let directory = &state.round.directory;
+                let end = |partition| match directory.cleanable_end(partition) {
+                    Ok(end) => Ok(end.0),
+                    Err(error) => Err(reading::classified(directory, partition, &error)),
+                };
+                Ok(owned.iter().map(end).collect())
+            });
+            ends.await.unwrap_or_else(|why| vec![Err(PartitionError::Permanent(why)); partitions.len()])
+        })
+    }
+
     fn read<'a>(
         &'a self,
         _: i32,

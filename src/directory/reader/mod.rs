@@ -349,6 +349,14 @@ impl Directory {
         Ok(high_watermark.unwrap_or_default().min(log.log_end_offset()?).max(log.log_start_offset()?))
     }
 
+    /// See [`klamm_client::overtaking`]. Zero if the partition is not here.
+    pub fn cleanable_end(&self, partition: &TopicPartition) -> anyhow::Result<Offset> {
+        let Some(log) = self.log(partition)? else { return Ok(Offset::ZERO) };
+        let end = log.cleanable_end()?;
+        // A running replica's cleaner goes by a high watermark that is ahead of its checkpoint.
+        if log.is_in_use()? { Ok(end) } else { Ok(end.min(self.current_end_offset(partition, &log)?)) }
+    }
+
     /// The first offset of the oldest transaction that is open at `end`, or else `end`.
     pub fn last_stable_offset(&self, partition: &TopicPartition, end: Offset) -> anyhow::Result<Offset> {
         let never_had_transactions = !self.is_metadata_damaged

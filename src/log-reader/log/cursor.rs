@@ -333,7 +333,7 @@ impl LogCursor {
         if following.is_none() && end <= self.next {
             return Ok(false);
         }
-        if self.log.fixed_end.is_none() && rechecks.at_bad_bytes.replace(self.next) != Some(self.next) {
+        if self.log.fixed_end()?.is_none() && rechecks.at_bad_bytes.replace(self.next) != Some(self.next) {
             self.reopen();
             return Ok(true);
         }

@@ -261,7 +261,7 @@ impl LogReader {
     /// Returns `None` if there is no segment. A file with too high an offset in its name does not hide the real last
     /// segment.
     pub(super) fn end(&self) -> Result<Option<SegmentEnd>, StorageError> {
-        match &self.fixed_end {
+        match self.fixed_end()? {
             Some(end) => Ok(Some(end.clone())),
             None => self.end_by(|segment| self.segment_end(segment)),
         }

@@ -61,8 +61,8 @@ pub struct LogReader {
     place: Option<Arc<Place>>,
     /// Set by [`LogReader::for_salvage`].
     is_salvaged: bool,
-    /// The end that [`LogReader::for_salvage`] found, if no broker can change it.
-    fixed_end: Option<ends::SegmentEnd>,
+    /// The last segment and the end that [`LogReader::for_salvage`] found, if no broker was running.
+    fixed_end: Option<(SegmentFile, ends::SegmentEnd)>,
     /// The leader epochs as they were first read, for a check that is made of every segment.
     first_read_epochs: Arc<OnceLock<Vec<(LeaderEpoch, Offset)>>>,
 }
@@ -189,6 +189,13 @@ impl LogReader {
     /// The offset after the last complete batch.
     pub fn log_end_offset(&self) -> Result<Offset, StorageError> {
         Ok(self.end()?.map_or_else(|| self.start_without_segments(), |end| end.next.max(self.start)))
+    }
+
+    /// The first offset of the active segment, from which on the cleaner has seen no record.
+    pub fn cleanable_end(&self) -> Result<Offset, StorageError> {
+        let active = self.segment_with(Offset(i64::MAX))?.map_or(Offset::ZERO, |segment| segment.base);
+        // A file may have a wrong name.
+        Ok(active.min(self.log_end_offset()?))
     }
 
     /// The offsets before the first segment that Kafka has moved to remote storage. Empty if there are none.

@@ -31,9 +31,18 @@ impl LogReader {
     pub fn for_salvage(mut self) -> Result<Self, StorageError> {
         self.is_salvaged = true;
         if !self.is_in_use()? {
-            self.fixed_end = self.end_by(|segment| Ok(self.checked_end(segment)))?;
+            let last = self.segment_with(Offset(i64::MAX))?;
+            self.fixed_end = last.zip(self.end_by(|segment| Ok(self.checked_end(segment)))?);
         }
         Ok(self)
+    }
+
+    /// The end that [`Self::for_salvage`] has found, unless a writer has changed the log since. Its checkpoints would then
+    /// be beyond that end.
+    pub(super) fn fixed_end(&self) -> Result<Option<&SegmentEnd>, StorageError> {
+        let Some((last, end)) = &self.fixed_end else { return Ok(None) };
+        let is_unchanged = self.segment_with(Offset(i64::MAX))? == Some(*last);
+        Ok(if is_unchanged { Some(end) } else { None })
     }
 
     /// Decides all transactions, whatever the damage. Reads every segment.

@@ -9,6 +9,7 @@ mod erasing;
 mod imports;
 mod log_ends;
 mod log_files;
+mod overtaking;
 mod positions;
 mod programs;
 mod readers;

@@ -138,6 +138,16 @@ impl Source {
         self
     }
 
+    /// Looks at a directory again. A log may have been truncated or replaced since it was opened.
+    pub(super) fn refresh(&mut self) -> anyhow::Result<()> {
+        let Self::Directory { directory, other_times, .. } = self else { return Ok(()) };
+        other_times.clear();
+        if !directory.is_salvage() {
+            *directory = Arc::new(directory.reopen()?);
+        }
+        Ok(())
+    }
+
     /// Makes consumers report a corrupt batch and continue after it.
     pub(crate) fn skip_corrupt(&mut self) {
         match self {
@@ -371,7 +381,7 @@ impl Source {
     }
 
     /// A partition without a record at or after `timestamp` is left out.
-    async fn offsets(
+    pub(super) async fn offsets(
         &self,
         partitions: &[TopicPartition],
         timestamp: i64,
