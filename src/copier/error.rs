@@ -90,6 +90,11 @@ pub enum CopyError {
          '--config message.timestamp.type=CreateTime'"
     )]
     TimestampsReplaced { offset: i64 },
+    #[error(
+        "the target refuses cleanup.policy={desired} and keeps {kept}, so the records are written, but retention stays off; \
+         restore under another name with '--as', or accept that with '--config cleanup.policy={kept} --config retention.ms=-1'"
+    )]
+    PolicyRefused { desired: String, kept: String },
     #[error("group {0} is in use: stop its members first")]
     GroupInUse(String),
     #[error("a record needs max.message.bytes={needed}, which the target does not accept: {source}")]

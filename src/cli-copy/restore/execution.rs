@@ -46,6 +46,8 @@ pub(super) struct Outcome {
     is_damaged: bool,
     is_interrupted: bool,
     is_disk_full: bool,
+    /// No topic is finished, and another run continues with the newer records of the source.
+    pub(super) must_read_on: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -57,11 +59,17 @@ pub(super) struct OpenTransaction {
 }
 
 impl Outcome {
+    /// Adds what an earlier run of this command has written.
+    pub(super) fn after(self, earlier: Option<&Self>) -> Self {
+        let Some(earlier) = earlier else { return self };
+        Self { records: self.records + earlier.records, bytes: self.bytes + earlier.bytes, ..self }
+    }
+
     pub(super) fn exit(&self) -> Exit {
         match self {
             Self { is_damaged: true, .. } => Exit::Damage,
             Self { is_interrupted: true, .. } => Exit::Interrupted,
-            Self { is_disk_full: true, .. } => Exit::Failed,
+            Self { is_disk_full: true, .. } | Self { must_read_on: true, .. } => Exit::Failed,
             _ => Exit::failed_if(!self.errors.is_empty() || self.skipped.iter().any(|it| it.is_failure)),
         }
     }
@@ -221,11 +229,41 @@ impl<'a> Execution<'a> {
         false
     }
 
+    /// The topics whose source has been compacted during this run, so that keys may be missing.
+    fn overtaken_topics(&self) -> anyhow::Result<BTreeSet<TopicName>> {
+        let mut topics = BTreeSet::new();
+        for Step { stored, present, .. } in self.steps(Action::writes_records) {
+            let earlier = present.as_ref().filter(|_| self.plan.produce_reason.is_none());
+            for (at, log) in stored.logs.iter().enumerate() {
+                let from = earlier.and_then(|it| it.offsets.get(at)).map_or(0, |offsets| offsets.end);
+                if log.is_overtaken(Offset(from))? {
+                    topics.insert(stored.name().clone());
+                }
+            }
+        }
+        Ok(topics)
+    }
+
+    fn fail_overtaken(&mut self, topics: &BTreeSet<TopicName>) {
+        let why = "keys may be missing, because compaction may have replaced their records during the restore; delete the topic in \
+                   the target, and restore it from a backup, or while nothing writes to the source";
+        for topic in topics {
+            self.fail(topic, &CopyError::Source(why.to_owned()));
+        }
+    }
+
     async fn restore_verbatim(&mut self) -> anyhow::Result<()> {
         let mut copied = self.copy().await?;
         if self.outcome.is_interrupted {
             return Ok(());
         }
+        let overtaken = self.overtaken_topics()?;
+        if !overtaken.is_empty() && self.plan.until.is_none() && self.outcome.errors.is_empty() {
+            self.outcome.must_read_on = true;
+            return Ok(());
+        }
+        copied.retain(|(stored, _)| !overtaken.contains(stored.name()));
+        self.fail_overtaken(&overtaken);
         let written = copied.iter().flat_map(|(stored, _)| stored.groups.clone()).collect();
         let finished = self.steps(|action| matches!(action, Action::None | Action::Promote));
         self.store_groups_and_access(
@@ -315,6 +353,9 @@ impl<'a> Execution<'a> {
     async fn restore_by_producing(&mut self) -> anyhow::Result<()> {
         let target = ProducingTarget::new(&self.plan.cluster);
         let mut produced = self.produce(&target).await;
+        let overtaken = self.overtaken_topics()?;
+        produced.retain(|(name, _)| !overtaken.contains(name));
+        self.fail_overtaken(&overtaken);
         let written =
             merged_groups(produced.iter_mut().flat_map(|(_, topic)| std::mem::take(&mut topic.groups)));
         self.warn_of_groups(&written, Ordering::Greater).await;
@@ -368,7 +409,7 @@ impl<'a> Execution<'a> {
             async move {
                 let produced = async {
                     if step.action == Action::Create {
-                        target.create(&step.stored, step.replication_factor).await?;
+                        target.create(&step.stored, step.replication_factor, &step.settings).await?;
                     }
                     target.produce(&step.stored, &step.inspection, &step.settings, &meter).await
                 };

@@ -143,15 +143,17 @@ impl TargetSnapshot {
         if let Some(present) = present.filter(|_| self.verbatim.is_some()) {
             stored.skip_losses_at(present.offsets.iter().map(|offsets| offsets.end));
         }
-        let in_source = stored.topic.replication_factor;
+        let replication_factor = match present {
+            Some(present) => present.replication_factor,
+            None => self.replication.factor(name.as_str(), stored.topic.replication_factor).await?,
+        };
         let mut step = Step {
             action: Action::Reject,
             reason: None,
             present: present.cloned(),
             is_writable: present.is_none_or(|present| present.may_write),
             inspection: Inspection::default(),
-            replication_factor: present
-                .map_or(self.replication.factor(name.as_str(), in_source), |it| it.replication_factor),
+            replication_factor,
             settings: Settings::new(),
             bytes: stored.logs.iter().map(|log| log.size_bytes()).sum::<Result<_, _>>()?,
             stored: Arc::new(stored),
@@ -175,7 +177,7 @@ impl TargetSnapshot {
             }
             None => {
                 let settings = self.options.settings_for(topic);
-                self.producing.validate(&step.stored, step.replication_factor, &settings).await
+                self.producing.validate(&step.stored, step.replication_factor, settings).await
             }
         };
         match validated {

@@ -62,23 +62,27 @@ impl Topics {
 
     /// Checks that the topic could be created.
     pub async fn validate(&self, topic: &Topic, source: &MirrorSource) -> Result<(), ClientError> {
-        self.mirrors
-            .create(&self.new_topic(topic, source, self.options.settings_for(topic)), true)
-            .await
-            .map(drop)
+        let new = self.new_topic(topic, source, self.options.settings_for(topic)).await?;
+        self.mirrors.create(&new, true).await.map(drop)
     }
 
-    fn new_topic(&self, topic: &Topic, source: &MirrorSource, configs: Settings) -> NewMirrorTopic {
-        NewMirrorTopic {
+    async fn new_topic(
+        &self,
+        topic: &Topic,
+        source: &MirrorSource,
+        configs: Settings,
+    ) -> Result<NewMirrorTopic, ClientError> {
+        let replicas = self.replication.factor(topic.name.as_str(), topic.replication_factor).await?;
+        Ok(NewMirrorTopic {
             name: topic.name.clone(),
             // A copy under another name may be in the same cluster as its source.
             id: topic.id.filter(|_| source.topic == topic.name.as_str()),
             state: self.options.mode.state(),
             source: source.clone(),
             partitions: i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX),
-            replication_factor: Some(self.replication.factor(topic.name.as_str(), topic.replication_factor)),
+            replication_factor: Some(replicas),
             configs,
-        }
+        })
     }
 
     /// `known` is the result of the previous round.
@@ -135,12 +139,12 @@ impl Topics {
     async fn create(&self, topic: &Topic, source: &MirrorSource) -> Result<Uuid, ClientError> {
         let mut configs = self.settings_of(topic);
         configs.extend(self.options.settings_for(topic));
-        match self.mirrors.create(&self.new_topic(topic, source, configs), false).await {
+        let new = self.new_topic(topic, source, configs).await?;
+        match self.mirrors.create(&new, false).await {
             // They are then applied one by one.
             Err(error) if settings::is_rejection(&error) => {
-                self.mirrors
-                    .create(&self.new_topic(topic, source, self.options.settings_for(topic)), false)
-                    .await
+                let configs = self.options.settings_for(topic);
+                self.mirrors.create(&NewMirrorTopic { configs, ..new }, false).await
             }
             created => created,
         }
@@ -212,7 +216,7 @@ impl Topics {
             ),
             _ if present.partitions.len() >= topic.partitions.len() => return Ok(()),
             _ => {
-                let grown = self.new_topic(topic, &present.source, Settings::new());
+                let grown = self.new_topic(topic, &present.source, Settings::new()).await?;
                 return Ok(self
                     .mirrors
                     .create(&NewMirrorTopic { id: Some(present.id), ..grown }, false)

@@ -4,6 +4,7 @@
 mod comparison;
 mod meter;
 mod resume_group;
+mod suspension;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,28 +15,18 @@ use comparison::compare;
 pub use comparison::{PartitionContents, compare_all};
 use klamm_client::admin::{ConfigResource, NewTopic, concurrently};
 use klamm_client::{ClientError, Cluster};
+use klamm_config::CLEANUP_POLICY;
 use klamm_types::{Boxed, Offset, ProducerId, TopicName, TopicPartition};
 pub use meter::Meter;
 use resume_group::{Entry, Producer, ResumeGroup};
+use suspension::MAX_MESSAGE_BYTES;
 use tokio::sync::Semaphore;
 use writer::Writer;
 
-use crate::cluster_target::settings::{self, Changes, Described, Settings};
+use crate::cluster_target::settings::{self, Changes, Settings};
 use crate::directory_source::{CommittedRecords, StoredLog, StoredTopic, Totals};
 use crate::{Context as _, CopyError, Group, SkippedItem};
 
-const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
-const UNLIMITED_MS: &str = "9223372036854775807";
-/// Until a topic is complete, nothing may delete, reject or restamp its records.
-const SUSPENDED: [(&str, &str); 7] = [
-    ("cleanup.policy", "delete"),
-    ("message.timestamp.after.max.ms", UNLIMITED_MS),
-    ("message.timestamp.before.max.ms", UNLIMITED_MS),
-    ("message.timestamp.difference.max.ms", UNLIMITED_MS),
-    ("message.timestamp.type", "CreateTime"),
-    ("retention.bytes", "-1"),
-    ("retention.ms", "-1"),
-];
 const BATCH_BYTES_MAX: i64 = 768 << 10;
 /// Each holds a few batches in memory.
 const PARTITIONS_AT_A_TIME: usize = 8;
@@ -157,19 +148,26 @@ impl ProducingTarget {
         CopyError::explaining(error, self.cluster.options(), "read,delete", &group)
     }
 
-    /// Checks that the topic could be created with `settings`.
+    /// Checks that the topic could be created with its cleanup policy and the `given` settings.
     pub async fn validate(
         &self,
         stored: &StoredTopic,
         replicas: i16,
-        settings: &Settings,
+        given: Settings,
     ) -> Result<(), ClientError> {
-        self.request_creation(stored, replicas, settings, true).await
+        let mut settings = policy_in(stored.topic.portable_settings());
+        settings.extend(given);
+        self.request_creation(stored, replicas, &settings, true).await
     }
 
-    /// Creates a topic without settings, of which the target may reject some.
-    pub async fn create(&self, stored: &StoredTopic, replicas: i16) -> Result<(), ClientError> {
-        self.request_creation(stored, replicas, &Settings::new(), false).await
+    /// Creates a topic with only the cleanup policy of the `desired` settings. The target may reject some of the others.
+    pub async fn create(
+        &self,
+        stored: &StoredTopic,
+        replicas: i16,
+        desired: &Settings,
+    ) -> Result<(), ClientError> {
+        self.request_creation(stored, replicas, &policy_in(desired.clone()), false).await
     }
 
     async fn request_creation(
@@ -205,9 +203,7 @@ impl ProducingTarget {
             let mut with_defaults = present.overridden_defaults();
             with_defaults.extend(desired.clone());
             let desired = &with_defaults;
-            let suspended = SUSPENDED.iter().map(|(key, _)| *key).chain([MAX_MESSAGE_BYTES]);
-            let last_settings: Changes =
-                suspended.map(|key| (key.to_owned(), desired.get(key).cloned())).collect();
+            let last_settings = suspension::last_settings(desired);
             let resume_group = ResumeGroup::new(cluster, stored.name());
             let entries = self.entries(stored, inspection, &last_settings).await?;
             resume_group
@@ -215,11 +211,7 @@ impl ProducingTarget {
                 .await
                 .map_err(|error| self.explain_resume_group(error, stored.name()))?;
 
-            let changes = present.lacking(while_restoring(desired, &present));
-            let skipped = settings::change(cluster, resource, &changes).await?;
-            if skipped.is_empty() {
-                settings::await_changes(cluster, resource, &changes).await;
-            }
+            let skipped = suspension::begin(cluster, resource, &present, desired).await?;
             let present = settings::describe(cluster, resource).await?;
             let limits =
                 [present.number(MAX_MESSAGE_BYTES), present.number("segment.bytes"), meter.batch_bytes_max()];
@@ -316,26 +308,15 @@ impl ProducingTarget {
         produced: &Produced,
     ) -> Result<Vec<SkippedItem>, CopyError> {
         let resource = &ConfigResource::topic(topic.as_str());
-        let changes = settings::describe(&self.cluster, resource).await?.lacking(produced.settings.clone());
-        let skipped = settings::change(&self.cluster, resource, &changes).await?;
-        if skipped.is_empty() {
-            settings::await_changes(&self.cluster, resource, &changes).await;
-        }
+        let skipped = suspension::end(&self.cluster, resource, &produced.settings).await?;
         ResumeGroup::new(&self.cluster, topic).delete().await?;
         Ok(skipped)
     }
 }
 
-fn while_restoring(desired: &Settings, present: &Described) -> Changes {
-    let mut changes: Changes =
-        desired.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
-    for (key, value) in SUSPENDED {
-        changes.remove(key);
-        if present.effective.get(key).is_some_and(|effective| effective != value) {
-            changes.insert(key.to_owned(), Some(value.to_owned()));
-        }
-    }
-    changes
+fn policy_in(mut settings: Settings) -> Settings {
+    settings.retain(|key, _| key == CLEANUP_POLICY);
+    settings
 }
 
 fn group_offsets(stored: &StoredTopic, partition: &TopicPartition) -> BTreeSet<Offset> {

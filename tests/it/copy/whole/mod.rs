@@ -6,6 +6,7 @@ mod emptied;
 mod following;
 mod groups;
 mod lost_metadata;
+mod managed;
 mod restores;
 mod settings;
 mod top_ups;
