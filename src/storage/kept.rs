@@ -60,7 +60,7 @@ pub(crate) fn move_all(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()
     Ok(())
 }
 
-fn names_in(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
+pub(crate) fn names_in(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
     let files = disk.list(dir)?.into_iter().filter(|entry| !entry.is_dir);
     Ok(files.map(|entry| entry.name).filter(|name| name.ends_with(KEPT_SUFFIX)).collect())
 }

@@ -72,8 +72,10 @@ impl Partitions {
         partition.set_deleted();
         self.changed.lock().push(Arc::clone(partition));
         let removed = partition.with_log_exclusive(|log| match removal {
-            Removal::Delete => self.remove_log(log),
-            Removal::RenameAsStray => {
+            Removal::Delete if absence == Absence::NoPartition || spare_kept_files(log) => {
+                self.remove_log(log)
+            }
+            Removal::Delete | Removal::RenameAsStray => {
                 log_stray(partition.id(), absence, self.directories.rename_as_stray(log, random::id()));
                 Ok(())
             }
@@ -81,6 +83,27 @@ impl Partitions {
         let future = partition.cancel_move().map_or(Ok(()), |mut future| self.remove_log(&mut future));
         if let Err(error) = removed.and(future) {
             error!(partition = %partition.id(), "cannot delete the log: {error}");
+        }
+    }
+}
+
+/// The other brokers have no copy of the `.kept` files of a replica that has moved to them. Returns whether those are safe.
+fn spare_kept_files(log: &Log) -> bool {
+    let id = log.partition();
+    match log.set_kept_files_aside(random::id()) {
+        Ok(None) => true,
+        Ok(Some(path)) => {
+            warn!(
+                partition = %id,
+                "the partition has moved to other brokers, and its .kept files are now in {}. Nothing deletes that folder; \
+                 unless you miss records, remove it to free its space",
+                path.display()
+            );
+            true
+        }
+        Err(error) => {
+            warn!(partition = %id, "the whole log is kept: {error}");
+            false
         }
     }
 }

@@ -15,8 +15,9 @@ use crate::bursts::Bursts;
 use crate::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use crate::damage::{Damage, DamageKind};
 use crate::deletions::DeletionQueue;
-use crate::disk::{Access, Disk};
+use crate::disk::{Access, Disk, create_dir_durably};
 use crate::error::StorageError;
+use crate::kept;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_files::LogLocation;
 use crate::offset_checkpoints::{Checkpoint, Generation, OffsetCheckpoints};
@@ -328,6 +329,19 @@ impl Log {
     pub(crate) fn rename_as_stray(&mut self, unique: Uuid) -> Result<PathBuf, StorageError> {
         self.generation.advance();
         self.rename_dir(&dir_name_for_stray(&self.partition, unique))
+    }
+
+    /// Durably moves its `.kept` files into a new `…-stray` directory, which it returns. `None` if there are none.
+    pub fn set_kept_files_aside(&self, unique: Uuid) -> Result<Option<PathBuf>, StorageError> {
+        let _exception = SyncException::EndOfLog.allow();
+        let (disk, dir) = (&*self.location.disk, self.dir());
+        if kept::names_in(disk, dir).map_err(StorageError::io("list", dir))?.is_empty() {
+            return Ok(None);
+        }
+        let stray = self.directory().join(dir_name_for_stray(&self.partition, unique));
+        create_dir_durably(disk, &stray).map_err(StorageError::io("create", &stray))?;
+        kept::move_all(disk, dir, &stray).map_err(StorageError::io("move the .kept files of", dir))?;
+        Ok(Some(stray))
     }
 
     pub(super) fn rename_dir(&mut self, name: &str) -> Result<PathBuf, StorageError> {

@@ -134,7 +134,7 @@ async fn a_truncated_replica_that_becomes_the_only_one_has_lost_no_end() {
     nodes.partitions(0, "t", "node 1 leads", |it| it.leader_id == 1).await;
     nodes.start_one(last);
     nodes.all_in_sync("t", 2).await;
-    nodes.output_of(&words("reassign run t=4"), "");
+    nodes.output_of(&words("reassign run t=4 --execute"), "");
     nodes.partitions(last, "t", "node 4 is alone", |it| it.replica_nodes == [4]).await;
     nodes.kill(last);
     run(klamm().arg("verify").arg(&dir)).succeeded();
@@ -184,6 +184,15 @@ async fn a_replica_that_returns_late_saves_its_records_only_after_an_unclean_ele
     nodes.output_of(&words("verify clean"), "");
     assert!(!nodes.log(late).contains("clean-0: the leader lacks"));
     assert!(files(&dir.join("clean-0"), ".kept").is_empty());
+
+    // A reassignment spares the saved records, and a deletion does not.
+    nodes.output_of(&words("topics delete trimmed --execute"), "");
+    nodes.output_of(&words("reassign run diverged=1,2 clean=2,1"), "");
+    nodes.until_logged(late, "its .kept files are now in").await;
+    let strays = files(&dir, "-stray");
+    assert!(strays.len() == 1 && has_kept(&strays[0], "acknowledged"), "{strays:?}");
+    nodes.stop(late).succeeded();
+    run(klamm().arg("verify").arg(&dir)).succeeded();
 }
 
 #[test]
