@@ -52,7 +52,9 @@ pub(super) fn is_set_aside(name: &str) -> bool {
 
 /// Whether a log has been [set aside](is_set_aside) under `name` to become the file `compressed`.
 pub(super) fn is_set_aside_for(name: &str, compressed: &str) -> bool {
-    name.strip_prefix(uncompressed(compressed)).and_then(without_serial) == Some("")
+    [uncompressed(compressed), compressed]
+        .iter()
+        .any(|start| name.strip_prefix(start).and_then(without_serial) == Some(""))
 }
 
 /// Whether `name` is one under which an editor keeps `original` as it was.
@@ -163,6 +165,13 @@ fn begins_with_year(number: &u128) -> bool {
     (digits.len() >= 4 && digits.starts_with("20")) || (digits.len() >= 10 && digits.starts_with('1'))
 }
 
+/// The numbers of a stamp without the last, if they are at least a whole date.
+fn date_before_counter(mut stamp: Vec<u128>) -> Option<Vec<u128>> {
+    stamp.pop();
+    let is_date = stamp.len() >= 3 || stamp.first()?.to_string().len() >= DATE_DIGITS_MIN;
+    is_date.then_some(stamp)
+}
+
 /// Sorts the rotated files of `original`, the oldest first. `describe` gives a file's name and modification time.
 ///
 /// The names decide if they are of one kind, because not every way to compress a file keeps its time.
@@ -182,6 +191,14 @@ pub(super) fn sort<T>(files: &mut [T], original: &str, describe: impl Fn(&T) -> 
     } else if files.iter().all(|file| !is_counter(file) && stamp(file).first().is_some_and(begins_with_year))
     {
         files.order_by_key(stamp);
+        // With `fileIndex="min"`, Log4j counts the files of one date toward the past.
+        let date = |file: &T| date_before_counter(stamp(file));
+        let has_same_date = |one: &T, other: &T| date(one).is_some() && date(one) == date(other);
+        for of_date in files.chunk_by_mut(has_same_date) {
+            if of_date.is_sorted_by(|one, other| describe(one).1 > describe(other).1) {
+                of_date.reverse();
+            }
+        }
     } else {
         files.order_by_key(|file| describe(file).1);
     }
@@ -279,6 +296,9 @@ mod tests {
             &[("a2.log.3", 5), ("a2.log.2", 5), ("a2.log.1", 5)],
             &[("a2.log.1", 5), ("a2.log.2", 6), ("a2.log.3", 7)],
             &[("a2.log-20251231.gz", 9), ("a2.log-20260101", 7)],
+            &[("a2-2026-01-01-2.log.gz", 1), ("a2-2026-01-01-1.log.gz", 2), ("a2-2026-01-02-1.log", 3)],
+            &[("a2-2026-01-01-1.log.gz", 1), ("a2-2026-01-01-2.log.gz", 2), ("a2-2026-01-02-1.log", 3)],
+            &[("a2.log.2026-01-01.gz", 9), ("a2.log.2026-01-02.gz", 7)],
             &[("a2.log-31-12-2026", 5), ("a2.log-01-01-2027", 7)],
             &[("a2.log.old", 1), ("a2.log-20260101", 2), ("a2.log.1", 3)],
         ] {

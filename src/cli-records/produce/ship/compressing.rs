@@ -8,7 +8,8 @@ use std::path::{Path, PathBuf};
 use klamm_types::Order as _;
 
 use super::content::{Decoded, FileError, Found};
-use super::matching::{Draft, is_related, is_sought};
+use super::evidence::is_sought;
+use super::matching::Draft;
 use super::new_files::{COPYING_MS, Decision, taken_for_copy};
 use super::position::Position;
 use crate::produce::rotation;
@@ -120,7 +121,6 @@ impl NewFile<'_> {
                 draft.unused.iter().filter(|it| is_sought(it) && !rotation::is_compressed(&it.name))
             {
                 if (head.is_empty() || position.fingerprint.begins_like(head))
-                    && is_related((draft.root, &position.name), (self.root, self.file.name()))
                     && self.decoded()?.1 == Decoded::Truncated
                 {
                     ids.push(position.id);
@@ -130,7 +130,7 @@ impl NewFile<'_> {
         Ok(ids)
     }
 
-    /// Whether the names, the births and the first bytes allow that it was made from `original`.
+    /// Whether the births and the first bytes allow that it was made from `original`.
     fn resembles(&self, original: &Original<'_>) -> Result<bool, FileError> {
         let (file, head) = (self.file, self.file.head()?);
         // In a copied volume, only the names show which came first.
@@ -148,13 +148,46 @@ impl NewFile<'_> {
             }
             _ => is_earlier && or_unrelated(original.file.head())?.starts_with(head),
         };
-        Ok(begins_alike
-            && file.path != original.file.path
-            && is_related((original.root, original.file.name()), (self.root, file.name())))
+        Ok(begins_alike && file.path != original.file.path)
+    }
+
+    /// Whether the names suggest that it belongs to the log of `original`.
+    fn is_related(&self, original: &Original<'_>) -> bool {
+        let is_derived = |file: &Found, root: &Path| {
+            let log = root.file_name().and_then(|it| it.to_str());
+            log.is_some_and(|log| rotation::is_derived(file.name(), log))
+        };
+        // Logs of one name in two directories are those of two programs.
+        if original.root.file_name() == self.root.file_name() {
+            return original.root == self.root;
+        }
+        rotation::is_set_aside_for(original.file.name(), self.file.name())
+            || is_derived(self.file, original.root)
+            || is_derived(original.file, self.root)
+    }
+
+    /// Under any name, a fresh file waits for the end of a plain one whose content it has. If both stay, they are two logs.
+    fn beside_unrelated(&mut self, original: &Original<'_>) -> Result<Option<Decision>, FileError> {
+        if !self.is_fresh || original.file.is_compressed().unwrap_or(true) || self.file.is_flushed()? {
+            return Ok(None);
+        }
+        let (end, decoded) = self.decoded()?.clone();
+        let is_copy = match decoded {
+            Decoded::Whole => {
+                !end.is_short() && or_unrelated(original.file.last_tail())?.end == end.sent_bytes
+            }
+            Decoded::Truncated => true,
+            Decoded::Failed => false,
+        };
+        let is_copy = is_copy && or_unrelated(original.file.has(&end))?;
+        Ok(is_copy.then(|| self.wait_for_end()))
     }
 
     /// `None` if it is no copy of `original`, which it resembles.
     fn beside(&mut self, original: &Original<'_>) -> Result<Option<Decision>, FileError> {
+        if !self.is_related(original) {
+            return self.beside_unrelated(original);
+        }
         let (end, decoded) = self.decoded()?.clone();
         if decoded == Decoded::Whole {
             return self.whole_beside(original, &end);
@@ -175,13 +208,20 @@ impl NewFile<'_> {
     }
 
     /// Programs write equal files, so a complete file needs more than the content of `original`. `end` is the end of its own.
-    fn whole_beside(&self, original: &Original<'_>, end: &Position) -> Result<Option<Decision>, FileError> {
+    fn whole_beside(
+        &mut self,
+        original: &Original<'_>,
+        end: &Position,
+    ) -> Result<Option<Decision>, FileError> {
         let name = original.file.name();
         let is_own = self.root == original.root;
         let is_named_for_it = rotation::is_set_aside_for(name, self.file.name());
         // Other rules know copies of the current file, and those that have the time of their original.
         let has_other_rule = (is_own && !original.file.is_rotated) || self.file.stamp.has_kept_time();
-        if !is_named_for_it && (has_other_rule || original.is_compressed || rotation::is_set_aside(name)) {
+        if !is_named_for_it && rotation::is_set_aside(name) {
+            return self.beside_unrelated(original);
+        }
+        if !is_named_for_it && (has_other_rule || original.is_compressed) {
             return Ok(None);
         }
         let is_as_long = end.sent_bytes > 0 && or_unrelated(original.file.last_tail())?.end == end.sent_bytes;

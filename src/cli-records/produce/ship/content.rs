@@ -3,6 +3,7 @@
 //! The content is what the file had when it was listed: decompressed, and without the zeros at the end of preallocated text.
 
 use std::cell::OnceCell;
+use std::collections::HashSet;
 use std::fs::File;
 use std::io::{self, Seek as _, SeekFrom};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
@@ -21,6 +22,8 @@ use crate::produce::signatures::Compressed;
 use crate::produce::source::Source;
 
 const SCAN_BYTES_MAX: usize = 1 << 20;
+/// A KiB of random bytes has about 251 different values, and text in any encoding far fewer.
+const RANDOM_VALUES_MIN: usize = 224;
 /// The empty block with which zlib ends what it has flushed.
 const GZIP_FLUSH: &[u8] = b"\0\0\xff\xff";
 
@@ -169,6 +172,12 @@ impl Found {
 
     pub(super) fn is_compressed(&self) -> Result<bool, FileError> {
         Ok(self.first_look()?.length.is_none())
+    }
+
+    /// Whether it begins with what `shred` writes, where text is expected.
+    pub(super) fn is_random(&self) -> bool {
+        let values = |head: &[u8]| head.iter().collect::<HashSet<_>>().len();
+        self.is_text && self.head().is_ok_and(|head| values(head) >= RANDOM_VALUES_MIN)
     }
 
     /// Whether it is gzip data whose writer has flushed it, and has not closed it.

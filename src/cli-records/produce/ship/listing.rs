@@ -12,14 +12,8 @@ use klamm_types::Order as _;
 
 use super::content::Found;
 use super::position::{Family, Stamp};
+use super::wildcards::{self, Wildcards, has_wildcards};
 use crate::produce::rotation;
-
-/// As in a shell, `*` leaves out hidden files.
-const GLOB_OPTIONS: glob::MatchOptions = glob::MatchOptions {
-    case_sensitive: true,
-    require_literal_separator: false,
-    require_literal_leading_dot: true,
-};
 
 /// One FILE argument.
 #[derive(Debug, Clone)]
@@ -71,13 +65,13 @@ impl Pattern {
         let absolute = std::path::absolute(path)?;
         let pattern = Self { text: text.to_owned(), absolute: absolute.display().to_string() };
         if pattern.is_glob() {
-            glob::Pattern::new(text).map_err(|error| usage(format!("{text}: {}", error.msg)))?;
+            Wildcards::new(text).map_err(|error| usage(format!("{text}: {error}")))?;
         }
         Ok(pattern)
     }
 
     pub(super) fn is_glob(&self) -> bool {
-        self.text.contains(['*', '?', '[']) && !Path::new(&self.text).exists()
+        has_wildcards(&self.text) && !Path::new(&self.text).exists()
     }
 
     /// The paths that it names now. A name counts even while no file has it, and so does one that cannot be looked up.
@@ -86,25 +80,23 @@ impl Pattern {
             return Ok(vec![PathBuf::from(&self.absolute)]);
         }
         let last = self.text.rsplit('/').next().unwrap_or_default();
-        let matcher = glob::Pattern::new(last)?;
+        let matcher = Wildcards::new(last)?;
         // A file may exist only under its rotated names.
         let with_rotated = if last.ends_with('*') { self.text.clone() } else { format!("{}*", self.text) };
         let mut paths = self.set_aside()?;
-        for path in glob::glob_with(&with_rotated, GLOB_OPTIONS)? {
-            let path = match path {
-                Ok(path) => path,
-                Err(error) if error.error().kind() == io::ErrorKind::NotFound => continue,
-                Err(error) => error.path().join(last),
-            };
+        for path in wildcards::find(&with_rotated)? {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            let matches = |name: &String| name == last || matcher.matches_with(name, GLOB_OPTIONS);
+            // Such a name stands for a folder that cannot be listed.
+            let name = if with_rotated.ends_with(&*name) && !path.exists() { last.into() } else { name };
+            let matches = |name: &String| name == last || matcher.matches(name);
             let name = Some(name.to_string())
                 .filter(matches)
                 .or_else(|| rotation::originals(&name).into_iter().find(matches));
             if let Some(name) = name
                 && !matches!(metadata(&path), Ok(None))
             {
-                paths.push(std::path::absolute(path.with_file_name(name))?);
+                let is_text = path.to_str().is_some();
+                paths.push(std::path::absolute(if is_text { path.with_file_name(name) } else { path })?);
             }
         }
         Ok(paths)
@@ -116,13 +108,13 @@ impl Pattern {
         if plain == self.text {
             return Ok(Vec::new());
         }
-        let matcher = glob::Pattern::new(plain.rsplit('/').next().unwrap_or_default())?;
+        let matcher = Wildcards::new(plain.rsplit('/').next().unwrap_or_default())?;
         let is_meant = |path: &PathBuf| {
             let name = path.file_name().unwrap_or_default().to_string_lossy();
-            rotation::set_aside_targets(&name).any(|target| matcher.matches_with(target, GLOB_OPTIONS))
+            rotation::set_aside_targets(&name).any(|target| matcher.matches(target))
         };
-        let temporary = glob::glob_with(&format!("{}*.tmp", plain.trim_end_matches('*')), GLOB_OPTIONS)?;
-        Ok(temporary.flatten().filter(is_meant).map(std::path::absolute).collect::<Result<_, _>>()?)
+        let temporary = wildcards::find(&format!("{}*.tmp", plain.trim_end_matches('*')))?;
+        Ok(temporary.into_iter().filter(is_meant).map(std::path::absolute).collect::<Result<_, _>>()?)
     }
 }
 
@@ -172,9 +164,14 @@ pub(super) fn list(
     let mut owners = BTreeMap::<PathBuf, Vec<&str>>::new();
     let mut links = Links::default();
     let mut linked = Vec::new();
+    let mut misnamed = Vec::new();
     for pattern in patterns {
         for path in pattern.expand()? {
             let real = links.real_path(&path);
+            if real.to_str().is_none() {
+                misnamed.push(real);
+                continue;
+            }
             owners.entry(real.clone()).or_default().push(&pattern.absolute);
             linked.extend((real != path).then_some((real, path)));
         }
@@ -205,6 +202,11 @@ pub(super) fn list(
     for (root, listed) in &mut listing {
         pass_over_unfinished(listed, patterns);
         put_in_order(root, &mut listed.files);
+    }
+    // Positions are stored as text.
+    for path in misnamed {
+        let listed = listing.entry(path.to_string_lossy().into_owned().into()).or_default();
+        listed.unreadable.push((path, "the name is not UTF-8; rename the file".to_owned()));
     }
     Ok(listing)
 }
@@ -267,7 +269,7 @@ fn root_of(path: &Path, is_known: &dyn Fn(&Path) -> bool) -> PathBuf {
     original.map_or_else(|| path.to_owned(), |original| root_of(&original, is_known))
 }
 
-/// A file that is still being compressed exists twice.
+/// A file that is being compressed exists twice, until its original is shredded or deleted.
 fn pass_over_unfinished(listed: &mut Listed, patterns: &[Pattern]) {
     let with_content = listed.files.iter().filter(|file| file.stamp.size > 0);
     let originals: HashMap<String, Found> =
@@ -276,12 +278,21 @@ fn pass_over_unfinished(listed: &mut Listed, patterns: &[Pattern]) {
     let is_made_of = |file: &Found, original: &Found| {
         let begins_alike =
             || file.head().ok().zip(original.head().ok()).is_none_or(|(it, all)| all.starts_with(it));
-        original.stamp.created_ns <= file.stamp.created_ns && (original.is_rotated || begins_alike())
+        let is_intact = || (original.is_rotated && !original.is_random()) || begins_alike();
+        original.stamp.created_ns <= file.stamp.created_ns && is_intact()
     };
+    let compressed: HashSet<&str> = originals
+        .keys()
+        .filter(|name| rotation::is_compressed(name))
+        .map(|name| rotation::uncompressed(name))
+        .collect();
     let reason = |file: &Found| {
         let plain = rotation::uncompressed(file.name());
         if plain != file.name() && originals.get(plain).is_some_and(|original| is_made_of(file, original)) {
             return Some(format!("the compressed form of {plain}, which is read in its place"));
+        }
+        if file.is_rotated && compressed.contains(file.name()) && file.is_random() {
+            return Some("it has been shredded after its compression".to_owned());
         }
         let is_given = || patterns.iter().any(|it| !it.is_glob() && it.text.ends_with(file.name()));
         let is_temporary = rotation::without_temporary(file.name()).is_some()

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use klamm_types::{plural, random};
 
 use super::Shipping;
+use super::archives::Rotated;
 use super::compressing::Compressions;
 use super::content::{FileError, Found};
 use super::held::HeldFiles;
@@ -46,7 +47,29 @@ pub(super) struct FamilyLook {
     expired_ns: Option<i64>,
 }
 
+/// The time of a compressed file may be that of its compression, when newer lines had been written.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Turn {
+    ContinuedArchive,
+    NewArchive,
+    Plain,
+}
+
 impl FamilyLook {
+    /// Orders the families so that older lines are sent first.
+    pub(super) fn turn(&self) -> Option<(Turn, i64)> {
+        let Entry { file, id, .. } = self.entries.last()?;
+        let position = &self.family.positions[id];
+        let turn = if position.is_read || !file.is_compressed().unwrap_or(false) {
+            Turn::Plain
+        } else if position.sent_bytes > 0 {
+            Turn::ContinuedArchive
+        } else {
+            Turn::NewArchive
+        };
+        Some((turn, file.stamp.modified_ns))
+    }
+
     /// Moves its positions into `stored`.
     pub(super) fn store_in(&mut self, stored: &mut Stored) {
         if let Some(modified_ns) = self.expired_ns {
@@ -76,6 +99,8 @@ struct Looking<'a> {
     sent: OnceCell<SentFiles<'a>>,
     /// The FILEs that may have been rotated to an unknown name, each with its last position.
     unaccounted: Vec<(&'a Path, Position)>,
+    /// The same for those that have been moved away or deleted, and that a follower still reads.
+    departed: Vec<(&'a Path, Position)>,
     /// The positions of other shippers, with their names, by the name of their FILE.
     foreign: HashMap<&'a std::ffi::OsStr, Vec<(&'a str, &'a Position)>>,
     compressions: Compressions,
@@ -103,6 +128,7 @@ pub(super) fn take(
         matched: matched.map(|(position, _)| position.id).collect(),
         sent: OnceCell::new(),
         unaccounted: Vec::new(),
+        departed: Vec::new(),
         foreign,
         compressions: Compressions::find(&drafts, shipping.follows, now_ms),
         look: Look::default(),
@@ -122,6 +148,7 @@ pub(super) fn take(
         }
     }
     looking.add_siblings(&listing, &mut unlisted);
+    looking.add_archives(&listing);
     if changed.is_empty() {
         return Ok(Some(looking.look));
     }
@@ -166,6 +193,7 @@ impl<'a> Looking<'a> {
             it.file.is_rotated && it.position.as_ref().is_some_and(|(position, _)| is_current(position, root))
         });
         self.unaccounted.extend(draft.position_of_lost_file().map(|position| (root, position)));
+        self.departed.extend(draft.position_of_departed_file().map(|position| (root, position)));
         let positions = self.positions_of(&mut draft);
         let mut is_readable = listed.unreadable.is_empty();
         let mut entries = Vec::new();
@@ -432,7 +460,7 @@ impl<'a> Looking<'a> {
             let what = if root.exists() { "truncated or replaced" } else { "deleted or moved away" };
             Notice::Warning(format!(
                 "{} was {what}, and no rotated file beside it has its lines; any that were added after line \
-                 {sent_lines} are lost",
+                 {sent_lines} are lost, unless you add a pattern for the place where it has gone",
                 path.display()
             ))
         })
@@ -446,6 +474,21 @@ impl<'a> Looking<'a> {
         KnownFiles {
             listed: listing.values().flat_map(Listed::inodes).collect(),
             with_positions: present.map(|it| (it.stamp.inode, it.stamp.created_ns)).collect(),
+        }
+    }
+
+    fn add_archives(&mut self, listing: &Listing) {
+        if self.unaccounted.is_empty() && self.departed.is_empty() {
+            return;
+        }
+        let known = &self.known_files(listing);
+        let last: HashMap<&Path, &Position> =
+            self.unaccounted.iter().chain(&self.departed).map(|(root, position)| (*root, position)).collect();
+        for look in &self.look.families {
+            if let Some(last) = last.get(look.root.as_path()) {
+                let rotated = Rotated { look, last, known, is_text: self.shipping.is_text };
+                self.look.notices.extend(rotated.losses());
+            }
         }
     }
 

@@ -10,6 +10,10 @@ use std::path::{Path, PathBuf};
 use klamm_types::Order as _;
 
 use super::content::{FileError, Found};
+use super::evidence::{
+    common_end, copy_basis, is_backup_of, is_compression, is_same_file, is_sought, is_unseen_copy,
+    may_be_compression, may_have_become_copy, was_there_at_loss,
+};
 use super::held::HeldFiles;
 use super::listing::{Listed, Listing, unlisted_files};
 use super::position::{Position, is_current};
@@ -129,7 +133,7 @@ impl<'a> Matcher<'a> {
         matcher.drafts.iter_mut().for_each(Draft::by_name_if_copied);
         matcher.drafts.iter_mut().for_each(Draft::by_rotation);
         matcher.drafts.iter_mut().for_each(Draft::notice_truncation);
-        matcher.by_derived_name();
+        matcher.by_copy();
         matcher.by_search(false);
         matcher.drafts.iter_mut().for_each(|draft| draft.by_name(false));
         matcher.by_deleted_file();
@@ -189,10 +193,9 @@ impl<'a> Matcher<'a> {
 
     fn by_time(&mut self) {
         let mut free = HashMap::<i64, Vec<(usize, usize)>>::new();
-        for (family, draft) in self.drafts.iter().enumerate() {
-            for (index, candidate) in draft.candidates.iter().enumerate().filter(|(_, it)| it.is_free()) {
-                free.entry(candidate.file.stamp.modified_ns).or_default().push((family, index));
-            }
+        for (family, index) in self.free_places() {
+            let modified_ns = self.drafts[family].candidates[index].file.stamp.modified_ns;
+            free.entry(modified_ns).or_default().push((family, index));
         }
         for own in 0..self.drafts.len() {
             let mut unused = std::mem::take(&mut self.drafts[own].unused);
@@ -219,40 +222,47 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    /// Rotation to a name that is not known as a rotated one, and that another argument matches.
-    fn by_derived_name(&mut self) {
+    /// A listed copy that has no known rotated name: a compression under any name, or another copy under a derived one.
+    fn by_copy(&mut self) {
+        let mut free = self.free_places();
+        free.order_by_key(|&(family, index)| self.drafts[family].candidates[index].file.stamp.modified_ns);
         for own in 0..self.drafts.len() {
             let root = self.drafts[own].root;
             let is_replaced = self.drafts[own].candidates.last().is_some_and(|it| !it.file.is_rotated);
             let mut unused = std::mem::take(&mut self.drafts[own].unused);
             unused.retain(|position| {
-                if !is_sought(position) {
-                    return true;
-                }
-                let was_current = is_current(position, root);
-                // Another program's file may have a few lines like these.
-                let is_distinct =
-                    !position.is_short() || rotation::without_temporary(&position.name).is_some();
-                let is_rotation = |other: &Path, file: &Found| {
-                    let is_renamed = was_current
-                        && (is_replaced || rotation::is_compressed(file.name()))
-                        && rotation::is_derived(file.name(), &position.name);
-                    is_renamed
-                        || (is_distinct
-                            && may_be_compression(file, position)
-                            && is_related((root, &position.name), (other, file.name())))
+                let is_renamed = |file: &Found| {
+                    let has_gone = is_replaced || rotation::is_compressed(file.name());
+                    (is_current(position, root)
+                        && has_gone
+                        && rotation::is_derived(file.name(), &position.name))
+                        || rotation::is_set_aside_for(&position.name, file.name())
                 };
-                let mut candidates = Vec::new();
-                for other in self.drafts.iter_mut().filter(|draft| draft.root.file_name() != root.file_name())
-                {
-                    let free = other.candidates.iter_mut().filter(|it| it.is_free());
-                    candidates.extend(free.filter(|it| is_rotation(other.root, &it.file)));
-                }
-                candidates.order_by_key(|it| it.file.stamp.modified_ns);
-                !candidates.into_iter().any(|it| it.offer(position, Basis::Rotation))
+                !free.iter().any(|&(family, index)| {
+                    let other = &mut self.drafts[family];
+                    let candidate = &mut other.candidates[index];
+                    if !candidate.is_free() || !was_there_at_loss(&candidate.file, position) {
+                        return false;
+                    }
+                    // Logs of one name in two directories are those of two programs.
+                    let has_its_name =
+                        other.root.file_name() != root.file_name() && is_renamed(&candidate.file);
+                    let is_copy = has_its_name || is_compression(&candidate.file, position);
+                    is_copy && candidate.offer(position, Basis::Rotation)
+                })
             });
             self.drafts[own].unused = unused;
         }
+    }
+
+    /// The family and the index of each candidate that can take a position.
+    fn free_places(&self) -> Vec<(usize, usize)> {
+        let mut places = Vec::new();
+        for (family, draft) in self.drafts.iter().enumerate() {
+            let free = draft.candidates.iter().enumerate().filter(|(_, it)| it.is_free());
+            places.extend(free.map(|(index, _)| (family, index)));
+        }
+        places
     }
 
     /// Looks for files that have got a name that no argument covers: the same files, or else their copies.
@@ -307,6 +317,7 @@ impl<'a> Matcher<'a> {
                     !self.listed.contains(&file.stamp.inode)
                         && position.missing_since_ms.is_none()
                         && is_same_file(file, position, true)
+                        && (position.known_bytes > 0 || !file.is_random())
                         && (file.is_unchanged(position) || file.has(position).unwrap_or(false))
                 };
                 if let Some(file) = open.filter(is_its) {
@@ -381,6 +392,13 @@ impl Draft<'_> {
             (position.is_empty() && position.stamp != current.file.stamp).then_some(position)
         });
         gone.chain(changed).find(|it| is_current(it, self.root)).cloned()
+    }
+
+    /// The same, if a follower still reads that file outside of its directory.
+    pub(super) fn position_of_departed_file(&self) -> Option<Position> {
+        let held = self.candidates.iter().filter(|it| it.file.held.is_some());
+        let mut positions = held.filter_map(|it| it.position.as_ref()).map(|(position, _)| position);
+        positions.find(|it| is_current(it, self.root)).cloned()
     }
 
     /// After `copytruncate`, a program may write the same again. The position then belongs to the copy.
@@ -512,80 +530,6 @@ impl Draft<'_> {
     }
 }
 
-/// Without birth times, a reused inode is told apart only by the way in which files of one family get their names.
-fn is_same_file(file: &Found, position: &Position, is_of_family: bool) -> bool {
-    let is_plausible = file.stamp.modified_ns == position.stamp.modified_ns
-        || (is_of_family && (file.is_rotated || file.name() == position.name));
-    file.stamp.is_same_file(position.stamp) && (file.stamp.created_ns.is_some() || is_plausible)
-}
-
-/// Whether `file` had no lines of its own at `position`, and has to be judged again: it may be the growing file of a compression.
-fn may_have_become_copy(file: &Found, position: &Position) -> bool {
-    let is_renamed = position.is_empty() && position.name != file.name();
-    let has_no_lines =
-        position.is_copy || (position.known_bytes == 0 && rotation::is_compressed(file.name()));
-    is_renamed || (has_no_lines && file.stamp.size != position.stamp.size)
-}
-
-/// Whether the names and the times allow that `file` was compressed from the plain file of `position` since the last look.
-fn may_be_compression(file: &Found, position: &Position) -> bool {
-    if !rotation::is_compressed(file.name()) || rotation::is_compressed(&position.name) {
-        return false;
-    }
-    if rotation::is_set_aside(&position.name) {
-        return rotation::is_set_aside_for(&position.name, file.name());
-    }
-    // A copy that has kept the time of its original is found by that.
-    !file.stamp.has_kept_time() && file.stamp.created_ns >= position.stamp.created_ns
-}
-
-/// Whether a plain and a compressed file, each given by its root and its name, may belong to one log.
-pub(super) fn is_related((root, name): (&Path, &str), (other_root, compressed): (&Path, &str)) -> bool {
-    let is_derived = |name: &str, root: &Path| {
-        root.file_name()
-            .and_then(|it| it.to_str())
-            .is_some_and(|original| rotation::is_derived(name, original))
-    };
-    // Logs of one name in two directories are those of two programs.
-    if root.file_name() == other_root.file_name() {
-        return root == other_root;
-    }
-    rotation::is_set_aside_for(name, compressed)
-        || is_derived(compressed, root)
-        || is_derived(name, other_root)
-}
-
-/// Whether the file was there at the last look, and had content.
-pub(super) fn is_sought(position: &Position) -> bool {
-    position.missing_since_ms.is_none() && position.known_bytes > 0 && !position.is_beside_copy()
-}
-
-/// Whether an editor has kept `file` as it was, and has written `current` in its place.
-fn is_backup_of(file: &Found, current: &Found, position: &Position) -> bool {
-    rotation::is_backup(file.name(), current.name())
-        && position.name == current.name()
-        && (!position.is_short() || current.stamp.size > position.sent_bytes)
-        && file.end().and_then(|end| current.has(&end)).unwrap_or(false)
-}
-
-/// Whether `file` was made of `deleted`, which was empty at the last look.
-fn is_unseen_copy(file: &Found, deleted: &Found) -> Result<bool, FileError> {
-    let is_later = file.stamp.created_ns >= deleted.stamp.created_ns;
-    let is_distinct = |end: Position| end.sent_bytes > 0 && (file.is_rotated || !end.is_short());
-    Ok(is_later && common_end(deleted, file)?.is_some_and(is_distinct))
-}
-
-/// The end of the shorter of two files, if the other begins with all of it.
-fn common_end(one: &Found, other: &Found) -> Result<Option<Position>, FileError> {
-    for (shorter, longer) in [(one, other), (other, one)] {
-        let end = shorter.end()?;
-        if longer.has(&end)? {
-            return Ok(Some(end));
-        }
-    }
-    Ok(None)
-}
-
 /// Where files begin alike, several positions fit. A later one counts if the file is as long, or may have grown from it.
 fn fits_better(rival: &Position, position: &Position, candidate: &mut Candidate, root: &Path) -> bool {
     is_sought(rival)
@@ -600,28 +544,4 @@ fn has_other_time(candidate: &mut Candidate, position: &Position) -> bool {
     candidate.file.stamp.has_kept_time()
         && candidate.has(position)
         && candidate.attempt(Found::last_tail).is_some_and(|tail| tail.end == position.known_bytes)
-}
-
-/// Why a file that no argument covers may be a copy of the one that `position` was in.
-fn copy_basis(file: &Found, position: &Position, root: &Path) -> Option<Basis> {
-    let name = file.name();
-    if name == position.name && !file.stamp.has_time_of(position.stamp) {
-        return None;
-    }
-    // Another program's file may have a name and a few lines like these.
-    let is_distinct = rotation::is_compressed(name) || !position.is_short();
-    let is_rotation = rotation::uncompressed(name) == position.name
-        || (is_current(position, root)
-            && (rotation::has_suffix_after(name, &position.name)
-                || (is_distinct && rotation::is_rotation_of(name, &position.name))));
-    let is_new = file.stamp.modified_ns >= position.stamp.kept_times()[1];
-    // Two programs can write at the same moment, but only a copy is older than its inode and ends where the original did.
-    let is_copy = || {
-        (file.stamp.has_kept_time() || file.stamp.created_ns.is_none())
-            && file.last_tail().is_ok_and(|tail| tail.end <= position.known_bytes)
-    };
-    let has_its_time =
-        file.stamp.has_time_of(position.stamp) && (is_rotation || name == position.name || is_copy());
-    let by_time = has_its_time.then_some(Basis::Time);
-    by_time.or((is_rotation && is_new).then_some(Basis::Rotation))
 }

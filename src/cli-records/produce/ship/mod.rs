@@ -5,11 +5,13 @@
 //! ```
 
 mod agreement;
+mod archives;
 mod compressing;
 mod content;
 mod counter;
 mod dry_run;
 mod ending;
+mod evidence;
 mod gaps;
 mod held;
 mod line_times;
@@ -27,6 +29,7 @@ mod shipper;
 mod siblings;
 mod store;
 mod topic;
+mod wildcards;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

@@ -66,6 +66,10 @@ impl Surroundings<'_> {
         if !file.is_rotated {
             return Ok(Decision::Send);
         }
+        // logrotate shreds a file before it deletes that.
+        if self.unused.iter().any(|it| it.stamp.is_same_file(file.stamp)) && file.is_random() {
+            return Ok(Decision::Wait(None));
+        }
         if let Some((current, position)) = self.current
             && self.is_copy(file, current)?
         {

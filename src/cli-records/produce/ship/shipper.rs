@@ -372,6 +372,7 @@ impl<'a> Shipper<'a> {
             self.hold(&look.families, now_ms);
             self.waits.add_look(&look.families, Moment::now(&**clock));
         }
+        look.families.order_by_key(FamilyLook::turn);
         look.families.iter_mut().for_each(|family| family.store_in(&mut positions.stored));
         let is_first_run =
             self.shipping.patterns.iter().any(|it| !positions.stored.has_pattern(&it.absolute));
@@ -383,7 +384,6 @@ impl<'a> Shipper<'a> {
         if is_first_run {
             self.commit(positions)?;
         }
-        look.families.order_by_key(|family| family.entries.last().map(|entry| entry.file.stamp.modified_ns));
         let mut is_settled = true;
         for family in &look.families {
             is_settled &= self.send_family(family, positions)?;

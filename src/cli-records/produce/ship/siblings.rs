@@ -8,10 +8,11 @@ use klamm_types::Order as _;
 
 use super::content::Found;
 use super::position::{Position, Stamp};
+use super::wildcards;
 use crate::produce::rotation;
 
 /// The wildcards for a number or a date, and for the name of a weekday or a month.
-const NUMBER: &str = "[0-9]*";
+pub(super) const NUMBER: &str = "[0-9]*";
 const WORD: &str = "[A-Z]*";
 
 /// The files that are listed or have a position.
@@ -22,7 +23,7 @@ pub(super) struct KnownFiles {
 }
 
 impl KnownFiles {
-    fn contains(&self, stamp: Stamp) -> bool {
+    pub(super) fn contains(&self, stamp: Stamp) -> bool {
         self.listed.contains(&stamp.inode) || self.with_positions.contains(&(stamp.inode, stamp.created_ns))
     }
 }
@@ -118,8 +119,7 @@ pub(super) fn of_link(targets: &BTreeSet<(i64, &Path)>, known: &KnownFiles) -> O
     let ((since_ns, first), (_, last)) = targets.first().zip(targets.last())?;
     let pattern = common_pattern(first, last).filter(|_| first != last)?;
     let matcher = glob::Pattern::new(&pattern).ok()?;
-    let options = glob::MatchOptions { require_literal_leading_dot: true, ..glob::MatchOptions::new() };
-    let paths = glob::glob_with(&format!("{}*", pattern.trim_end_matches('*')), options).ok()?.flatten();
+    let paths = wildcards::find(&format!("{}*", pattern.trim_end_matches('*'))).ok()?.into_iter();
     let paths =
         paths.filter(|path| path.to_str().is_some_and(|path| matcher.matches(rotation::uncompressed(path))));
     let stamp = |path: &Path| Some(Stamp::of(&fs::metadata(path).ok().filter(fs::Metadata::is_file)?));
@@ -157,7 +157,7 @@ fn common_ends<'a>(one: &'a str, other: &str) -> (&'a str, &'a str) {
 }
 
 /// Matches the names that `original` gets if `renamed` is one of them; `None` if that has no number or date.
-fn renaming_pattern(original: &str, renamed: &str) -> Option<String> {
+pub(super) fn renaming_pattern(original: &str, renamed: &str) -> Option<String> {
     let (start, end) = common_ends(renamed, original);
     let added = &renamed[start.len()..renamed.len() - end.len()];
     let is_punctuation = |character: char| !character.is_alphanumeric();

@@ -54,7 +54,7 @@ impl<'a> PositionsTopic<'a> {
         {
             return Err(SendError::Permanent(anyhow!(
                 "retention would delete the positions in topic {POSITIONS_TOPIC}; run {}",
-                suggest!("configs set {} cleanup.policy=compact", resource)
+                suggest!("configs set {} cleanup.policy=compact --execute", resource)
             )));
         }
         Ok(Self {

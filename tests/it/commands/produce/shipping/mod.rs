@@ -1,5 +1,6 @@
 //! `--resume` and `--follow`.
 
+mod archives;
 mod compressing;
 mod contents;
 mod files;
