@@ -105,7 +105,7 @@ impl Entities {
 #[command(after_help = "\
 Examples:
   klamm configs set topic:orders retention.ms=7d segment.bytes=100MiB -d data
-  klamm configs set topic:orders cleanup.policy+=compact
+  klamm configs set topic:orders cleanup.policy+=compact --execute
   klamm configs set broker log.retention.ms=86400000
   klamm configs set user:alice producer_byte_rate=1048576")]
 struct SetArgs {
@@ -133,6 +133,10 @@ struct ChangeOptions {
     /// Only validate the change, and count the records that it would delete; do not apply it
     #[arg(long, visible_alias = "dry-run")]
     validate_only: bool,
+
+    /// Also apply a change that deletes existing records; without this, such a change is only shown, with exit code 1
+    #[arg(long, conflicts_with = "validate_only")]
+    execute: bool,
 
     /// Print one JSON object for each change: entity, key, operation, value, applied
     #[arg(long)]
@@ -324,21 +328,22 @@ fn change(
             return Err(usage(format!("{} is given twice", change.key)));
         }
     }
-    let validate_only = options.validate_only;
     let is_on_directory = matches!(options.connection.target()?, Target::Dir(_));
     options.connection.for_changing(output, async |cluster, output| {
+        // A broker may delete them as soon as it has the change.
+        let due = due_records(&cluster, Change { entity, changes, is_on_directory }).await;
+        let is_held_back = due.may_exist() && !options.execute && !options.validate_only;
+        let validate_only = options.validate_only || is_held_back;
         match entity.api() {
             ConfigApi::Quotas(quota_entity) => {
                 let changes = changes.iter().map(quota_change).collect::<anyhow::Result<Vec<_>>>()?;
                 cluster.alter_quotas(quota_entity, &changes, validate_only).await?;
             }
             ConfigApi::Configs(resource_type) => {
-                // A broker may delete them as soon as it has the change.
-                let due = due_records(&cluster, Change { entity, changes, is_on_directory }).await;
                 alter(&cluster, entity, resource_type, changes, validate_only).await?;
-                due.warn(validate_only, output);
             }
         }
+        due.warn(validate_only, output);
         if options.json {
             for change in changes {
                 output.json(&serde_json::json!({
@@ -349,10 +354,13 @@ fn change(
                     "applied": !validate_only,
                 }))?;
             }
-            return Ok(Exit::Done);
         }
-        let verb = if validate_only { "validated" } else { "applied" };
-        output.info(format_args!("{entity}: {verb} {}", plural(changes.len(), "change")));
-        Ok(Exit::Done)
+        if is_held_back {
+            output.error("nothing was changed: add --execute to apply a change that may delete records");
+        } else if !options.json {
+            let verb = if validate_only { "validated" } else { "applied" };
+            output.info(format_args!("{entity}: {verb} {}", plural(changes.len(), "change")));
+        }
+        Ok(Exit::failed_if(is_held_back))
     })
 }

@@ -1,4 +1,4 @@
-//! Counts the records that a change of settings makes due for deletion, so that a slip in a retention is noticed.
+//! Counts the records that a change of settings makes due for deletion, so that a slip in a retention deletes nothing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -58,12 +58,17 @@ pub(crate) async fn due_records(cluster: &Cluster, change: Change<'_>) -> DueRec
     let is_of_brokers = change.entity.is_of_brokers();
     let keys: &[&str] = if is_of_brokers { &BROKER_KEYS } else { &TOPIC_KEYS };
     if (is_of_brokers || change.entity.topic().is_some())
-        && change.changes.iter().any(|it| keys.contains(&it.key.as_str()))
+        && change.changes.iter().any(|it| keys.contains(&it.key.as_str()) && !keeps_more(it))
         && let Err(error) = due.count(cluster, change).await
     {
         due.uncounted.push(format!("{error:#}"));
     }
     due
+}
+
+/// Whether it lifts a limit or turns tiering on, whatever the settings were.
+fn keeps_more(change: &ConfigChange) -> bool {
+    matches!(change.value.as_deref(), Some("-1" | "true"))
 }
 
 impl DueRecords {
@@ -106,6 +111,11 @@ impl DueRecords {
         Ok(())
     }
 
+    /// Also true if they cannot be counted.
+    pub(crate) fn may_exist(&self) -> bool {
+        !self.counted.is_empty() || !self.uncounted.is_empty()
+    }
+
     pub(crate) fn warn(&self, is_preview: bool, output: &mut Output) {
         let outcome = match (is_preview, self.is_on_directory) {
             (true, _) => "The change would delete them",
@@ -124,7 +134,9 @@ impl DueRecords {
                     format!("the retention of {} makes about {records} due", ByteSize(*bytes))
                 }
                 Rule::Compaction => {
-                    format!("compaction makes up to {records} due, all but the last of each key")
+                    format!(
+                        "compaction makes up to {records} due, all but the last of each key, and all without a key"
+                    )
                 }
                 Rule::EndOfTiering => {
                     format!("the end of tiering makes {records} due, which are only in the tier")
@@ -266,7 +278,10 @@ impl Logs<'_> {
                     self.offsets_at(self.cluster.clock().now_ms().saturating_sub(ms).max(0), &ends).await?
                 }
                 Rule::Size(bytes) => self.within_size(broker, bytes, &starts, &ends).await?,
-                Rule::Compaction => ends.iter().map(|end| end - 1).collect(),
+                // The only record of a partition may lack a key.
+                Rule::Compaction => {
+                    starts.iter().zip(&ends).map(|(start, end)| (end - 1).max(start + 1).min(*end)).collect()
+                }
                 Rule::EndOfTiering => self.local_starts(broker).await?,
             };
             let due = kept_from.iter().zip(&starts).map(|(kept_from, start)| (kept_from - start).max(0));

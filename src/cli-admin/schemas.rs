@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail, ensure};
 use clap::Subcommand;
+use klamm_cli_base::args::DryRun;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::{Output, Table};
-use klamm_cli_base::schemas::{Registry, RegistryConnection, percent_encode};
+use klamm_cli_base::schemas::{Registry, RegistryConnection, RegistryError, percent_encode};
 use klamm_cli_base::text_file;
 use klamm_schemas::Kind;
 use serde_json::{Value, json};
@@ -19,7 +20,7 @@ Examples:
   klamm schemas register orders-value order.avsc
   klamm schemas check orders-value order.avsc
   klamm schemas get orders-value
-  klamm schemas delete orders-value")]
+  klamm schemas delete orders-value --execute")]
 pub struct Args {
     #[command(subcommand)]
     action: Action,
@@ -128,9 +129,9 @@ struct RegisterArgs {
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm schemas delete orders-value 2
   klamm schemas delete orders-value
-  klamm schemas delete orders-value --permanent")]
+  klamm schemas delete orders-value 2 --execute
+  klamm schemas delete orders-value --permanent --execute")]
 struct DeleteArgs {
     /// Subject to delete
     subject: String,
@@ -141,6 +142,13 @@ struct DeleteArgs {
     /// Permanently delete a subject or version that is already soft-deleted
     #[arg(long)]
     permanent: bool,
+
+    /// Delete the versions; without this, only show what would be deleted
+    #[arg(long)]
+    execute: bool,
+
+    #[command(flatten)]
+    _dry_run: DryRun,
 
     #[command(flatten)]
     common: RegistryConnection,
@@ -160,7 +168,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             Action::Get(args) => get(args, &registry, output).await,
             Action::Register(args) => register(args, &registry, output).await,
             Action::Check(args) => check(args, &registry, output).await,
-            Action::Delete(args) => delete(args, &registry, output).await,
+            Action::Delete(args) if args.execute => delete(args, &registry, output).await,
+            Action::Delete(args) => preview_deletion(args, &registry, output).await,
         }
     })
 }
@@ -287,5 +296,49 @@ async fn delete(args: &DeleteArgs, registry: &Registry, output: &mut Output) -> 
     );
     let how = if args.permanent { "permanently deleted" } else { "soft-deleted; records can still be read" };
     output.info(format_args!("{}: version {numbers} {how}", args.subject));
+    Ok(Exit::Done)
+}
+
+/// Only the deletion itself shows whether the subject is read-only, or another schema refers to it.
+async fn preview_deletion(
+    args: &DeleteArgs,
+    registry: &Registry,
+    output: &mut Output,
+) -> anyhow::Result<Exit> {
+    let subject = &args.subject;
+    let path = format!("/subjects/{}/versions", percent_encode(subject));
+    let all: Vec<i64> =
+        serde_json::from_value(registry.request("GET", &format!("{path}?deleted=true"), None).await?)?;
+    let live: Vec<i64> = match registry.request("GET", &path, None).await {
+        Err(error) if error.downcast_ref().is_some_and(RegistryError::is_not_found) => Vec::new(),
+        found => serde_json::from_value(found?)?,
+    };
+    let chosen = match &args.version {
+        Some(version) => {
+            let is_latest = ["latest", "-1"].contains(&version.as_str());
+            let one = format!("{path}/{}?deleted={}", percent_encode(version), !is_latest);
+            Vec::from_iter(registry.request("GET", &one, None).await?["version"].as_i64())
+        }
+        None if args.permanent => all,
+        None => live.clone(),
+    };
+    let is_live = chosen.iter().any(|version| live.contains(version));
+    if args.permanent && is_live {
+        bail!(
+            "{subject}: only what is soft-deleted can be deleted permanently; first delete it without '--permanent'"
+        );
+    }
+    ensure!(
+        args.permanent || is_live,
+        "{subject}: that is already soft-deleted; '--permanent' deletes it for good"
+    );
+    let numbers = Vec::from_iter(chosen.iter().map(ToString::to_string)).join(", ");
+    let how = if args.permanent {
+        "permanently deleted; records that use it become unreadable"
+    } else {
+        "soft-deleted"
+    };
+    output.line(format_args!("{subject}: version {numbers} would be {how}"))?;
+    output.info("nothing was deleted: add --execute to delete");
     Ok(Exit::Done)
 }

@@ -4,8 +4,14 @@ use clap::ArgMatches;
 
 /// The commands that need their `--execute` only for some changes. Each calls [`klamm_cli_base::preview::begin`] itself if its
 /// arguments alone tell that it is a preview.
-const MAY_ACT_WITHOUT_EXECUTE: [&[&str]; 3] =
-    [&["acls", "revoke"], &["cluster", "elect-leaders"], &["mirror", "run"]];
+const MAY_ACT_WITHOUT_EXECUTE: [&[&str]; 6] = [
+    &["acls", "revoke"],
+    &["cluster", "elect-leaders"],
+    &["configs", "set"],
+    &["configs", "unset"],
+    &["mirror", "run"],
+    &["reassign", "run"],
+];
 
 pub(crate) fn is_requested(mut matches: &ArgMatches) -> bool {
     let mut path = Vec::new();

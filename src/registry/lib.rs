@@ -64,7 +64,7 @@ pub enum RegistryError {
     Partitions { topic: String, count: usize },
     #[error(
         "topic {0} is not compacted, so it would lose schemas: {remedy}",
-        remedy = suggest!("configs set topic:{} cleanup.policy=compact", .0)
+        remedy = suggest!("configs set topic:{} cleanup.policy=compact --execute", .0)
     )]
     NotCompacted(String),
     #[error("cannot write to topic {topic}: {why}")]

@@ -78,7 +78,7 @@ async fn check_policy(cluster: &Cluster, topic: &str) -> Result<(), RegistryErro
         Some(policy) if policy.delete => {
             tracing::warn!(
                 "topic {topic} loses schemas to retention: {}",
-                suggest!("configs set topic:{} cleanup.policy=compact", topic)
+                suggest!("configs set topic:{} cleanup.policy=compact --execute", topic)
             );
             Ok(())
         }

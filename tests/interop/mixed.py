@@ -248,7 +248,7 @@ class MixedCluster(Cluster):
     def give_lead(self, topic: str, wanted: MixedNode) -> None:
         """Makes it the preferred leader of all the topic's partitions, and their leader."""
         replicas = [wanted.number, *(node.number for node in self.brokers if node is not wanted)]
-        self.must("reassign", "run", f"{topic}={','.join(map(str, replicas))}")
+        self.must("reassign", "run", "--execute", f"{topic}={','.join(map(str, replicas))}")
         deadline = time.monotonic() + PATIENCE
         while self.leaders(topic) != {wanted.number}:
             _, out, err = self.run("cluster", "elect-leaders", topic)

@@ -4,6 +4,7 @@
 //! {"version":1,"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3],"log_dirs":["any","any","any"]}]}
 //! ```
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::str::FromStr;
 
@@ -116,6 +117,10 @@ impl RequestedAssignments {
         topics.order();
         topics.dedup();
         topics
+    }
+
+    pub(super) fn partitions_in_files(&self) -> BTreeSet<TopicPartition> {
+        self.targets.keys().cloned().collect()
     }
 
     /// Expands the assignments to single partitions. Reports partitions that do not exist; the flag is false if there

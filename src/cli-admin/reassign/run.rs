@@ -77,6 +77,11 @@ pub(super) struct Args {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     give_up_after: Option<Duration>,
 
+    /// Also apply an assignment on the command line that leaves a partition fewer replicas; without this, nothing is changed,
+    /// and the exit code is 1
+    #[arg(long)]
+    execute: bool,
+
     /// Print one JSON object per line for each completed partition: topic, partition, replicas, moved
     #[arg(long)]
     json: bool,
@@ -120,11 +125,17 @@ async fn execute(
     let topics: BTreeSet<String> = requested.topics().into_iter().collect();
     let snapshot = Snapshot::at(cluster, &topics).await?;
     let directories = requested.directories.clone();
+    let planned = requested.partitions_in_files();
     let (targets, complete) = requested.resolve(&snapshot.metadata, output)?;
     let states = State::of(&snapshot, &targets);
     let is_possible = check(cluster, &snapshot, &targets, &states, output).await?;
     if !(directories.check(cluster, output).await && complete && is_possible) {
         output.error("nothing was changed");
+        return Ok(Exit::Failed);
+    }
+    let reduced = warn_of_fewer_replicas(&snapshot, &targets, &states, output);
+    if !args.execute && !reduced.is_subset(&planned) {
+        output.error("nothing was changed: add --execute to delete those replicas");
         return Ok(Exit::Failed);
     }
     warn_of_shorter(cluster, &snapshot.metadata, &targets, output).await;
@@ -208,24 +219,36 @@ async fn check(
             is_possible = false;
         }
     }
-    let fewer = |(partition, target): &(&TopicPartition, &Vec<i32>)| {
-        states[*partition] == State::NotStarted && target.len() < snapshot.replicas(partition).len()
-    };
-    let mut reduced = targets.iter().filter(fewer);
-    if let Some((partition, target)) = reduced.next() {
-        let others = Some(reduced.count()).filter(|count| *count > 0);
-        let others = others.map(|count| format!(", and that of {} too", plural(count, "other partition")));
-        output.warn(format_args!(
-            "{partition}: the number of replicas falls from {} to {}{}; to move a partition, list all of its replicas",
-            snapshot.replicas(partition).len(),
-            target.len(),
-            others.unwrap_or_default()
-        ));
-    }
     for id in down {
         output.warn(format_args!("broker {id} is down: reassignments to it will wait until it is back"));
     }
     Ok(is_possible)
+}
+
+/// Returns the partitions that lose replicas.
+fn warn_of_fewer_replicas(
+    snapshot: &Snapshot,
+    targets: &Targets,
+    states: &BTreeMap<TopicPartition, State>,
+    output: &mut Output,
+) -> BTreeSet<TopicPartition> {
+    let has_fewer = |partition: &&TopicPartition| {
+        states[*partition] == State::NotStarted
+            && targets[*partition].len() < snapshot.replicas(partition).len()
+    };
+    let reduced: BTreeSet<TopicPartition> = targets.keys().filter(has_fewer).cloned().collect();
+    if let Some(first) = reduced.first() {
+        let others = match reduced.len() - 1 {
+            0 => String::new(),
+            count => format!(", and that of {} too", plural(count, "other partition")),
+        };
+        output.warn(format_args!(
+            "{first}: the number of replicas falls from {} to {}{others}; to move a partition, list all of its replicas",
+            snapshot.replicas(first).len(),
+            targets[first].len()
+        ));
+    }
+    reduced
 }
 
 fn write_rollback(

@@ -47,7 +47,7 @@ pub(super) fn check(step: &mut Step, may_lift: bool, now_ms: i64) -> anyhow::Res
         warnings.push(format!(
             "all records of topic {name} are older than its retention of {retention}, so it gets \
              {RETENTION_MS}=-1; {} lets them expire",
-            suggest!("configs set topic:{} {}={}", name, RETENTION_MS, limit_ms)
+            suggest!("configs set topic:{} {}={} --execute", name, RETENTION_MS, limit_ms)
         ));
         step.settings.insert(RETENTION_MS.to_owned(), "-1".to_owned());
     } else if oldest < horizon_ms {
@@ -90,7 +90,7 @@ pub(super) fn keep_older_records(step: &mut Step, given: &Settings) -> Vec<Strin
         warnings.push(format!(
             "topic {name} keeps {key}={default}, because the source's value could delete records that only the target has; \
              {} applies it",
-            suggest!("configs set topic:{} {}={}", name, key, new)
+            suggest!("configs set topic:{} {}={} --execute", name, key, new)
         ));
         step.settings.insert(key.to_owned(), default.to_owned());
     }

@@ -45,7 +45,8 @@ pub(super) const FILE: &str = "FILE";
 
 const TRIM: Alias = Hint("'klamm offsets trim TOPIC=end' deletes the records of a topic");
 const AFTER_TOPIC: Alias = Hint("write them after the topic: orders:0,2-4");
-const COMPACT: Alias = Hint("'klamm configs set topic:NAME cleanup.policy=compact' turns compaction on");
+const COMPACT: Alias =
+    Hint("'klamm configs set topic:NAME cleanup.policy=compact --execute' turns compaction on");
 const BY_KEY: Alias =
     Hint("'klamm get TOPIC KEY --all' prints the records of one key, and '--grep k:^KEY$' selects them here");
 const BY_HEADER: Alias =
@@ -378,7 +379,7 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("reassign status", "--preserve-throttles", Ignored),
     ("reassign cancel", "--reassignment-json-file", Collected),
     ("reassign run", "--additional", Ignored),
-    ("reassign run", "--execute --wait", Hint("this command applies the plan and waits without that flag")),
+    ("reassign run", "--wait", Hint("this command waits without that flag")),
     (
         "reassign run",
         "--dry-run",

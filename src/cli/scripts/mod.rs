@@ -84,8 +84,9 @@ pub(super) fn expand_script_name(line: Vec<OsString>) -> Vec<OsString> {
         _ => {}
     }
     let mut words = words.to_vec();
-    // With klamm's arguments in place of Kafka's file, these two are previews.
+    // With klamm's arguments in place of Kafka's file, these are previews.
     let is_applied = match script.as_str() {
+        "configs" => has_flag(&rest, "--alter") && !has_flag(&rest, "--validate-only"),
         "delete-records" => has_flag(&rest, "--offset-json-file"),
         "reassign-partitions" => has_flag(&rest, "--cancel") && has_flag(&rest, "--reassignment-json-file"),
         _ => false,
@@ -193,6 +194,10 @@ mod tests {
             (
                 "kafka-reassign-partitions --cancel --reassignment-json-file f",
                 "klamm reassign --cancel --reassignment-json-file f --execute",
+            ),
+            (
+                "kafka-configs --alter --topic t --add-config retention.ms=1",
+                "klamm configs --alter --topic t --add-config retention.ms=1 --execute",
             ),
             ("kafka-reassign-partitions --cancel t", "klamm reassign --cancel t"),
             (

@@ -122,7 +122,7 @@ fn note_unknown_settings(directory: &Directory, contents: &mut Contents) {
             let name = stored.name();
             contents.warnings.push(format!(
                 "topic {name} has been compacted; {} continues that",
-                suggest!("configs set topic:{} cleanup.policy=compact", name)
+                suggest!("configs set topic:{} cleanup.policy=compact --execute", name)
             ));
         }
     }
@@ -229,7 +229,10 @@ fn topic_of(
     let skips_damage = choice.is_partial && !directory.location().is_bucket();
     let mut logs = Vec::new();
     for partition in (0..found.partitions).map(|number| TopicPartition::new(name.clone(), number)) {
+        // A log that cannot be read is reported below.
+        let cleanable_end = directory.log(&partition).ok().flatten().and_then(|log| log.cleanable_end().ok());
         let log = log_of(directory, &partition, id, skips_damage).with_context(|| partition.to_string())?;
+        let log = log.map(|log| log.before_cleaning(cleanable_end.unwrap_or_default()));
         if log.as_ref().is_some_and(StoredLog::begins_in_old_format) {
             let source = TargetFlags::default().with("-d", directory.named_path());
             let remedy = old_format_remedy(name, &source, &TargetFlags::of_process());

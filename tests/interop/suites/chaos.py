@@ -239,7 +239,7 @@ class Mover(threading.Thread):
         targets = {partition: self.rng.sample(list(self.cluster.nodes), 3) for partition in self.rng.sample(range(self.partitions), self.at_once)}
         words = [f"{TOPIC}:{partition}={','.join(map(str, nodes))}" for partition, nodes in targets.items()]
         before = self.assignment()
-        code, _, err = self.cluster.run("reassign", "run", *words, seconds=PATIENCE)
+        code, _, err = self.cluster.run("reassign", "run", "--execute", *words, seconds=PATIENCE)
         if code != 0:
             self.refused, self.last = self.refused + 1, err.decode(errors="replace")
         elif before:
@@ -298,7 +298,7 @@ def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster,
         clients.start_all()
         wait_until("acknowledged records", lambda: clients.acknowledged() > 100, PATIENCE)
         for topic in ("__consumer_offsets", "__transaction_state"):
-            cluster.must("configs", "set", f"topic:{topic}", *compacted.SETTINGS)
+            cluster.must("configs", "set", "--execute", f"topic:{topic}", *compacted.SETTINGS)
         storm = make_storm(cluster, power, rng, world.sample is not None)
         mover = Mover(cluster, partitions, seed, moving)
         mover.start()

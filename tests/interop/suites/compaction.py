@@ -158,7 +158,7 @@ def values(cluster, *flags):
 
 def lead(cluster, *replicas):
     """The first one leads, while others may be away."""
-    cluster.must("reassign", "run", f"{TOPIC}={','.join(map(str, replicas))}")
+    cluster.must("reassign", "run", "--execute", f"{TOPIC}={','.join(map(str, replicas))}")
     wait_until(f"node {replicas[0]} leads", lambda: cluster.run("cluster", "elect-leaders", TOPIC) and cluster.leader(TOPIC, 0) == replicas[0],
                PATIENCE)
 

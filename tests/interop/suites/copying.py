@@ -441,7 +441,7 @@ class Storm:
         partition = f"{topic}:{self.rng.randrange(PARTITIONS)}"
         self.say(f"{partition} moves to nodes {nodes[:2]}, then to {nodes}")
         for replicas_wanted in (nodes[:2], nodes):
-            self.cluster.must("reassign", "run", f"{partition}={','.join(map(str, replicas_wanted))}", seconds=WAIT_SECONDS_MAX)
+            self.cluster.must("reassign", "run", "--execute", f"{partition}={','.join(map(str, replicas_wanted))}", seconds=WAIT_SECONDS_MAX)
         self.changes["partitions moved"] += 1
 
 

@@ -95,7 +95,7 @@ def old_formats(pair: Pair) -> None:
 def compacted_old_formats(pair: Pair) -> None:
     pair.replicate(OLD, [1, 2])
     for topic in OLD:
-        klamm_out("configs", "set", f"topic:{topic}", "cleanup.policy=compact", "segment.ms=1", "-b", pair.kafka.bootstrap)
+        klamm_out("configs", "set", "--execute", f"topic:{topic}", "cleanup.policy=compact", "segment.ms=1", "-b", pair.kafka.bootstrap)
     pair.wait()
     for topic in OLD:
         klamm_out("produce", topic, "--key", "other", "-b", pair.kafka.bootstrap, given="rolls the segment\n")

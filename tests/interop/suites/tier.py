@@ -125,7 +125,7 @@ def answers_about_offsets(client: Client) -> dict[str, Any]:
     found["sentinels after DeleteRecords"] = client.sentinels("timed")
     found["lookups by time after DeleteRecords"] = [client.lookup("timed", timestamp) for timestamp in times]
     found["records after DeleteRecords"] = client.read("timed")
-    client.run("configs", "set", "topic:timed", "retention.ms=1000")
+    client.run("configs", "set", "--execute", "topic:timed", "retention.ms=1000")
     wait_until("the tier has expired", lambda: client.lookup("timed", EARLIEST)[2] == RECORDS, PATIENCE)
     found["records after retention"] = client.read("timed")
     return found

@@ -205,7 +205,8 @@ async fn a_plan_warns_of_too_few_replicas_and_a_stopped_broker_learns_that_its_r
     eventually_blocking("both warnings", || warnings("-r 1") == [true, true]);
     assert_eq!([warnings("t -r 1"), warnings("t -r 2")], [[true, false], [false, false]]);
     nodes.stop(2);
-    klamm(&nodes, "reassign run t:0=1,2", "").succeeded();
+    assert!(klamm(&nodes, "reassign run t:0=1,2", "").failed(1).contains("add --execute"));
+    klamm(&nodes, "reassign run t:0=1,2 --execute", "").succeeded();
     nodes.start_one(2);
     nodes.until_logged(2, "the partition has moved to other brokers: stray partition renamed to").await;
 }

@@ -83,7 +83,7 @@ fn configs_show_their_sources() {
     assert!(broker.run(&["configs", "set", "topic:no", "retention.ms=1"]).failed(1).contains("topic:no"));
     assert!(broker.run(&["configs", "get", "topic:no"]).failed(1).contains("topic no does not exist"));
 
-    let changed = broker.run(&["configs", "set", "topic:t", "retention.ms=5", "--json"]).json();
+    let changed = broker.run(&["configs", "set", "--execute", "topic:t", "retention.ms=5", "--json"]).json();
     let reported = serde_json::json!({
         "entity": "topic:t", "key": "retention.ms", "operation": "set", "value": "5", "applied": true
     });

@@ -1,4 +1,4 @@
-//! A change of settings says how many records it makes due.
+//! A change of settings says how many records it makes due, and then needs `--execute`.
 
 use std::path::Path;
 
@@ -23,7 +23,7 @@ fn fill(dir: &Path, topics: &[&str]) {
 }
 
 #[test]
-fn a_slip_in_a_retention_is_counted_beforehand_and_deletes_with_a_warning() {
+fn a_slip_in_a_retention_is_counted_and_deletes_only_with_execute() {
     let home = tempfile::tempdir().unwrap();
     let dir = home.path();
     on(dir, "produce r --timestamp -2d", &"old\n".repeat(500));
@@ -33,8 +33,20 @@ fn a_slip_in_a_retention_is_counted_beforehand_and_deletes_with_a_warning() {
         "{preview:?}"
     );
     assert!(!on(dir, "configs set topic:r retention.ms=30d", "").err.contains("warning"));
+    for change in [
+        "set topic:r retention.ms=30",
+        "set topic:r cleanup.policy=compact --json",
+        "set broker log.retention.bytes=1",
+    ] {
+        let held = run_with_input(klamm().arg("configs").args(words(change)).arg("-d").arg(dir), "");
+        assert!(
+            held.code == Some(1) && held.err.contains("add --execute") && !held.out.contains("true"),
+            "{held:?}"
+        );
+    }
+    assert!(!on(dir, "configs get topic:r", "").out.contains("compact"));
     assert_eq!(on(dir, "count r", "").out, "500\n");
-    let slip = on(dir, "configs set topic:r retention.ms=30", "");
+    let slip = on(dir, "configs set topic:r retention.ms=30 --execute", "");
     assert!(
         slip.out.is_empty() && slip.err.contains("500 records of 500 due. They are deleted now"),
         "{slip:?}"
@@ -55,7 +67,7 @@ fn every_layer_and_every_rule_is_counted() {
         ),
     );
     for change in ["broker log.retention.ms=30d", "topic:compacted cleanup.policy=compact retention.ms=1h"] {
-        server.run(&words(&format!("configs set {change}"))).succeeded();
+        server.run(&words(&format!("configs set {change} --execute"))).succeeded();
     }
     for (change, expected) in [
         ("set broker log.retention.ms=1h", "plain: the retention of 1h makes 30 records of 40"),
@@ -80,8 +92,9 @@ fn every_layer_and_every_rule_is_counted() {
             "{change}: {preview:?}"
         );
     }
-    server.run(&words("configs unset broker log.retention.ms")).succeeded();
-    let applied = server.run(&words("configs unset topic:own retention.ms"));
+    server.run(&words("configs unset broker log.retention.ms --execute")).succeeded();
+    server.run(&words("configs unset topic:own retention.ms")).failed(1);
+    let applied = server.run(&words("configs unset topic:own retention.ms --execute"));
     assert!(
         applied.err.contains("30 records of 40 due. Brokers delete them at their next check"),
         "{applied:?}"
@@ -100,4 +113,14 @@ fn a_refused_unit_lists_the_valid_ones() {
         let message = server.run(&words(line)).failed(1);
         assert!(message.contains(units), "{message}");
     }
+}
+
+#[test]
+fn a_change_whose_records_cannot_be_counted_needs_execute_unless_it_keeps_more() {
+    let authorizer = "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+    let server = Server::start(&[authorizer, "--set=allow.everyone.if.no.acl.found=true", "--topic", "t"]);
+    server.run(&words("acls allow User:ANONYMOUS alter-configs topic:t")).succeeded();
+    assert!(server.run(&words("configs set topic:t retention.ms=1d")).failed(1).contains("cannot count"));
+    server.run(&words("configs set topic:t retention.ms=1d --execute")).succeeded();
+    server.run(&words("configs set topic:t retention.ms=-1")).succeeded();
 }

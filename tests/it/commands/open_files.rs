@@ -42,7 +42,7 @@ fn a_log_with_more_segments_than_open_files_is_compacted() {
         "-Sn 256",
         "seq 1700000001 1700000300 | $0 produce t -k k --timestamp-field . -X batch.num.messages=1 -d d",
     );
-    output("-n 256", "$0 configs set topic:t cleanup.policy=compact max.compaction.lag.ms=1 -d d");
+    output("-n 256", "$0 configs set --execute topic:t cleanup.policy=compact max.compaction.lag.ms=1 -d d");
     eventually_blocking("the log is compacted", || {
         output("-n 256", "echo last | $0 produce t -k k -d d; $0 consume t -e -d d").lines().count() < 300
     });

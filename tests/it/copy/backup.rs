@@ -429,7 +429,7 @@ fn nothing_expires_in_a_backup_until_it_is_released() {
     // Each command that writes ends with retention and compaction.
     run_with_input(klamm().args(words("produce keyed -K : -d")).arg(copy.path()), "in:a new segment\n")
         .succeeded();
-    on(copy.path(), "configs set topic:old retention.ms=1").succeeded();
+    on(copy.path(), "configs set --execute topic:old retention.ms=1").succeeded();
     on(copy.path(), "topics create one").succeeded();
     assert_eq!(count(), [9, 10]);
     run(klamm().args(["backup", "--release"]).arg(copy.path())).succeeded();

@@ -238,7 +238,7 @@ impl World {
             return Ok(());
         }
         let pairs: String = settings.iter().map(|(key, value)| format!(" {key}={value}")).collect();
-        self.write(&format!("configs set topic:{topic}{pairs}"), route, |model| {
+        self.write(&format!("configs set --execute topic:{topic}{pairs}"), route, |model| {
             model.topics.get_mut(topic).unwrap().settings.extend(settings);
         })
     }
@@ -248,7 +248,7 @@ impl World {
             return Ok(());
         }
         let pairs = broker_settings(settings).join(" ");
-        self.write(&format!("configs set broker {pairs}"), route, |model| {
+        self.write(&format!("configs set --execute broker {pairs}"), route, |model| {
             model.dynamic_defaults.extend(settings);
         })
     }

@@ -65,7 +65,9 @@ fn the_broker_and_check_name_the_command_that_mends_a_cleanup_policy() {
     follow_advice(&checked.err);
     assert_eq!(server.run(&["check"]).err, "");
 
-    server.run(&["configs", "set", "topic:__share_group_state", "cleanup.policy=compact"]).succeeded();
+    server
+        .run(&["configs", "set", "--execute", "topic:__share_group_state", "cleanup.policy=compact"])
+        .succeeded();
     let log = server.wait_for_log("to compaction");
     assert!(server.run(&["check"]).err.contains("to compaction"));
     follow_advice(log.lines().find(|line| line.contains("to compaction")).unwrap());

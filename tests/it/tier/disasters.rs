@@ -143,7 +143,7 @@ fn an_older_copy_with_an_empty_log_serves_the_tier_before_it_is_unlocked() {
 fn an_earlier_end_of_tiering_does_not_delete_what_was_tiered_after_it() {
     let mut scene = Scene::filled("");
     scene
-        .run("configs set topic:t remote.storage.enable=false remote.log.delete.on.disable=true")
+        .run("configs set --execute topic:t remote.storage.enable=false remote.log.delete.on.disable=true")
         .succeeded();
     // The same process goes on, so the copy knows it.
     scene.server.suspend(Signal::SIGSTOP);

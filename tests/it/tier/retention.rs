@@ -27,7 +27,7 @@ fn kafka_20732_retention_by_size_counts_a_segment_once_that_is_in_both_tiers() {
     scene.run("configs set topic:t local.retention.ms=-2").succeeded();
     scene.user().produce("t", 0..200);
     eventually_blocking("they are uploaded", || scene.user().partition("t")["tier"]["upload_lag_bytes"] == 0);
-    scene.run("configs set topic:t retention.bytes=12000").succeeded();
+    scene.run("configs set --execute topic:t retention.bytes=12000").succeeded();
     eventually_blocking("some expire", || scene.start_offset() > 0);
     let start = scene.start_offset();
     assert!((50..=100).contains(&start), "{start}");
@@ -42,7 +42,7 @@ fn retention_by_time_and_trims_empty_the_tier() {
     scene.await_collected(75);
     assert_eq!(scene.run("consume t -e").succeeded(), lines(75..200));
     assert_eq!(scene.offline("consume t -e -d s3://b/p").succeeded(), lines(75..200));
-    scene.run("configs set topic:t retention.ms=1").succeeded();
+    scene.run("configs set --execute topic:t retention.ms=1").succeeded();
     scene.await_collected(200);
     scene.run("configs set topic:t retention.ms=-1").succeeded();
     scene.user().produce("t", 200..220);
@@ -121,7 +121,7 @@ fn a_deleted_topic_leaves_the_tier_and_its_successor_stays() {
 fn turning_tiering_off_gives_up_the_remote_records_and_it_can_be_turned_on_again() {
     let scene = Scene::filled(NO_DELAY);
     scene
-        .run("configs set topic:t remote.storage.enable=false remote.log.delete.on.disable=true")
+        .run("configs set --execute topic:t remote.storage.enable=false remote.log.delete.on.disable=true")
         .succeeded();
     scene.user().produce("t", 200..220);
     assert_eq!(scene.run("consume t -e").succeeded(), lines(200..220));
@@ -139,6 +139,6 @@ fn without_copying_the_tier_is_read_and_does_not_grow() {
     scene.user().produce("t", 200..400);
     assert_eq!(scene.run("consume t -e").succeeded(), lines(0..400));
     assert_eq!(manifest_of(&scene.bucket, "t-0").unwrap()["end_offset"], 200);
-    scene.run("configs set topic:t retention.ms=1").succeeded();
+    scene.run("configs set --execute topic:t retention.ms=1").succeeded();
     eventually_blocking("both tiers expire", || scene.start_offset() == 400);
 }

@@ -48,7 +48,7 @@ fn a_command_and_a_broker_without_the_flag_read_the_tier_and_delete_nothing() {
         scene.bucket.command(&format!("produce t -X batch.size=1200 -d {}", scene.dir().display()));
     run_with_input(&mut produce, lines(200..300)).succeeded();
     assert_eq!(scene.offline("consume t -g g -e -d DIR").succeeded(), lines(0..300));
-    scene.offline("configs set topic:t retention.ms=1 -d DIR").succeeded();
+    scene.offline("configs set --execute topic:t retention.ms=1 -d DIR").succeeded();
     scene.server = serve(
         &scene.bucket,
         &scene.dir(),

@@ -114,7 +114,7 @@ fn a_retention_that_the_command_line_omits_is_kept_also_after_growing() {
     await_retention(&nodes);
     assert_eq!(count(&nodes, "t"), 2);
     assert!(nodes.output_of(&words("configs get broker:1 log.retention.hours"), "").contains("8760"));
-    nodes.output_of(&words("configs set broker log.retention.ms=1000"), "");
+    nodes.output_of(&words("configs set --execute broker log.retention.ms=1000"), "");
     eventually_blocking("the cluster's retention applies", || count(&nodes, "t") == 0);
 }
 

@@ -64,7 +64,7 @@ async fn it_joins_the_isr_without_deleted_or_aborted_records() {
 #[tokio::test]
 async fn it_does_so_although_the_topic_is_no_longer_compacted() {
     let mut nodes = with_a_stale_follower().await;
-    nodes.output_of(&words("configs set topic:t cleanup.policy=delete"), "");
+    nodes.output_of(&words("configs set --execute topic:t cleanup.policy=delete"), "");
     nodes.start_all();
     nodes.all_in_sync("t", 3).await;
     nodes.stop(2).succeeded();

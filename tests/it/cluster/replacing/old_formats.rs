@@ -52,7 +52,7 @@ async fn followers_copy_old_messages_and_the_check_warns_of_them() {
         assert!(copy(1) == copy(0) && copy(2) == copy(0), "{topic}");
     }
 
-    nodes.output_of(&["configs", "set", "topic:magic-0", "cleanup.policy=compact"], "");
+    nodes.output_of(&["configs", "set", "--execute", "topic:magic-0", "cleanup.policy=compact"], "");
     let (code, findings) = run_json(&nodes, &["check", "--replace", &file_of(&nodes, 0)]);
     assert_eq!(code, 0, "{findings:#?}");
     let is_warned = |it: &serde_json::Value| {

@@ -45,7 +45,7 @@ fn fill(target: &Target, random: &mut Random) {
         if run == 4 {
             for policy in ["cleanup.policy=compact", "cleanup.policy=delete"] {
                 assert_eq!(
-                    target.run(&["configs", "set", "topic:t", policy, "retention.ms=-1"]).code,
+                    target.run(&["configs", "set", "--execute", "topic:t", policy, "retention.ms=-1"]).code,
                     Some(0)
                 );
             }

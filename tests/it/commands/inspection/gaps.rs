@@ -277,7 +277,7 @@ fn a_last_marker_that_has_lost_its_control_bit_is_damage_and_no_open_transaction
 fn an_emptied_segment_is_logged_at_every_start_also_once_the_topic_is_compacted() {
     let cwd = two_partitions([1, 1, 1]);
     cwd.save("d/t-0/00000000000000000003.log", "");
-    cwd.klamm(&["configs", "set", "topic:t", "cleanup.policy=compact", "-d", "d"]);
+    cwd.klamm(&["configs", "set", "--execute", "topic:t", "cleanup.policy=compact", "-d", "d"]);
 
     let output = cwd.klamm(&["topics", "create", "other", "-d", "d"]);
     assert!(output.err.contains("00000000000000000003.log") && output.err.contains("empty"), "{output:?}");
@@ -288,7 +288,7 @@ fn the_cleaner_does_not_hide_that_the_only_segment_was_emptied() {
     let cwd = WorkingDir::with_topic(&["min.cleanable.dirty.ratio=0"]);
     cwd.produce("0", "lost", 3);
     cwd.save("d/t-0/00000000000000000000.log", "");
-    cwd.klamm(&["configs", "set", "topic:t", "cleanup.policy=compact", "-d", "d"]);
+    cwd.klamm(&["configs", "set", "--execute", "topic:t", "cleanup.policy=compact", "-d", "d"]);
     for name in ["a", "b", "c"] {
         cwd.produce("0", name, 1);
     }
@@ -334,7 +334,7 @@ fn retention_of_the_segment_before_a_lost_one_does_not_hide_the_loss() {
     }
     let file = cwd.path("d/t-0/00000000000000000001.log");
     fs::rename(&file, cwd.path("saved")).unwrap();
-    cwd.klamm(&["configs", "set", "topic:t", "retention.ms=7d", "-d", "d"]);
+    cwd.klamm(&["configs", "set", "--execute", "topic:t", "retention.ms=7d", "-d", "d"]);
     let consume = ["consume", "t", "-p", "0", "-e", "-d", "d"];
     cwd.klamm(&consume).failed(3);
 

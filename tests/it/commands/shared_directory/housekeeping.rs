@@ -57,7 +57,7 @@ fn old_records_go_by_their_topics_setting_and_never_by_a_default() {
     for topic in ["kept", "aging"] {
         dir.output_of(&format!("produce {topic} --timestamp -30d"), "old\n");
     }
-    dir.output_of("configs set topic:aging retention.ms=86400000", "");
+    dir.output_of("configs set --execute topic:aging retention.ms=86400000", "");
     assert_eq!((dir.output_of("consume kept -e", "").as_str(), stored_bytes(&dir, "aging")), ("old\n", 0));
 }
 

@@ -38,7 +38,7 @@ fn short_commands_work_beside_a_long_one() {
     let dir = Dir::new();
     let mut long = dir.writer("produce log");
     dir.output_of("topics create other -p 2", "");
-    dir.output_of("configs set topic:other retention.ms=86400000", "");
+    dir.output_of("configs set --execute topic:other retention.ms=86400000", "");
     dir.output_of("produce other -p 1 --transactional-id import", "a\nb\n");
     assert_eq!(dir.output_of("consume other -g cron -e", ""), "a\nb\n");
     assert_eq!(dir.output_of("consume other -g cron -e", ""), "");

@@ -142,7 +142,7 @@ fn a_backup_warns_of_a_lost_segment_that_interrupts_no_transaction_and_goes_on()
 #[test]
 fn a_gap_in_a_compacted_topic_is_a_defect() {
     let source = broker("--topic t:1");
-    at(&source, "configs set topic:t cleanup.policy=compact,delete").succeeded();
+    at(&source, "configs set --execute topic:t cleanup.policy=compact,delete").succeeded();
     produce(&source, "t -K :", "bob:5");
     let backup = Backup::of(&source);
     produce(&source, "t -K : -Z", "bob:");
@@ -337,7 +337,7 @@ fn a_gap_in_a_topic_that_was_compacted_is_a_defect_from_the_run_before_it_on() {
     produce(&source, "t -K : --timestamp -2h", "bob:5");
     let backup = Backup::of(&source);
     produce(&source, "t -K : -Z", "bob:");
-    at(&source, "configs set topic:t cleanup.policy=delete").succeeded();
+    at(&source, "configs set --execute topic:t cleanup.policy=delete").succeeded();
     at(&source, "offsets trim t:0=end --execute").succeeded();
     backup.run(&source, "").failed(3);
     assert!(backup.restore(&target, "").failed(1).contains("deleted keys may have values"));

@@ -104,7 +104,7 @@ fn a_restore_by_producing_is_compared_by_its_records() {
     backup.compare(&target, "--all").succeeded();
 
     at(&target, "groups reset app t --to 1 --execute").succeeded();
-    at(&target, "configs set topic:t retention.ms=3600000").succeeded();
+    at(&target, "configs set --execute topic:t retention.ms=3600000").succeeded();
     at(&target, "quotas set user:eve consumer_byte_rate=1000").succeeded();
     backup.compare(&target, "").succeeded();
     let compared = backup.compare(&target, "--all");
@@ -136,7 +136,7 @@ fn a_record_that_a_restore_has_lost_to_compaction_is_a_difference_unless_its_key
         !values(&target, "t").contains("old")
     });
     backup.compare(&target, "--overlap").succeeded();
-    at(&target, "configs set topic:t cleanup.policy=delete").succeeded();
+    at(&target, "configs set --execute topic:t cleanup.policy=delete").succeeded();
     backup.compare(&target, "--overlap").failed(3);
 }
 
@@ -171,7 +171,7 @@ fn a_compacted_topic_is_topped_up_only_from_its_own_backup_and_with_its_policy()
     backup.run(&source, "").succeeded();
     backup.restore(&target, "").succeeded();
 
-    at(&source, "configs set topic:t cleanup.policy=delete").succeeded();
+    at(&source, "configs set --execute topic:t cleanup.policy=delete").succeeded();
     produce(&source, "t -K :", "k:c");
     backup.run(&source, "").succeeded();
     assert!(backup.restore(&target, "").failed(1).contains("'--config cleanup.policy=VALUE'"));

@@ -109,7 +109,7 @@ fn a_mirror_that_has_deleted_what_its_source_keeps_is_not_promoted() {
     produce(&source, "kept --timestamp -2d", "a");
     produce(&source, "expired --timestamp -8d", "b");
     mirror(&source, &standby, "run --once").succeeded();
-    at(&standby, "configs set topic:kept retention.ms=1").succeeded();
+    at(&standby, "configs set --execute topic:kept retention.ms=1").succeeded();
     eventually_blocking("both topics are empty", || {
         values(&standby, "kept").is_empty() && values(&standby, "expired").is_empty()
     });

@@ -124,7 +124,7 @@ fn an_interrupted_restore_keeps_its_records_and_the_retention_for_them() {
     let restore = interrupt_restore(&source, &target);
     produce(&source, "t", "g");
     at(&source, "offsets trim t:0=1 --execute").succeeded();
-    at(&source, "configs set topic:t retention.ms=3600000").succeeded();
+    at(&source, "configs set --execute topic:t retention.ms=3600000").succeeded();
     assert!(at(&target, &restore).failed(0).contains("configs set topic:t retention.ms=3600000"));
     assert_eq!(values(&target, r"t -f %o\n"), "0 1 2 3 4 5 6");
     assert_eq!(setting(&target, "topic:t", "retention.ms"), "604800000");

@@ -107,7 +107,7 @@ impl World {
                 self.apply(Action::Write(then))
             }
             Action::Kafka(lines) => self.give_kafka_a_turn(lines),
-            Action::Compact => self.write("configs set topic:t cleanup.policy=compact,delete"),
+            Action::Compact => self.write("configs set --execute topic:t cleanup.policy=compact,delete"),
             Action::Erase { hour } => {
                 let times = format!("--since {} --until {}", time_of(hour), time_of(hour) + HOUR_MS / 3);
                 self.must(&format!("$k erase t {times} --execute -d d || [ $? = 4 ]"))

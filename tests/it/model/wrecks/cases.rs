@@ -231,7 +231,9 @@ fn a_paused_dump_outlasts_the_cleaner_and_retention() {
         );
         user.run(r"klamm dump-segment d/$t-0 -f '%k\n' > pipe 2> said & exec 5< pipe; read -u 5", 0);
         user.run(
-            &format!("klamm configs set topic:$t {change} && await $broker '[ ! -e d/$t-0/*1000.log ]'"),
+            &format!(
+                "klamm configs set --execute topic:$t {change} && await $broker '[ ! -e d/$t-0/*1000.log ]'"
+            ),
             0,
         );
         user.sees("wc -l <&5; exec 5<&-; wait $!", lines);

@@ -86,8 +86,12 @@ fn a_group_is_warned_of_a_gap_until_it_has_passed_it() {
 #[test]
 fn gaps_of_a_compacted_topic_are_no_damage_where_the_cleaner_has_been_and_no_index_is_left() {
     let dir = sound();
-    on(dir.path(), "configs set topic:t cleanup.policy=compact min.compaction.lag.ms=9000000000000", "")
-        .succeeded();
+    on(
+        dir.path(),
+        "configs set --execute topic:t cleanup.policy=compact min.compaction.lag.ms=9000000000000",
+        "",
+    )
+    .succeeded();
     Fault::Missing.apply(&dir.path().join(segment(1, "log")), 0);
     assert!(on(dir.path(), "consume t -e", "").failed(3).contains("the segment is missing"));
     Fault::Missing.apply(&dir.path().join(segment(1, "timeindex")), 0);

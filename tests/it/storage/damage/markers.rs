@@ -317,7 +317,7 @@ fn a_missing_segment_commits_nothing_on_a_broker_or_in_a_repair() {
 fn with_possible_loss(history: &History, offset: usize) -> TempDir {
     let dir = history.damaged(0, |_, _| {});
     let settings = format!("cleanup.policy=compact min.compaction.lag.ms={}", i64::MAX / 2);
-    on(dir.path(), &format!("configs set topic:t {settings}"), "").succeeded();
+    on(dir.path(), &format!("configs set --execute topic:t {settings}"), "").succeeded();
     for extension in ["log", "index", "timeindex", "txnindex", "snapshot"] {
         let _ = fs::remove_file(dir.path().join(&history.batches[offset].0).with_extension(extension));
     }

@@ -126,8 +126,8 @@ impl World {
         if let Some(address) = &self.shared_source {
             self.shell.must(&format!("source_address={address}"))?;
             match broker_settings(&defaults).first() {
-                Some(pair) => self.klamm(&format!("configs set broker {pair} {SOURCE}"))?,
-                None => self.klamm(&format!("configs unset broker log.retention.ms {SOURCE}"))?,
+                Some(pair) => self.klamm(&format!("configs set --execute broker {pair} {SOURCE}"))?,
+                None => self.klamm(&format!("configs unset --execute broker log.retention.ms {SOURCE}"))?,
             };
         } else {
             self.start_broker("source", &defaults)?;

@@ -78,7 +78,7 @@ impl World {
         let events = self.source.records.iter_mut().filter(|record| record.topic == Topic::Events);
         events.for_each(|record| record.may_be_deleted = true);
         let settings = "remote.storage.enable=false remote.log.delete.on.disable=true";
-        self.klamm(&format!("configs set topic:events {settings} {SOURCE}"))?;
+        self.klamm(&format!("configs set --execute topic:events {settings} {SOURCE}"))?;
         self.produce(Topic::Events, KEYS[1], false, false)?;
         if waits {
             self.await_no_segments("events");

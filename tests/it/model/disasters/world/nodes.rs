@@ -153,7 +153,7 @@ impl World {
         let order = format!("{node},{},{}", node % 3 + 1, (node + 1) % 3 + 1);
         for topic in topics.into_iter().flatten().filter(|_| self.model.cluster.nodes > 1).collect::<Vec<_>>()
         {
-            self.klamm(&format!("reassign run {}:0={order}", name(topic)))?;
+            self.klamm(&format!("reassign run --execute {}:0={order}", name(topic)))?;
             let leads = format!("klamm topics describe {} --json $at | grep -q leader.:{node},", name(topic));
             self.shell.must(&format!("await $$ 'klamm cluster elect-leaders $at; {leads}'"))?;
         }
@@ -208,10 +208,10 @@ impl World {
         let other = node % 3 + 1;
         match others {
             Others::InSync => self.await_health()?,
-            Others::Nowhere => self.klamm(&format!("reassign run events:0={node}")).map(drop)?,
+            Others::Nowhere => self.klamm(&format!("reassign run --execute events:0={node}")).map(drop)?,
             Others::Behind => {
                 self.klamm("configs set topic:events min.insync.replicas=1")?;
-                self.klamm(&format!("reassign run events:0={node},{other}"))?;
+                self.klamm(&format!("reassign run --execute events:0={node},{other}"))?;
                 self.await_health()?;
                 self.stop(other..=other, false)?;
                 self.suspended = Some(other);

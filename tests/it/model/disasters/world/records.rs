@@ -221,7 +221,7 @@ impl World {
         self.model.give_up(&uploaded, &objects);
         self.saved.iter_mut().for_each(|saved| saved.served = &saved.served - &uploaded);
         self.model.cluster.tiering = None;
-        self.klamm("configs set topic:events remote.storage.enable=false remote.log.delete.on.disable=true")?;
+        self.klamm("configs set --execute topic:events remote.storage.enable=false remote.log.delete.on.disable=true")?;
         self.await_mark()?;
         self.await_deletions()
     }
