@@ -348,7 +348,8 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
         }
         (None, Some(_)) => return Err(usage("'--until' is for partitions without =OFFSET")),
         (_, Some(until_ms)) => {
-            let until = Timestamp::from_millisecond(until_ms)?.to_zoned(zones::local_or_utc().clone());
+            let until =
+                Timestamp::from_millisecond(until_ms)?.to_zoned_datetime(zones::local_or_utc().clone());
             output.info(format_args!("keeping the records from {} on", until.strftime("%F %T %Z")));
         }
         (None, None) => {}

@@ -62,7 +62,7 @@ pub fn parse_window(
         output.warn(format_args!(
             "'--since' is in the future: it is {} now; 'yesterday 23:30' selects a time of the day before",
             Timestamp::from_millisecond(now_ms)?
-                .to_zoned(zones::local_or_utc().clone())
+                .to_zoned_datetime(zones::local_or_utc().clone())
                 .strftime("%F %H:%M %Z")
         ));
     }
@@ -173,7 +173,7 @@ fn shifted(text: &str, direction: i64, parser: TimeParser, now_ms: i64) -> Optio
         return Some(now_ms.saturating_add(direction * millis(period.length)));
     };
     let zone = if parser.is_local { zones::local_or_utc().clone() } else { TimeZone::UTC };
-    let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned(zone);
+    let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned_datetime(zone);
     Some(now.checked_add(span * direction).ok()?.timestamp().as_millisecond())
 }
 
@@ -202,7 +202,7 @@ mod tests {
             let start_ms = parse_utc(eve, 0).unwrap();
             let hours = || (0..28).map(|hour| start_ms + hour * 3_600_000);
             for time_ms in hours() {
-                let time = Timestamp::from_millisecond(time_ms).unwrap().to_zoned(BERLIN.clone());
+                let time = Timestamp::from_millisecond(time_ms).unwrap().to_zoned_datetime(BERLIN.clone());
                 for now_ms in hours() {
                     let shown = zones::show_recent(&time, now_ms, "%T%.3f");
                     assert_eq!(parse_backward(&shown, IN_BERLIN, now_ms), Ok(time_ms), "{shown} at {now_ms}");

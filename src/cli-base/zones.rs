@@ -4,7 +4,7 @@ use std::sync::{Once, OnceLock};
 
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use klamm_query::times::{ParsedTime, Precision, TimeParser};
 
 use crate::exit::usage;
@@ -96,13 +96,13 @@ pub fn require_known() -> anyhow::Result<()> {
 
 /// A local time as `--since` reads it back. `format` has a date and ends with a time of day. In the hour that is repeated when the
 /// clocks are put back, the offset follows.
-pub fn show(time: &Zoned, format: &str) -> String {
+pub fn show(time: &ZonedDateTime, format: &str) -> String {
     let offset = if is_repeated(time) { "%:z" } else { "" };
     format!("{}{}", time.strftime(format), time.strftime(offset))
 }
 
 /// Like [`show`], for a `format` that has only a time of day. The date is added unless it is today's.
-pub fn show_recent(time: &Zoned, now_ms: i64, format: &str) -> String {
+pub fn show_recent(time: &ZonedDateTime, now_ms: i64, format: &str) -> String {
     let now = Timestamp::from_millisecond(now_ms).unwrap_or_default();
     let is_today = time.date() == time.time_zone().to_datetime(now).date();
     // At the offset of a repeated time, today may be another day.
@@ -112,7 +112,7 @@ pub fn show_recent(time: &Zoned, now_ms: i64, format: &str) -> String {
     show(time, &format!("%F {format}"))
 }
 
-fn is_repeated(time: &Zoned) -> bool {
+fn is_repeated(time: &ZonedDateTime) -> bool {
     time.time_zone().to_ambiguous_timestamp(time.datetime()).is_ambiguous()
 }
 
@@ -132,7 +132,7 @@ pub fn warn_of_utc(text: &str, time: ParsedTime) {
     let time = Timestamp::from_millisecond(time.ms).unwrap_or_default();
     let difference = match resolve() {
         Ok(zone) if zone.to_offset(time).is_zero() => return,
-        Ok(zone) => format!("which is {} here", time.to_zoned(zone.clone()).strftime("%F %H:%M %Z")),
+        Ok(zone) => format!("which is {} here", time.to_zoned_datetime(zone.clone()).strftime("%F %H:%M %Z")),
         Err(why) => format!("and {why}"),
     };
     let message = format!(

@@ -235,7 +235,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
         outcome => match (outcome, buckets::report_failure(&mut output)) {
             (Err(error), _) if buckets::is_local(&error) => report_error(&error, &matches, &mut output),
             (Err(error), Some(exit)) if !output.has_printed_error() => {
-                report_error(&error, &matches, &mut output);
+                let _ = report_error(&error, &matches, &mut output);
                 exit.into()
             }
             (_, Some(exit)) => exit.into(),

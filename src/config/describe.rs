@@ -156,7 +156,7 @@ impl BrokerConfig {
         let mut synonyms = Vec::new();
         let mut add = |name: &str, value: Option<String>, source: ConfigSource| {
             if let Some(value) = value {
-                let value = Some(value).filter(|_| !sensitive);
+                let value = if sensitive { None } else { Some(value) };
                 synonyms.push(Synonym { name: name.to_owned(), value, source });
             }
         };

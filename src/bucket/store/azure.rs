@@ -71,7 +71,7 @@ fn token_of_az() -> Result<Issued<AzureCredential>, String> {
             .as_str()?
             .parse::<jiff::civil::DateTime>()
             .ok()?
-            .to_zoned(jiff::tz::TimeZone::system())
+            .to_zoned_datetime(jiff::tz::TimeZone::system())
             .ok()
     };
     let expiry_s = json["expires_on"].as_i64().or_else(|| Some(local()?.timestamp().as_second()));

@@ -55,7 +55,7 @@ pub(super) async fn warn_of_fewer_replicas(
         if let Some(minimum) = configs.value(MIN_IN_SYNC).and_then(|value| value.parse::<usize>().ok())
             && factors.get(configs.name.as_str()).is_some_and(|factor| *factor < minimum)
         {
-            topics_by_minimum.entry(minimum).or_default().insert(configs.name.clone());
+            topics_by_minimum.entry(minimum).or_default().insert(configs.name);
         }
     }
     for (minimum, topics) in topics_by_minimum {

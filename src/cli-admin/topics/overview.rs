@@ -229,7 +229,7 @@ pub(super) fn print(
     const TIME_FORMAT: &str = "%FT%R";
     let zone = zones::local();
     let show = |time: Timestamp| {
-        let time = time.to_zoned(zone.clone());
+        let time = time.to_zoned_datetime(zone.clone());
         if output.is_terminal() {
             zones::show(&time, TIME_FORMAT)
         } else {

@@ -423,7 +423,7 @@ impl TimeForm {
         match self {
             Self::Rfc3339 => out.extend_from_slice(format!("{time:.3}").as_bytes()),
             Self::Strftime(pattern) => {
-                let zoned = time.to_zoned(TimeZone::UTC);
+                let zoned = time.to_zoned_datetime(TimeZone::UTC);
                 let text = jiff::fmt::strtime::format(pattern, &zoned)
                     .map_err(|error| format!("strftime[{pattern}]: {error}"))?;
                 out.extend_from_slice(text.as_bytes());

@@ -275,7 +275,7 @@ impl Periods {
         let day = i64::from(self.zone.to_datetime(time).date().since(FIRST_MONDAY).ok()?.get_days());
         let midnight = |day: i64| {
             let date = FIRST_MONDAY.checked_add(Span::new().try_days(day).ok()?).ok()?;
-            Some(date.to_zoned(self.zone.clone()).ok()?.timestamp().as_millisecond())
+            Some(date.to_zoned_datetime(self.zone.clone()).ok()?.timestamp().as_millisecond())
         };
         let first = day - day.rem_euclid(length);
         Some(midnight(first)?..midnight(first + length)?)

@@ -226,7 +226,7 @@ impl View {
     fn time(&self, timestamp_ms: i64, now_ms: i64) -> String {
         match Timestamp::from_millisecond(timestamp_ms) {
             Ok(time) if timestamp_ms >= 0 => {
-                crate::zones::show_recent(&time.to_zoned(self.zone.clone()), now_ms, "%T%.3f")
+                crate::zones::show_recent(&time.to_zoned_datetime(self.zone.clone()), now_ms, "%T%.3f")
             }
             _ => "--:--:--.---".to_owned(),
         }

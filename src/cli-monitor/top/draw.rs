@@ -173,7 +173,7 @@ fn draw_state(model: &Model, view: &View, line: Rect, buffer: &mut Buffer) {
 /// Shows when the outage began, with the date if that was not today.
 fn draw_outage(silence: &Outage, line: Rect, buffer: &mut Buffer) {
     let since = Timestamp::from_millisecond(silence.since_ms).unwrap_or_default();
-    let since = zones::show_recent(&since.to_zoned(zones::local().clone()), silence.until_ms, "%T");
+    let since = zones::show_recent(&since.to_zoned_datetime(zones::local().clone()), silence.until_ms, "%T");
     let message = format!("no broker has responded since {since}: {}", printable(&silence.why));
     write(buffer, line, &fit(&message, line.width), ALERT);
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::output::{Output, Table, columns_of, cut};
 use klamm_cli_base::render::{Group, Numbers, Statistic};
@@ -138,8 +138,8 @@ impl Report<'_> {
         self.columns.iter().map(name).collect()
     }
 
-    fn time(&self, time_ms: i64, show: impl Fn(&Zoned) -> String) -> String {
-        let time = Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned(self.zone.clone()));
+    fn time(&self, time_ms: i64, show: impl Fn(&ZonedDateTime) -> String) -> String {
+        let time = Timestamp::from_millisecond(time_ms).map(|time| time.to_zoned_datetime(self.zone.clone()));
         time.map_or_else(|_| time_ms.to_string(), |time| show(&time))
     }
 
@@ -221,7 +221,7 @@ impl Report<'_> {
     }
 }
 
-fn with_offset(time: &Zoned) -> String {
+fn with_offset(time: &ZonedDateTime) -> String {
     time.strftime("%FT%T%.f%:z").to_string().replace("+00:00", "Z")
 }
 

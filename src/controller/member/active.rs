@@ -163,7 +163,7 @@ impl Member {
             self.last_append_ms = elapsed_ms;
         }
         let Some(active) = &mut self.active else { return };
-        let builder = Some(builder).filter(|_| !appends.is_empty());
+        let builder = if appends.is_empty() { None } else { Some(builder) };
         if let Some(group) = active.decided(builder, end_offset, group) {
             group.into_iter().for_each(|job| job.respond(None));
         }

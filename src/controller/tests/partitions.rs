@@ -142,7 +142,7 @@ fn an_isr_is_changed_only_on_the_registration_as_it_is() {
         (with(&|it| it.topics[0].partitions[0].leader_epoch -= 1), ErrorCode::FencedLeaderEpoch),
         (with(&|it| it.topics[0].partitions[0].partition_epoch -= 1), ErrorCode::InvalidUpdateVersion),
         (with(&|it| (it.broker_id, it.broker_epoch) = (2, epoch_of_two)), ErrorCode::InvalidRequest),
-        (with(&|it| it.topics[0].partitions[0].new_isr_with_epochs.truncate(0)), ErrorCode::InvalidRequest),
+        (with(&|it| it.topics[0].partitions[0].new_isr_with_epochs.clear()), ErrorCode::InvalidRequest),
         (
             with(&|it| it.topics[0].partitions[0].new_isr_with_epochs[1].broker_id = 9),
             ErrorCode::InvalidRequest,

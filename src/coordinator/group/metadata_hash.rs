@@ -26,7 +26,7 @@ pub(super) fn of_group<'a>(topics: impl Iterator<Item = &'a Str>, image: &Image)
 
 fn of_topic(topic: &Topic, image: &Image) -> i64 {
     let mut bytes = vec![0];
-    for half in topic.id.0.chunks_exact(8) {
+    for half in topic.id.0.as_chunks::<8>().0 {
         bytes.extend(half.iter().rev());
     }
     put_text(&mut bytes, topic.name.as_str());

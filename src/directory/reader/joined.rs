@@ -73,7 +73,7 @@ fn join(remote: &RemoteLog, copy: Option<&CopiedLog>) -> Result<Join, StorageErr
             });
         }
         let is_ahead = copied.end < tier.offsets.end;
-        let own = Some(whole).filter(|_| !is_ahead || !copied.is_empty());
+        let own = if is_ahead && copied.is_empty() { None } else { Some(whole) };
         own.into_iter().chain(is_ahead.then_some(tier)).collect()
     } else if has_replaced(copy, &whole, manifest, &tier)? {
         join.lacks.push(Lack::Replaced(tier.offsets));

@@ -158,7 +158,8 @@ impl PrefixTier {
         });
         let wanted = match &copy {
             Some((name, _)) => Some(name),
-            None => Some(&tier.name).filter(|_| tier.is_latest && !is_copy_later),
+            None if tier.is_latest && !is_copy_later => Some(&tier.name),
+            None => None,
         };
         let name =
             wanted.filter(|it| !self.topics.contains_key(*it)).cloned().unwrap_or_else(|| tier.other_name());

@@ -150,13 +150,13 @@ fn shifted(index: &[u8], suffix: Suffix, offsets: i64, bytes: &Range<u64>) -> Ve
     let position = i64::try_from(bytes.start).unwrap_or(i64::MAX);
     match suffix {
         Suffix::OffsetIndex => {
-            let entry = |it: &[u8]| Some([less(&it[..4], offsets)?, less(&it[4..], position)?].concat());
+            let entry = |it: &[u8; 8]| Some([less(&it[..4], offsets)?, less(&it[4..], position)?].concat());
             // A position of 0 would look like the end of the entries.
-            index.chunks_exact(8).filter_map(entry).filter(|it| it[4..] != [0; 4]).flatten().collect()
+            index.as_chunks().0.iter().filter_map(entry).filter(|it| it[4..] != [0; 4]).flatten().collect()
         }
         Suffix::TimeIndex => {
-            let entry = |it: &[u8]| Some([&it[..8], &less(&it[8..], offsets)?].concat());
-            index.chunks_exact(12).filter_map(entry).flatten().collect()
+            let entry = |it: &[u8; 12]| Some([&it[..8], &less(&it[8..], offsets)?].concat());
+            index.as_chunks().0.iter().filter_map(entry).flatten().collect()
         }
         _ => index.to_vec(),
     }

@@ -146,7 +146,7 @@ impl Pool {
 
     fn take(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
         let add = |used: usize| (used == 0 || used + bytes <= self.capacity).then_some(used + bytes);
-        self.used.fetch_update(SeqCst, SeqCst, add).ok()?;
+        self.used.try_update(SeqCst, SeqCst, add).ok()?;
         Some(Reservation { pool: Arc::clone(self), bytes })
     }
 

@@ -255,7 +255,7 @@ fn describes_schemas_topic(request: &DescribeConfigsRequest) -> bool {
 }
 
 fn finds_election_group(request: &FindCoordinatorRequest) -> bool {
-    let single = Some(&request.key).filter(|_| request.coordinator_keys.is_empty());
+    let single = if request.coordinator_keys.is_empty() { Some(&request.key) } else { None };
     request.key_type == GROUP_KEY && request.coordinator_keys.iter().chain(single).all(|key| &**key == GROUP)
 }
 

@@ -20,8 +20,8 @@ pub(super) fn cluster_id_of_voters(voters: &[(i32, ControllerAddress)]) -> Uuid 
     loop {
         let halves = [hash(&text, 2 * salt), hash(&text, 2 * salt + 1)];
         let mut bytes = [0; 16];
-        for (half, hash) in bytes.chunks_exact_mut(8).zip(halves) {
-            half.copy_from_slice(&hash.to_be_bytes());
+        for (half, hash) in bytes.as_chunks_mut().0.iter_mut().zip(halves) {
+            *half = hash.to_be_bytes();
         }
         let id = Uuid::from_random_bytes(bytes);
         if !id.is_reserved() && !id.to_string().starts_with('-') {

@@ -74,8 +74,9 @@ fn parse_time<'a>(
     let time: Time = str::from_utf8(time).ok().filter(|time| time.contains(':'))?.parse().ok()?;
     if let Some(out) = object.member(b"time") {
         let written = Written { year: None, month, day, time: Some(time), zone: WrittenZone::None };
-        let time =
-            TimeParser { local: zone, is_local: true }.resolve(&written, context)?.to_zoned(zone().clone());
+        let time = TimeParser { local: zone, is_local: true }
+            .resolve(&written, context)?
+            .to_zoned_datetime(zone().clone());
         write_bytes(time.strftime("%FT%T%.f%:z").to_string().as_bytes(), out);
     }
     Some(rest)

@@ -141,7 +141,7 @@ impl TimeRangeIndex {
         bytes.truncate(filled);
         let (header, rest) = bytes.split_at(HEADER_SIZE.min(filled));
         let mut checksum = crc32c(header);
-        let intact = rest.chunks_exact(ENTRY_SIZE).take_while(|entry| {
+        let intact = rest.as_chunks::<ENTRY_SIZE>().0.iter().take_while(|entry| {
             let (fields, stored) = entry.split_at(ENTRY_SIZE - size_of::<u32>());
             checksum = crc32c_append(checksum, fields);
             stored == checksum.to_be_bytes() && header.starts_with(&VERSION.to_be_bytes())

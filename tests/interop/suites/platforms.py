@@ -1,6 +1,6 @@
 """The binary of the tarball runs the examples of the README and of some guides on glibc 2.17, for x86-64 and AArch64.
 
-The processor that this machine lacks is emulated by qemu-user, and its binary is built with the oldest supported Rust."""
+The processor that this machine lacks is emulated by qemu-user, and its binary is cross-compiled."""
 
 import os
 import platform
@@ -22,10 +22,8 @@ def printed_path(*command: str | Path, **environment: str) -> Path:
 
 def unpacked(processor: str, folder: Path) -> Path:
     """Builds and installs the tarball, and returns its binary."""
-    path = os.environ["PATH"]
-    if processor != platform.machine():
-        path = f"{printed_path(HERE / 'peers/clients', 'rust')}:{path}"
-    binary = printed_path(ROOT / "packages/binary", "--target", f"{processor}-unknown-linux-gnu.2.17", PATH=path)
+    run("rustup", "target", "add", f"{processor}-unknown-linux-gnu")
+    binary = printed_path(ROOT / "packages/binary", "--target", f"{processor}-unknown-linux-gnu.2.17")
     run("tar", "xzf", printed_path(ROOT / "packages/tarball", "--binary", binary, folder), "--strip-components=1", "-C", folder)
     return folder / "bin/klamm"
 

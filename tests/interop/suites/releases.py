@@ -53,9 +53,9 @@ RELEASES = [
     Release("java", "java", "4.4.0", sees=QUORUM, protocols=BOTH),
     Release("confluent", "confluent-kafka", "1.9.2", sees=GROUP - {"left"}),
     Release("confluent", "confluent-kafka", "2.0.2"),
-    Release("confluent", "confluent-kafka", "2.16.1", protocols=BOTH),
+    Release("confluent", "confluent-kafka", "2.16.2", protocols=BOTH),
     Release("kafka-python", "kafka-python", "2.0.2", idempotent=False),
-    Release("kafka-python", "kafka-python", "3.0.12"),
+    Release("kafka-python", "kafka-python", "3.0.13"),
     # Before it sarama commits with a version that Kafka 4 has no more.
     Release("sarama-old", "sarama", "1.41.3"),
     Release("sarama", "sarama", "1.62.0"),

@@ -33,10 +33,10 @@ LIBRDKAFKA = "KafkaError{FATAL,code=_FENCED"
 CLIENTS = [
     Client(Release("java", "", "4.4.0"), "ProducerFencedException", is_v2=True),
     Client(Release("java", "java", "2.8.2"), "ProducerFencedException"),
-    Client(Release("confluent", "", "2.16.1"), LIBRDKAFKA),
+    Client(Release("confluent", "", "2.16.2"), LIBRDKAFKA),
     Client(Release("confluent", "confluent-kafka", "1.9.2"), LIBRDKAFKA),
-    Client(Release("kafka-python", "", "3.0.12"), "ProducerFencedError"),
-    Client(Release("aiokafka", "", "0.14.0"), "ProducerFenced"),
+    Client(Release("kafka-python", "", "3.0.13"), "ProducerFencedError"),
+    Client(Release("aiokafka", "", "0.15.0"), "ProducerFenced"),
     Client(Release("franz", "", "1.22.2"), "PRODUCER_FENCED", is_v2=True),
     Client(Release("sarama", "", "1.62.0"), "There is a newer producer with the same transactionalId"),
     Client(Release("kafkajs", "", "2.2.4"), "Producer attempted an operation with an old epoch"),

@@ -164,7 +164,7 @@ impl World {
             let count = if lines.is_tombstone { 1 } else { lines.count };
             let first = self.take_numbers(count);
             for number in first..first + count {
-                self.add_record(writer, partition, key, Some(number).filter(|_| !lines.is_tombstone));
+                self.add_record(writer, partition, key, (!lines.is_tombstone).then_some(number));
             }
             command += &match writer.partitions.len() {
                 1 if !writer.has_keys => " ".to_owned(),

@@ -213,7 +213,7 @@ impl<'a> Feed<'a> {
         self.sender.set_file_name(&source.name);
         self.sender.separate_file(size.unwrap_or(0));
         // The decompression counts the bytes of the file itself.
-        let counted = Some(&bar).filter(|_| !source.is_decompressed());
+        let counted = if source.is_decompressed() { None } else { Some(&bar) };
         let parser = Parser::new(self.syntax, self.options.encoders.value.as_ref(), false);
         let lookahead = Some(Lookahead::default());
         let mut input = Input { source, parser, is_array: false, lookahead, is_skipping: false };

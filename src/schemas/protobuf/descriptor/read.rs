@@ -168,7 +168,8 @@ impl Reader {
         let label = match Label::from_str_name(text(part, "label")).unwrap_or(Label::Optional) {
             _ if is_set(part, "proto3Optional") => Some(Label::Optional),
             Label::Repeated => Some(Label::Repeated),
-            label => Some(label).filter(|_| !self.is_proto3),
+            _ if self.is_proto3 => None,
+            label => Some(label),
         };
         let type_name = match (text(part, "typeName"), text(part, "type")) {
             ("", "") => "double".to_owned(),

@@ -151,7 +151,7 @@ impl<'a> Reader<'a> {
         last: i64,
         look: &mut dyn FnMut(&RecordRef<'_>),
     ) -> Result<(), ApiError> {
-        let region = self.cut(batch, &[first..=last]).unwrap_or(Region::empty());
+        let region = self.cut(batch, std::slice::from_ref(&(first..=last))).unwrap_or(Region::empty());
         let bytes = read(&region).map_err(|error| unreadable(&error))?;
         let mut show = || {
             let batch = BatchRef::first(&bytes)?;

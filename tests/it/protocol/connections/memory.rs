@@ -83,7 +83,7 @@ async fn a_waiting_connection_gets_its_earlier_response_and_has_no_deadline() {
     let fixture = fixture(Limits::default());
     let (mut reader, mut writer) = fixture.connect().into_split();
     tokio::spawn(async move {
-        writer.write_all(&[b'p', b's'].map(|letter| framed(&vec![letter; 700_000])).concat()).await.unwrap();
+        writer.write_all(&b"ps".map(|letter| framed(&vec![letter; 700_000])).concat()).await.unwrap();
     });
     fixture.has_waiters("large_requests", 1).await;
     let first_request = fixture.call(b'x', 700_000);

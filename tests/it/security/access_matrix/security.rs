@@ -123,7 +123,7 @@ impl Security {
     pub fn clients(&self, who: Who, url: &str) -> (ConnectionOptions, Client) {
         let user = if who == Who::Unauthorized { "bert" } else { "anna" };
         let (password, signer) = if who == Who::Impostor { ("guess", 1) } else { ("secret", 0) };
-        let mechanism = Some(self.mechanism).filter(|_| who != Who::Anonymous);
+        let mechanism = (who != Who::Anonymous).then_some(self.mechanism);
         let certificate = (mechanism == Some(Mechanism::MutualTls))
             .then(|| self.authorities[signer].issue_to_client(user, now_ms()).unwrap());
         let mut http = Client::of(url).with_tls(&self.directory.join("ca.pem"), certificate);

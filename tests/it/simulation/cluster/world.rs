@@ -494,7 +494,7 @@ impl World {
             }
         }
         let end_offset = quorum.log().end_offset();
-        let builder = Some(decided.builder).filter(|_| has_records);
+        let builder = has_records.then_some(decided.builder);
         let unwaited = term.decided(builder, end_offset, waiter);
         if let Some(waiter) = unwaited {
             self.reply(node, waiter.who, Some(waiter.reply));
