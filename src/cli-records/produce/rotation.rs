@@ -78,7 +78,7 @@ fn words(text: &str) -> impl Iterator<Item = &str> {
 }
 
 /// Whether each word of `name` is one of `original`, or one that rotation adds.
-fn has_only_words_of(name: &str, original: &str) -> bool {
+pub(super) fn has_only_words_of(name: &str, original: &str) -> bool {
     words(name).all(|word| {
         let is_it = |known: &str| {
             word.eq_ignore_ascii_case(known) || word.eq_ignore_ascii_case(&known[..known.len().min(3)])
@@ -102,9 +102,13 @@ pub(super) fn is_rotation_of(name: &str, original: &str) -> bool {
 /// Whether `name` is `original` with a suffix that does not continue its last word. `app.log.api.1` is not, because it may be the
 /// rotated file of `app.log.api`.
 pub(super) fn has_suffix_after(name: &str, original: &str) -> bool {
-    let is_of_other = |other: &String| other != uncompressed(name) && !has_only_words_of(other, original);
     name.strip_prefix(original).is_some_and(|suffix| !suffix.starts_with(char::is_alphabetic))
-        && !originals(name).iter().any(is_of_other)
+        && !is_of_other_log(name, original)
+}
+
+/// Whether `name` is a rotated name of a log that has other words than `original`.
+pub(super) fn is_of_other_log(name: &str, original: &str) -> bool {
+    originals(name).iter().any(|other| other != uncompressed(name) && !has_only_words_of(other, original))
 }
 
 fn is_stamp(text: &str) -> bool {

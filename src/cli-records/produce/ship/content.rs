@@ -257,6 +257,7 @@ impl Found {
             fingerprint: Fingerprint::of(head, &[]),
             skipped_bytes: None,
             missing_since_ms: None,
+            is_archived: false,
             waiting_since_ms: None,
             was_current: !self.is_rotated,
             is_live: false,

@@ -112,6 +112,8 @@ pub(super) fn copy_basis(file: &Found, position: &Position, root: &Path) -> Opti
     let has_its_time =
         file.stamp.has_time_of(position.stamp) && (is_rotation || name == position.name || is_copy());
     let by_time = has_its_time.then_some(Basis::Time);
-    let is_made_of_it = || (is_rotation && is_new) || is_compression(file, position);
+    // No argument asks for it, and it may be older than the last look.
+    let is_archive = || !rotation::is_of_other_log(name, &position.name) && is_compression(file, position);
+    let is_made_of_it = || (is_rotation && is_new) || is_archive();
     by_time.or_else(|| is_made_of_it().then_some(Basis::Rotation))
 }

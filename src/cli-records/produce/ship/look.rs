@@ -23,6 +23,9 @@ use super::store::Stored;
 /// A file that comes back within this time is not sent again.
 const MISSING_KEPT_MS: i64 = 7 * 24 * 3_600_000;
 const MISSING_KEPT_MAX: usize = 8;
+/// A pattern for the folder of such files may be added much later.
+const ARCHIVED_KEPT_MS: i64 = 400 * 24 * 3_600_000;
+const ARCHIVED_KEPT_MAX: usize = 400;
 
 #[derive(Default)]
 pub(super) struct Look {
@@ -47,25 +50,27 @@ pub(super) struct FamilyLook {
     expired_ns: Option<i64>,
 }
 
-/// The time of a compressed file may be that of its compression, when newer lines had been written.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Turn {
-    ContinuedArchive,
-    NewArchive,
-    Plain,
+    /// It continues a log under another name.
+    Continuation,
+    /// Its time is that of its compression, when newer lines may have been written.
+    Archive,
+    ByTime,
 }
 
 impl FamilyLook {
     /// Orders the families so that older lines are sent first.
     pub(super) fn turn(&self) -> Option<(Turn, i64)> {
-        let Entry { file, id, .. } = self.entries.last()?;
+        let Entry { file, id, has_moved, .. } = self.entries.last()?;
         let position = &self.family.positions[id];
-        let turn = if position.is_read || !file.is_compressed().unwrap_or(false) {
-            Turn::Plain
-        } else if position.sent_bytes > 0 {
-            Turn::ContinuedArchive
+        let is_archive = !position.is_read && file.is_compressed().unwrap_or(false);
+        let turn = if *has_moved || (is_archive && position.sent_bytes > 0) {
+            Turn::Continuation
+        } else if is_archive && !file.stamp.has_kept_time() {
+            Turn::Archive
         } else {
-            Turn::NewArchive
+            Turn::ByTime
         };
         Some((turn, file.stamp.modified_ns))
     }
@@ -87,6 +92,8 @@ pub(super) struct Entry {
     pub(super) file: Found,
     pub(super) id: u64,
     pub(super) basis: Basis,
+    /// Whether the position has just come from another family.
+    has_moved: bool,
 }
 
 struct Looking<'a> {
@@ -104,6 +111,8 @@ struct Looking<'a> {
     /// The positions of other shippers, with their names, by the name of their FILE.
     foreign: HashMap<&'a std::ffi::OsStr, Vec<(&'a str, &'a Position)>>,
     compressions: Compressions,
+    /// Whether an argument names a compressed file that has no position. An empty log may have become that.
+    has_new_archive: bool,
     look: Look,
 }
 
@@ -131,6 +140,7 @@ pub(super) fn take(
         departed: Vec::new(),
         foreign,
         compressions: Compressions::find(&drafts, shipping.follows, now_ms),
+        has_new_archive: drafts.iter().any(Draft::is_new_archive),
         look: Look::default(),
     };
     let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect();
@@ -205,7 +215,9 @@ impl<'a> Looking<'a> {
                     if family.positions.contains_key(&position.id) {
                         position.id = random::seed();
                     }
+                    let mut own = listed.stored.iter().filter_map(|path| self.stored.families.get(path));
                     entries.push(Entry {
+                        has_moved: stored.is_some() && !own.any(|it| it.positions.contains_key(&position.id)),
                         file,
                         id: position.id,
                         basis: stored.map_or(Basis::New, |(_, basis)| basis),
@@ -420,7 +432,12 @@ impl<'a> Looking<'a> {
             unused.iter().copied().filter(|it| !it.is_empty() && !it.is_beside_copy()).collect();
         for (rank, position) in unused.iter().rev().enumerate() {
             let since_ms = position.missing_since_ms.unwrap_or(self.now_ms);
-            if rank < MISSING_KEPT_MAX && self.now_ms - since_ms < MISSING_KEPT_MS {
+            let (kept_max, kept_ms) = if position.is_archived {
+                (ARCHIVED_KEPT_MAX, ARCHIVED_KEPT_MS)
+            } else {
+                (MISSING_KEPT_MAX, MISSING_KEPT_MS)
+            };
+            if rank < kept_max && self.now_ms - since_ms < kept_ms {
                 let missing = Position { missing_since_ms: Some(since_ms), ..(*position).clone() };
                 look.family.positions.entry(position.id).or_insert(missing);
             } else if position.has_sent() {
@@ -441,7 +458,7 @@ impl<'a> Looking<'a> {
                 plural(position.unsent_bytes(), "byte")
             )));
         }
-        if position.is_empty() && look.entries.is_empty() {
+        if position.is_empty() && (look.entries.is_empty() || self.has_new_archive) {
             return None;
         }
         // The files of a glob are expected to come and go.
@@ -484,10 +501,12 @@ impl<'a> Looking<'a> {
         let known = &self.known_files(listing);
         let last: HashMap<&Path, &Position> =
             self.unaccounted.iter().chain(&self.departed).map(|(root, position)| (*root, position)).collect();
-        for look in &self.look.families {
-            if let Some(last) = last.get(look.root.as_path()) {
-                let rotated = Rotated { look, last, known, is_text: self.shipping.is_text };
-                self.look.notices.extend(rotated.losses());
+        for look in &mut self.look.families {
+            let Some(last) = last.get(look.root.as_path()) else { continue };
+            let archives = Rotated { look, last, known, is_text: self.shipping.is_text }.search();
+            self.look.notices.extend(archives.losses);
+            if let Some(position) = look.family.positions.get_mut(&last.id) {
+                position.is_archived |= archives.has_last;
             }
         }
     }

@@ -394,7 +394,12 @@ impl Draft<'_> {
         gone.chain(changed).find(|it| is_current(it, self.root)).cloned()
     }
 
-    /// The same, if a follower still reads that file outside of its directory.
+    pub(super) fn is_new_archive(&self) -> bool {
+        let is_new = |it: &Candidate| it.is_free() && it.file.is_compressed().unwrap_or(false);
+        matches!(&self.candidates[..], [only] if !only.file.is_rotated && is_new(only))
+    }
+
+    /// Like [`Self::position_of_lost_file`], if a follower still reads that file outside of its directory.
     pub(super) fn position_of_departed_file(&self) -> Option<Position> {
         let held = self.candidates.iter().filter(|it| it.file.held.is_some());
         let mut positions = held.filter_map(|it| it.position.as_ref()).map(|(position, _)| position);

@@ -104,6 +104,9 @@ pub(super) struct Position {
     /// Since when the file cannot be found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) missing_since_ms: Option<i64>,
+    /// Whether the file was last seen in a folder that no argument names.
+    #[serde(default, skip_serializing_if = "is_false")]
+    pub(super) is_archived: bool,
     /// When the file had changed last as the first of its unsent bytes were read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) waiting_since_ms: Option<i64>,

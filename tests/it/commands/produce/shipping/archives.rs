@@ -37,7 +37,7 @@ fn a_compressed_file_continues_a_vanished_one_whatever_their_names_are() {
                 site.ship_after(&steps[..looks].join("; "), &arguments, 0);
             }
             site.ship_after(&steps[looks..].join("; "), &arguments, 0);
-            assert!(site.shipped() == numbers(1200), "{archive} after {looks}: {}", site.shipped());
+            assert!(site.shipped() == numbers(1200), "{archive} after {looks}");
         }
     }
 }
@@ -47,6 +47,7 @@ fn lines_in_a_folder_that_no_argument_names_are_a_loss_until_the_advised_pattern
     for (archiving, pattern) in [
         ("mkdir old; gzip < x > old/2027-01-05.log.gz; rm x", "old/*"),
         ("mkdir old; mv x old/app.log.1; echo other > old/web.log.1", "old/app.log.[0-9]*"),
+        ("mkdir -p old/2027/01; cp x old/2027/01/05.log; rm x", "old/[0-9]*/[0-9]*/*"),
         ("mkdir 2027-01; gzip < x > 2027-01/app-01-05-2027-1.log.gz; rm x", "[0-9]*/*"),
     ] {
         let site = Site::new();
@@ -60,6 +61,39 @@ fn lines_in_a_folder_that_no_argument_names_are_a_loss_until_the_advised_pattern
         site.ship_after(":", &format!("app.log {pattern}"), 0);
         assert!(site.shipped() == numbers(1100), "{archiving}");
     }
+}
+
+#[test]
+fn a_short_or_empty_log_in_such_a_folder_is_a_loss_too() {
+    for (sent, archiving) in [
+        (":", "gzip < l/app.log > l/old/2027-01-05.0.log.gz"),
+        ("seq 10", "cp l/app.log l/old/2027-01-05.log"),
+        ("seq 10", "mv l/app.log elsewhere/app.log.1"),
+        ("seq 10", r"printf '\3757zXZ\0...' > l/old/app.log.1.xz"),
+    ] {
+        let site = Site::new();
+        site.ship_after(&format!("mkdir -p l/old elsewhere; {sent} > l/app.log"), "l/app.log", 0);
+        let script = format!("seq 11 20 >> l/app.log; {archiving}; echo new > next; mv next l/app.log");
+        assert!(site.ship_after(&script, "l/app.log", 3).contains("/*' to send them"), "{archiving}");
+    }
+}
+
+#[test]
+fn the_advised_pattern_repeats_no_archive_that_was_sent() {
+    let site = Site::new();
+    site.shell("mkdir old");
+    for day in 0..12 {
+        let archiving =
+            if day > 0 { format!("gzip < app.log > old/{day}.gz; rm app.log; ") } else { String::new() };
+        site.ship_after(
+            &format!("{archiving}seq {} {} > app.log", day * 500 + 1, day * 500 + 500),
+            "app.log",
+            0,
+        );
+    }
+    site.ship_after("echo 6001 >> app.log; gzip < app.log > old/12.gz; rm app.log", "app.log", 3);
+    site.ship_after(":", "app.log old/*", 0);
+    assert!(site.shipped() == numbers(6001));
 }
 
 #[test]
