@@ -88,9 +88,19 @@ impl Guard {
         matches!(self.dead_letters, DeadLetters::Ready | DeadLetters::Waived)
     }
 
-    /// Whether releasing a job with this delivery count would archive it.
+    /// Whether a job with this delivery count must not be released. Without dead letters, one delivery is spared, because a
+    /// worker that dies releases its jobs too.
     pub(super) fn is_last(&self, count: i16) -> bool {
+        self.is_at_limit(count.saturating_add(self.refusal().is_some().into()))
+    }
+
+    /// Whether releasing a job with this delivery count would archive it.
+    pub(super) fn is_at_limit(&self, count: i16) -> bool {
         count >= self.deliveries_max
+    }
+
+    pub(super) fn refusal(&self) -> Option<&str> {
+        if let DeadLetters::Refused(why) = &self.dead_letters { Some(why) } else { None }
     }
 
     pub(super) fn hold(&mut self, verdict: Verdict) {

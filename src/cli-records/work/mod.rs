@@ -68,7 +68,7 @@ use crate::program::Input;
 /// records.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit codes: 0 finished (-e, -c) or stopped by SIGTERM; 1 with -e a job was not done, failed jobs returned to the queue, the \
+Exit codes: 0 finished (-e, -c) or, without -e, stopped by SIGTERM; 1 with -e a job was not done, failed jobs returned to the queue, the \
 cluster failed, or the command cannot be started (or its first two runs exit with the shell's 126 or 127); 3 with -e jobs \
 expired before they were done; 130 interrupted.
 

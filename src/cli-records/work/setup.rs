@@ -13,7 +13,7 @@ use klamm_client::admin::{ConfigResource, Configs, EARLIEST};
 use klamm_client::{BrokerError, ClientError, Cluster, Group, IsolationLevel, optional};
 use klamm_protocol::ErrorCode;
 use klamm_protocol::messages::share_fetch_request::ShareFetchRequest;
-use klamm_types::{TopicName, TopicPartition, suggest};
+use klamm_types::{TopicName, TopicPartition, Uuid, suggest};
 
 use super::{Args, dead_letters};
 use crate::member::offsets;
@@ -29,6 +29,8 @@ pub(super) struct Queue {
     pub(super) group: Group,
     /// `share.delivery.count.limit`, if it can be described.
     pub(super) deliveries_max: Option<i16>,
+    /// The topic's ID, if the group would begin at the end of a new topic of that name.
+    pub(super) only_topic: Option<Uuid>,
     /// With `-e`, the end offsets of the non-empty partitions.
     pub(super) ends: BTreeMap<TopicPartition, i64>,
 }
@@ -65,7 +67,9 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
         Some(settings) => settings.is_set(OFFSET_RESET),
         None => false,
     };
+    let mut only_topic = None;
     if !is_configured {
+        only_topic = Some(cluster.topic(topic, false).await?.id);
         start_at_earliest(group, topic).await.with_context(|| {
             format!(
                 "group {name} would skip the jobs that are waiting in topic {topic}; to run them, an administrator can use {}",
@@ -76,7 +80,7 @@ pub(super) async fn prepare(args: &Args, group: &Group, output: &mut Output) -> 
     let deliveries_max = settings.and_then(|own| own.value("share.delivery.count.limit")?.parse().ok());
     let ends = if args.exit { ends(cluster, topic).await? } else { BTreeMap::new() };
     warn_of_hidden(group, &Vec::from_iter(ends.keys().cloned()), output).await;
-    Ok(Queue { group: group.clone(), deliveries_max, ends })
+    Ok(Queue { group: group.clone(), deliveries_max, only_topic, ends })
 }
 
 /// `-e` waits for the jobs behind an open transaction, which takes until its timeout if its writer has died.

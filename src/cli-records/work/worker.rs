@@ -78,6 +78,8 @@ pub(super) struct Worker<'a> {
     /// Terminates the running commands.
     stop: watch::Sender<()>,
     signalled: Option<Exit>,
+    /// A signal or a closed stdout has ended the run.
+    is_cut_short: bool,
     has_failed: bool,
 }
 
@@ -93,6 +95,10 @@ impl<'a> Worker<'a> {
         let topics = std::slice::from_ref(&args.topic);
         let mut guard = Guard::new(queue.deliveries_max);
         guard.trusts_command = args.allow_all_failures || args.dead_letters.is_some();
+        let mut consumer = ShareConsumer::new(&queue.group, topics, options, AcquireMode::RecordLimit);
+        if let Some(id) = queue.only_topic {
+            consumer.fetch_only(id);
+        }
         Self {
             guard,
             pauses: Pauses::new(args.retry_after, args.jobs),
@@ -102,7 +108,7 @@ impl<'a> Worker<'a> {
             tally: Tally::default(),
             args,
             input,
-            consumer: ShareConsumer::new(&queue.group, topics, options, AcquireMode::RecordLimit),
+            consumer,
             clock: Arc::clone(queue.group.cluster().clock()),
             queue,
             offsets,
@@ -116,6 +122,7 @@ impl<'a> Worker<'a> {
             false_starts: Some(0),
             stop: watch::Sender::new(()),
             signalled: None,
+            is_cut_short: false,
             has_failed: false,
         }
     }
@@ -176,6 +183,10 @@ impl<'a> Worker<'a> {
         }
         if self.args.exit {
             self.output.info(&self.tally);
+            if self.is_cut_short && self.signalled != Some(Exit::Interrupted) {
+                let backlog = end::backlog(self.queue.group.clone(), self.args.topic.clone()).await;
+                self.has_failed |= backlog != Some(0);
+            }
         }
         match self.signalled {
             _ if self.has_failed || !unconfirmed.is_empty() => Exit::Failed,
@@ -204,11 +215,7 @@ impl<'a> Worker<'a> {
                 ShareEvent::Warning(why) | ShareEvent::Unconfirmed(why) => self.output.warn(why),
             },
         }
-        // If a last delivery kills this worker, as the earlier ones may have killed others, the broker archives the job.
-        let has_last = self.ready.iter().any(|record| self.guard.is_last(record.count));
-        if has_last && self.guard.dead_letters == DeadLetters::Unchecked {
-            self.check_dead_letters().await;
-        }
+        self.check_last_deliveries().await?;
         self.start_jobs()?;
         if self.only_holds() && !std::mem::replace(&mut self.is_counting, true) {
             let backlog = end::backlog(self.queue.group.clone(), self.args.topic.clone());
@@ -217,8 +224,32 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    fn handle_signal(&mut self, exit: Exit) {
+    /// If a last delivery kills this worker, as the earlier ones may have killed others, the broker archives the job.
+    async fn check_last_deliveries(&mut self) -> anyhow::Result<()> {
+        let Some(last) = self.ready.iter().find(|record| self.guard.is_at_limit(record.count)) else {
+            return Ok(());
+        };
+        let OffsetRange { partition: (_, partition), first, .. } = last.span;
+        if self.guard.dead_letters == DeadLetters::Unchecked {
+            self.check_dead_letters().await;
+        }
+        let Some(why) = self.guard.refusal().map(str::to_owned) else { return Ok(()) };
+        let records = Vec::from(std::mem::take(&mut self.ready));
+        self.abandon(&records);
+        bail!(
+            "{}-{partition}, offset {first} has one delivery left, and is not run, because no dead letter can be written: {why}. \
+             To run it anyway, use '--allow-all-failures'",
+            self.args.topic
+        )
+    }
+
+    fn stop_early(&mut self) {
+        self.is_cut_short |= self.left > 0;
         self.left = 0;
+    }
+
+    fn handle_signal(&mut self, exit: Exit) {
+        self.stop_early();
         if self.signalled.replace(exit).is_some() {
             self.stop.send_replace(());
         } else if self.running > 0 {
@@ -309,7 +340,7 @@ impl<'a> Worker<'a> {
         // With stdout closed, every command that prints would fail regardless of its record.
         let is_unread = self.output.is_reader_gone();
         if is_unread {
-            self.left = 0;
+            self.stop_early();
         }
         let (Some((code, failure)), Some(first)) =
             (ended.filter(|(_, failure)| failure.is_none() || !is_unread), records.first())
@@ -334,12 +365,12 @@ impl<'a> Worker<'a> {
             return Ok(());
         }
         let is_final = code == Some(REJECT) || self.guard.is_last(first.count);
-        if is_final || self.guard.dead_letters == DeadLetters::Unchecked {
+        if is_final || matches!(self.guard.dead_letters, DeadLetters::Unchecked | DeadLetters::Unknown(_)) {
             self.check_dead_letters().await;
         }
         if code == Some(REJECT) {
             self.give_up(Verdict { jobs, acknowledge: AcknowledgeType::Reject, failure });
-        } else if is_final {
+        } else if self.guard.is_last(first.count) {
             self.give_up(Verdict { jobs, acknowledge: AcknowledgeType::Release, failure });
         } else {
             self.retry(records, &failure.unwrap_or_default());

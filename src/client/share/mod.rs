@@ -27,7 +27,7 @@ use member::{JOIN, LEAVE, Member};
 use sessions::Session;
 use tokio::task::JoinSet;
 
-use crate::{ClientError, ClusterMetadata, ConsumerOptions, Group, ReadState, Topics};
+use crate::{BrokerError, ClientError, ClusterMetadata, ConsumerOptions, Group, ReadState, Topics};
 
 /// How often deadlines are checked, and the longest time that a fetch can delay an acknowledgement.
 const TICK: Duration = Duration::from_millis(100);
@@ -65,6 +65,9 @@ pub struct ShareConsumer {
     mode: AcquireMode,
     clock: Arc<dyn Clock>,
     names: BTreeMap<Uuid, Arc<str>>,
+    /// See [`ShareConsumer::fetch_only`].
+    only_topic: Option<Uuid>,
+    has_other_topic: bool,
     sessions: BTreeMap<BrokerId, Session>,
     locks: Locks,
     unconfirmed: Unconfirmed,
@@ -104,6 +107,8 @@ impl ShareConsumer {
             mode,
             clock: Arc::clone(group.cluster().clock()),
             names: BTreeMap::new(),
+            only_topic: None,
+            has_other_topic: false,
             sessions: BTreeMap::new(),
             locks: Locks::default(),
             unconfirmed: Unconfirmed::default(),
@@ -120,6 +125,25 @@ impl ShareConsumer {
         }
     }
 
+    /// Makes the member fail before it fetches from another topic. The first fetch decides where the group begins there.
+    pub fn fetch_only(&mut self, topic_id: Uuid) {
+        self.only_topic = Some(topic_id);
+    }
+
+    /// Fails only once, so that the caller can finish its records.
+    fn check_topics(&mut self) -> Result<(), ClientError> {
+        let is_other = |(id, _): &(Uuid, i32)| self.only_topic.is_some_and(|only| only != *id);
+        if self.has_other_topic || !self.member.assigned.iter().any(is_other) {
+            return Ok(());
+        }
+        self.has_other_topic = true;
+        let about = format!("topic {}", self.member.topics.first().map_or("", |name| &**name));
+        let message = Some(
+            "it has been deleted and created again; start again to get the new topic's records".to_owned(),
+        );
+        Err(BrokerError { code: ErrorCode::InconsistentTopicId, about, message }.into())
+    }
+
     /// Sends a heartbeat now. Returns the member epoch if partitions are assigned.
     pub async fn heartbeat(&mut self) -> Result<Option<i32>, ClientError> {
         let member = self.member.clone().heartbeat().await?;
@@ -134,6 +158,7 @@ impl ShareConsumer {
             if let Some(event) = self.events.pop_front() {
                 return Ok(event);
             }
+            self.check_topics()?;
             self.step(requested).await?;
         }
     }
@@ -323,6 +348,9 @@ impl ShareConsumer {
         self.names.extend(metadata.topics.values().map(|topic| (topic.id, topic.name.as_str().into())));
         self.sessions.values_mut().for_each(|session| session.led.clear());
         for &(id, number) in &self.member.assigned {
+            if self.only_topic.is_some_and(|only| only != id) {
+                continue;
+            }
             let topic = metadata.topics.values().find(|topic| topic.id == id);
             match topic.and_then(|topic| topic.partition(number)?.leader) {
                 Some(leader) => drop(self.sessions.entry(leader).or_default().led.insert((id, number))),

@@ -206,21 +206,18 @@ def work(flags: Sequence[str], trial: Trial) -> None:
     def has_run_all() -> bool:
         return set(run.lines) >= set(topic.values())
 
-    def may_skip_jobs() -> bool:
-        return trial.was_denied(run) and any(hit.exchange.api.endswith("Configs") for hit in trial.hits)
-
     topic = FilledTopic(trial.witness, trial.name, batches=1)
     worker = ("work", topic.name, "-g", trial.name, "--batch", 3)
     run = trial.start(*worker, *flags, program=("cat",))
     if "-e" not in flags:
-        run.wait_for("run all jobs", lambda: has_run_all() or may_skip_jobs())
+        run.wait_for("run all jobs", has_run_all)
         topic.append()
-        run.wait_for("run all jobs", lambda: has_run_all() or may_skip_jobs())
+        run.wait_for("run all jobs", has_run_all)
         run.terminate()
     run.finish()
     if not (has_run_all() and has_only_lost_acknowledgements(trial, run)):
         trial.finish(run)
-    if has_run_all() or may_skip_jobs():
+    if has_run_all():
         return
     if run.has_succeeded:
         trial.problems.append(f"it succeeds, but has not run all jobs: only {len(set(run.lines))} of {len(topic.values())}")

@@ -463,3 +463,27 @@ fn the_benchmark_accepts_every_record_and_leaves_no_group() {
     assert_eq!(report.json()[0]["records"], 100);
     assert_eq!(broker.run(&["groups", "list", "--json"]).succeeded(), "");
 }
+
+#[test]
+fn a_job_that_kills_its_workers_is_not_archived_without_a_dead_letter() {
+    let broker = queue("job\n", &[]);
+    broker.run(&["configs", "set", "group:g", "share.delivery.count.limit=2"]).succeeded();
+    broker.run(&["topics", "create", "dlq.g"]).succeeded();
+    assert_eq!(work(&broker, &["-e"], "kill -9 $PPID").signal, Some(9));
+    assert!(work(&broker, &["-e"], "kill -9 $PPID").failed(1).contains("one delivery left"));
+    assert_eq!(work(&broker, &["-e", "--allow-all-failures"], "cat").succeeded(), "job\n");
+}
+
+#[test]
+fn sigterm_before_the_end_is_no_success() {
+    let broker = queue("1\n2\n", &[]);
+    let dir = tempfile::tempdir().unwrap();
+    let gate = dir.path().join("gate");
+    let job = format!("echo began; until [ -e {} ]; do sleep 0.01; done", gate.display());
+    let mut stopped = Process::start(&mut worker(&broker, &["-e"], &["sh", "-c", &job]));
+    stopped.line();
+    stopped.signal(nix::sys::signal::Signal::SIGTERM);
+    stopped.wait_for_log("waiting for 1 command");
+    std::fs::write(gate, "").unwrap();
+    stopped.wait().failed(1);
+}
