@@ -131,11 +131,11 @@ struct SetArgs {
 #[derive(Debug, clap::Args)]
 struct ChangeOptions {
     /// Only validate the change, and count the records that it would delete; do not apply it
-    #[arg(long, visible_alias = "dry-run")]
+    #[arg(long, visible_alias = "dry-run", conflicts_with = "execute")]
     validate_only: bool,
 
     /// Also apply a change that deletes existing records; without this, such a change is only shown, with exit code 1
-    #[arg(long, conflicts_with = "validate_only")]
+    #[arg(long)]
     execute: bool,
 
     /// Print one JSON object for each change: entity, key, operation, value, applied

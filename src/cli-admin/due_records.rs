@@ -14,8 +14,10 @@ use klamm_config::{
 };
 use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition, duration_of_ms, plural, print_duration};
 
-const TOPIC_KEYS: [&str; 4] = [CLEANUP_POLICY, REMOTE_STORAGE_ENABLE, "retention.bytes", "retention.ms"];
-const BROKER_KEYS: [&str; 5] = [
+const TOPIC_KEYS: [&str; 5] =
+    [CLEANUP_POLICY, "min.compaction.lag.ms", REMOTE_STORAGE_ENABLE, "retention.bytes", "retention.ms"];
+const BROKER_KEYS: [&str; 6] = [
+    "log.cleaner.min.compaction.lag.ms",
     "log.cleanup.policy",
     "log.retention.bytes",
     "log.retention.hours",
@@ -49,6 +51,8 @@ enum Rule {
     Age(i64),
     Size(u64),
     Compaction,
+    /// `min.compaction.lag.ms`, before and after.
+    CompactionLag(i64, i64),
     EndOfTiering,
 }
 
@@ -137,6 +141,10 @@ impl DueRecords {
                     format!(
                         "compaction makes up to {records} due, all but the last of each key, and all without a key"
                     )
+                }
+                Rule::CompactionLag(_, ms) => {
+                    let lag = print_duration(duration_of_ms(*ms));
+                    format!("the compaction lag of {lag} makes up to {records} due")
                 }
                 Rule::EndOfTiering => {
                     format!("the end of tiering makes {records} due, which are only in the tier")
@@ -246,10 +254,13 @@ fn new_rules(before: &Resolved, after: &Resolved) -> Vec<Rule> {
     let ms = |it: &Resolved| it.config.retention_ms.filter(|_| it.config.cleanup_policy.delete);
     let bytes = |it: &Resolved| it.config.retention_bytes.filter(|_| it.config.cleanup_policy.delete);
     let compacts = |it: &Resolved| it.config.cleanup_policy.compact;
+    let [lag_before, lag] = [before, after].map(|it| it.config.min_compaction_lag_ms);
     let rules = [
         tightened(ms(before), ms(after)).map(Rule::Age),
         tightened(bytes(before), bytes(after)).map(Rule::Size),
         (compacts(after) && !compacts(before)).then_some(Rule::Compaction),
+        (compacts(after) && compacts(before) && lag < lag_before)
+            .then_some(Rule::CompactionLag(lag_before, lag)),
         (before.is_tiered && !after.is_tiered).then_some(Rule::EndOfTiering),
     ];
     rules.into_iter().flatten().collect()
@@ -273,9 +284,12 @@ impl Logs<'_> {
         let (starts, ends) = (self.offsets_at(EARLIEST, &[]).await?, self.offsets_at(LATEST, &[]).await?);
         let all: i64 = ends.iter().zip(&starts).map(|(end, start)| end - start).sum();
         for &rule in rules.iter().filter(|_| all > 0) {
+            let mut due_from = starts.clone();
             let kept_from = match rule {
-                Rule::Age(ms) => {
-                    self.offsets_at(self.cluster.clock().now_ms().saturating_sub(ms).max(0), &ends).await?
+                Rule::Age(ms) => self.younger_than(ms, &ends).await?,
+                Rule::CompactionLag(before_ms, ms) => {
+                    due_from = self.younger_than(before_ms, &ends).await?;
+                    self.younger_than(ms, &ends).await?
                 }
                 Rule::Size(bytes) => self.within_size(broker, bytes, &starts, &ends).await?,
                 // The only record of a partition may lack a key.
@@ -284,10 +298,15 @@ impl Logs<'_> {
                 }
                 Rule::EndOfTiering => self.local_starts(broker).await?,
             };
-            let due = kept_from.iter().zip(&starts).map(|(kept_from, start)| (kept_from - start).max(0));
+            let due =
+                kept_from.iter().zip(&due_from).map(|(kept_from, due_from)| (kept_from - due_from).max(0));
             counts.push((rule, due.sum(), all));
         }
         Ok(counts)
+    }
+
+    async fn younger_than(&self, age_ms: i64, ends: &[i64]) -> anyhow::Result<Vec<i64>> {
+        self.offsets_at(self.cluster.clock().now_ms().saturating_sub(age_ms).max(0), ends).await
     }
 
     /// `otherwise` has the offsets for the partitions without such a record.

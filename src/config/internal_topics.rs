@@ -177,8 +177,8 @@ impl InternalTopic {
             return None;
         };
         let settings = self.required_settings().into_iter().map(|(key, value)| format!("{key}={value}"));
-        let settings = settings.chain(["--execute".to_owned()]);
-        let command = suggest!("configs set topic:{}", self.name()).with_arguments(settings).at(target);
+        let command =
+            suggest!("configs set --execute topic:{}", self.name()).with_arguments(settings).at(target);
         Some(format!("topic {} {danger}; run {command}", self.name()))
     }
 

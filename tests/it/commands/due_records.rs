@@ -66,7 +66,10 @@ fn every_layer_and_every_rule_is_counted() {
         --set log.retention.check.interval.ms=3600000 --set log.cleaner.enable=false",
         ),
     );
-    for change in ["broker log.retention.ms=30d", "topic:compacted cleanup.policy=compact retention.ms=1h"] {
+    for change in [
+        "broker log.retention.ms=30d",
+        "topic:compacted cleanup.policy=compact retention.ms=1h min.compaction.lag.ms=30d",
+    ] {
         server.run(&words(&format!("configs set {change} --execute"))).succeeded();
     }
     for (change, expected) in [
@@ -80,6 +83,11 @@ fn every_layer_and_every_rule_is_counted() {
         ),
         ("set topic:own retention.bytes=0", "own: the retention of 0B makes about 40 records of 40"),
         ("set topic:own cleanup.policy=compact", "own: compaction makes up to 39 records of 40"),
+        (
+            "set topic:compacted min.compaction.lag.ms=1h",
+            "compacted: the compaction lag of 1h makes up to 30 records of 40",
+        ),
+        ("set topic:compacted min.compaction.lag.ms=10d", ""),
         ("set topic:own retention.bytes=1GiB", ""),
         ("unset topic:own retention.ms", ""),
         ("set topic:compacted retention.ms=1", ""),
@@ -120,6 +128,7 @@ fn a_change_whose_records_cannot_be_counted_needs_execute_unless_it_keeps_more()
     let authorizer = "--set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer";
     let server = Server::start(&[authorizer, "--set=allow.everyone.if.no.acl.found=true", "--topic", "t"]);
     server.run(&words("acls allow User:ANONYMOUS alter-configs topic:t")).succeeded();
+    server.run(&words("acls deny User:ANONYMOUS describe topic:t")).succeeded();
     assert!(server.run(&words("configs set topic:t retention.ms=1d")).failed(1).contains("cannot count"));
     server.run(&words("configs set topic:t retention.ms=1d --execute")).succeeded();
     server.run(&words("configs set topic:t retention.ms=-1")).succeeded();

@@ -86,7 +86,9 @@ fn state(nodes: &Nodes, other: &Server) -> (usize, BTreeMap<PathBuf, u64>) {
 #[test]
 fn every_preview_that_takes_a_cluster_is_tried() {
     for (path, command) in commands() {
-        if flag(command, "dry-run").is_some()
+        // It only asks a cluster where its registry is.
+        if path != "schemas delete"
+            && flag(command, "dry-run").is_some()
             && flag(command, "bootstrap").is_some_and(|it| !it.is_hide_set())
         {
             let is_tried = previews().any(|line| line.starts_with(&format!("{path} ")));

@@ -15,7 +15,8 @@ fn every_command_with_a_preview_takes_dry_run() {
     let mut count = 0;
     for (path, command) in commands() {
         let dry_run = flag(command, "dry-run");
-        if let Some(execute) = flag(command, "execute") {
+        // `reassign plan` and `reassign status` are the previews of a reassignment.
+        if let Some(execute) = flag(command, "execute").filter(|_| path != "reassign run") {
             assert!(command.get_arg_conflicts_with(dry_run.expect(&path)).contains(&execute), "{path}");
             count += 1;
         }
