@@ -48,6 +48,8 @@ pub(super) struct Outcome {
     is_disk_full: bool,
     /// No topic is finished, and another run continues with the newer records of the source.
     pub(super) must_read_on: bool,
+    /// The same command would not complete a topic.
+    pub(super) is_overtaken: bool,
 }
 
 #[derive(Debug, Clone, Copy, Serialize)]
@@ -236,7 +238,9 @@ impl<'a> Execution<'a> {
             let earlier = present.as_ref().filter(|_| self.plan.produce_reason.is_none());
             for (at, log) in stored.logs.iter().enumerate() {
                 let from = earlier.and_then(|it| it.offsets.get(at)).map_or(0, |offsets| offsets.end);
-                if log.is_overtaken(Offset(from))? {
+                // An earlier run may have been overtaken, and this one cannot read on.
+                let is_in_doubt = from > 0 && log.may_be_compacted_past_cut();
+                if is_in_doubt || log.is_overtaken(Offset(from))? {
                     topics.insert(stored.name().clone());
                 }
             }
@@ -247,6 +251,7 @@ impl<'a> Execution<'a> {
     fn fail_overtaken(&mut self, topics: &BTreeSet<TopicName>) {
         let why = "keys may be missing, because compaction may have replaced their records during the restore; delete the topic in \
                    the target, and restore it from a backup, or while nothing writes to the source";
+        self.outcome.is_overtaken |= !topics.is_empty();
         for topic in topics {
             self.fail(topic, &CopyError::Source(why.to_owned()));
         }

@@ -72,7 +72,7 @@ pub(super) fn print(
     let topics = plural(outcome.finished.len(), "topic");
     let records = plural(outcome.records, "record");
     output.info(format_args!("restored {topics}; wrote {records}, {}", ByteSize(outcome.bytes)));
-    if !outcome.errors.is_empty() {
+    if !outcome.errors.is_empty() && !outcome.is_overtaken {
         let unfinished = plural(outcome.errors.len(), "topic");
         output.info(format_args!("{unfinished} unfinished: {}", how_to_continue(plan.until)));
     }

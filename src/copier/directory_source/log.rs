@@ -280,6 +280,12 @@ impl StoredLog {
         Ok(reader.cleanable_end()? > offsets.end.max(before) && self.is_compacted_from(offset))
     }
 
+    /// Whether records after the time of `--until` may have replaced earlier ones, in a log that a cleaner works on.
+    pub fn may_be_compacted_past_cut(&self) -> bool {
+        let is_past = self.cleanable_end.is_some_and(|end| end > self.offsets.end);
+        self.is_cut() && is_past && self.is_compacted_from(Offset::ZERO)
+    }
+
     /// Whether its first batch begins at `offset`, which may be before its start.
     pub fn has_first_batch_at(&self, offset: Offset) -> bool {
         matches!(self.header_at(self.offsets.start), Ok(Some(header)) if header.base_offset == offset)
