@@ -131,9 +131,7 @@ fn send(
     let limit = SizeLimit::new(syntax, args.has_schema(), &config.producer);
     let inputs =
         if args.ships() { Vec::new() } else { inputs::check_all(topic(args), args, syntax, output)? };
-    if inputs.iter().any(CheckedInput::is_stream) {
-        limit_outages(args, &mut config.producer);
-    }
+    limit_outages(args, &inputs, &mut config.producer);
     let runtime = Runtime::new(2)?;
     // A usage error must come before a directory is opened.
     args.audit.check()?;
@@ -210,11 +208,11 @@ async fn connect(
 }
 
 /// The lines of a stream wait without a limit, unless the user has named one.
-fn limit_outages(args: &Args, producer: &mut ProducerOptions) {
+fn limit_outages(args: &Args, inputs: &[CheckedInput], producer: &mut ProducerOptions) {
     let timeout = args.connection.timeout;
     let has_own_limit =
         args.wait || producer.is_delivery_timeout_given || producer.transactional_id.is_some();
-    if timeout.is_given && !has_own_limit {
+    if timeout.is_given && !has_own_limit && inputs.iter().any(CheckedInput::is_stream) {
         producer.set_delivery_timeout(timeout.time);
     }
 }

@@ -53,6 +53,8 @@ pub(super) struct Reporter {
     committed: Counts,
     delivered: u64,
     failed: u64,
+    /// Those of `failed` that were still waiting when a signal ended the command.
+    given_up: u64,
     /// The tags and the error of blank lines that are no records. They are errors only if another line follows.
     blank_lines: Option<(Range<u64>, String)>,
     error_count: u64,
@@ -379,15 +381,20 @@ impl Reporter {
             && (self.denied.is_empty() || self.failed == 1);
         if let Some(error) = self.halt.take() {
             self.report_extent(&error, output);
-        } else if self.failed > 0 && !is_all_reported {
+        } else if self.failed > self.given_up && !is_all_reported {
             let all = self.failed + self.delivered;
             output.error(format_args!("{} of {all} records were not acknowledged", self.failed));
         }
     }
 
+    /// The records that are not acknowledged yet are about to fail.
+    pub(super) fn give_up(&mut self) {
+        self.given_up = self.unacknowledged();
+    }
+
     /// Says how much was written before a signal.
     pub(super) fn report_interrupt(&self, output: &mut Output) {
-        let unacknowledged = self.unacknowledged();
+        let unacknowledged = self.unacknowledged() + self.given_up.min(self.failed);
         // Partitions are acknowledged independently, so the last line means little while others are pending.
         let last =
             self.extent.last_written().filter(|_| unacknowledged == 0).and_then(|tag| self.inputs.find(tag));

@@ -196,6 +196,7 @@ impl Sender<'_> {
             let is_stream_stuck = self.waiting.has_read_stream && self.waiting.is_in_outage;
             if interrupt.is_repeated() || (is_stream_stuck && interrupt.is_set() && interrupt.is_time_over())
             {
+                self.reporter.give_up();
                 self.producer.give_up();
                 break;
             }

@@ -50,8 +50,7 @@ async fn fill(partitions: i32, limit: Option<&'static str>) -> (String, BTreeSet
 
 #[tokio::test]
 async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
-    for (partitions, limit) in
-        [(1, None), (5, Some("-Xbuffer.memory=100000")), (1, Some("-Xdelivery.timeout.ms=3000"))]
+    for (partitions, limit) in [(1, None), (5, Some("--timeout=3s")), (1, Some("-Xdelivery.timeout.ms=3000"))]
     {
         let (message, written) = fill(partitions, limit).await;
         let complete = (1..=5_000).take_while(|number| written.contains(number)).count();
