@@ -1955,7 +1955,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__configs__subcmd__set)
-            opts="-b -d -F -X -h --unset --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --unset --dry-run --validate-only --execute --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2005,7 +2005,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__configs__subcmd__unset)
-            opts="-b -d -F -X -h --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --dry-run --validate-only --execute --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4291,7 +4291,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__reassign__subcmd__run)
-            opts="-b -F -X -h --throttle --max-moving --preserve-throttles --rollback --no-wait --give-up-after --json --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --throttle --max-moving --preserve-throttles --rollback --no-wait --give-up-after --execute --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -4599,7 +4599,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__schemas__subcmd__delete)
-            opts="-b -F -X -h --permanent --bootstrap --schemas --schemas-user --command-config --help"
+            opts="-b -F -X -h --permanent --execute --dry-run --bootstrap --schemas --schemas-user --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

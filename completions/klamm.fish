@@ -89,7 +89,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l types -d 'With -
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l names -d 'With --csv, the names of the columns: id,name. The first row is then data; --skip-lines 1 leaves out a header' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l skip-lines -d 'With --csv, leave out the first N lines of each file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l record-start -d 'Begin a record only at lines that match. Other lines, such as those of a stack trace, belong to the record before them. The last record ends after five seconds without input' -r
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l drain -d 'After a signal, go on reading a pipe for so long. The program that writes into it can then log its shutdown. A second signal ends the wait, and 0 stops reading at once' -r
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l drain -d 'After a signal, go on reading a pipe for so long. The program that writes into it can then log its shutdown. A second signal ends the wait, and 0 stops reading at once [default: 60s, or until no input has come for 15s]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s c -l count -d 'Stop after N records' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l shipper -d 'Keep the positions under this name, not the host\'s. Give it in containers, whose host names change' -r
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l flush -d 'Also send a last line that has no line ending. That is once its file has not changed for a minute, or for IDLE; --flush=0 sends it at once' -r
@@ -144,7 +144,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand produce" -l dry-run -d 'Show
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s R -l raw-input -d 'Give jq expressions each value as a string'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l keep-partition -d 'Send each record to the partition given in the input (--json, or %p in -f)'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l union-branches -d 'With a schema, every Avro union names its branch, as \'klamm consume --union-branches\' prints it'
-complete -c klamm -n "__fish_klamm_using_subcommand produce" -l wait -d 'Wait without limit for a broker, disk space or a restore. No line is dropped then, but the program that writes into the pipe is blocked while the buffer is full. After a signal, the delivery timeout applies again'
+complete -c klamm -n "__fish_klamm_using_subcommand produce" -l wait -d 'Always wait without limit for a broker, disk space or a restore. Without it, only the lines of an open pipe or terminal do, once a broker has answered. After a signal, the delivery timeout applies again'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l report -d 'Print the offset of every acknowledged record. Its topic and partition precede it'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s T -l tee -d 'Copy the input to standard output. Each record is copied as it is sent'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -l raw -d 'With --tee, do not escape control characters on a terminal'
@@ -378,8 +378,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand work" -s g -l group -d 'The 
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s j -l jobs -d 'Run up to N commands concurrently' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l batch -d 'The maximum number of records for one run of the command; its exit code applies to all of them. A record on its last delivery is always run alone' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l job-timeout -d 'Terminate a run of the command that takes longer than this, and release its records as for any failure. Its process group gets SIGTERM, and SIGKILL 2 seconds later [default: no limit]' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -l retry-after -d 'How long to hold a failed record before releasing it; other records are processed in the meantime' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -l dead-letters -d 'Configure the group to copy rejected and archived records to this dead-letter topic, creating it if necessary. The setting persists. By default, brokers require the name to begin with "dlq."' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l retry-after -d 'How long to hold a failed record before releasing it; other records are processed in the meantime. The time doubles with each delivery. While one new job after another fails, the worker also pauses between them, for up to a minute' -r
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l dead-letters -d 'Configure the group to copy rejected and archived records to this dead-letter topic, creating it if necessary. The setting persists. By default, brokers require the name to begin with "dlq." [default: the group\'s, or else dlq.GROUP]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s D -l delimiter -d 'The delimiter after each record; may be empty' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s K -l key-delimiter -d 'Pass the key too, with this delimiter between key and value' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s f -l format -d 'Pass records using a format string, as for \'klamm consume -f\'' -r
@@ -389,9 +389,9 @@ complete -c klamm -n "__fish_klamm_using_subcommand work" -s d -l dir -d 'Use a 
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l timeout -d 'Fail if a broker, or the process that holds the directory lock, does not respond for this long, retries included' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
-complete -c klamm -n "__fish_klamm_using_subcommand work" -l allow-all-failures -d 'Reject and archive failed jobs even if the command has not succeeded yet'
+complete -c klamm -n "__fish_klamm_using_subcommand work" -l allow-all-failures -d 'Give up failed jobs without slowing down, even if the command has not succeeded yet or a dead-letter topic is refused'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -l json -d 'Pass one JSON object per line, including key, headers and timestamp'
-complete -c klamm -n "__fish_klamm_using_subcommand work" -s e -l exit -d 'Stop when the existing records are finished, except for delayed records that are not yet due, and print a summary to stderr. Waits up to 75 seconds for records held by other workers'
+complete -c klamm -n "__fish_klamm_using_subcommand work" -s e -l exit -d 'Stop when the existing records are finished, except for delayed records that are not yet due, and print a summary to stderr. Waits up to 75 seconds for records held by other workers, and stops after more than 10 new jobs in a row have failed in each of --jobs. Exits with 1 if a job was not done'
 complete -c klamm -n "__fish_klamm_using_subcommand work" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -l files -d 'Files or directories, separated by commas' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand dump-segment" -s d -l dir -d 'The log directory to read [env: KLAMM_DIR]' -r -F
@@ -696,6 +696,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l validate-only -l dry-run -d 'Only validate the change, and count the records that it would delete; do not apply it'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l execute -d 'Also apply a change that deletes existing records; without this, such a change is only shown, with exit code 1'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from set" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
@@ -704,6 +705,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l validate-only -l dry-run -d 'Only validate the change, and count the records that it would delete; do not apply it'
+complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l execute -d 'Also apply a change that deletes existing records; without this, such a change is only shown, with exit code 1'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -l json -d 'Print one JSON object for each change: entity, key, operation, value, applied'
 complete -c klamm -n "__fish_klamm_using_subcommand configs; and __fish_seen_subcommand_from unset" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand quotas; and not __fish_seen_subcommand_from list set unset" -s h -l help -d 'Print help'
@@ -965,6 +967,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_sub
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s F -l command-config -d 'Read client properties from a file. It is the file of Kafka\'s tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l permanent -d 'Permanently delete a subject or version that is already soft-deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l execute -d 'Delete the versions; without this, only show what would be deleted'
+complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -l dry-run -d 'Only show what would be done, as without --execute'
 complete -c klamm -n "__fish_klamm_using_subcommand schemas; and __fish_seen_subcommand_from delete" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l listen -d 'Address to listen on; port 0 chooses a free port' -r
 complete -c klamm -n "__fish_klamm_using_subcommand registry" -l advertise -d 'Host name under which other registries reach this one [default: the address of --listen, or the host name for 0.0.0.0]' -r
@@ -1130,6 +1134,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_su
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s X -d 'Set a client property. It may have its Java or its librdkafka name. Arguments are visible in ps, so put passwords in a file' -r
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l preserve-throttles -d 'Do not remove throttles on completion'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l no-wait -d 'Do not wait for completion; throttles then remain in place'
+complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l execute -d 'Also apply an assignment on the command line that leaves a partition fewer replicas; without this, nothing is changed, and the exit code is 1'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -l json -d 'Print one JSON object per line for each completed partition: topic, partition, replicas, moved'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from run" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand reassign; and __fish_seen_subcommand_from status" -s b -l bootstrap -d 'The cluster to use. That is its bootstrap servers, unix:PATH, or @NAME for ~/.config/klamm/NAME.properties [env: KLAMM_BOOTSTRAP] [default: localhost:9092]' -r
