@@ -41,6 +41,7 @@ pub(super) fn run(
         args.connection.timeout.limit_reading(&mut config.client);
     }
     Reader::run(&args.connection, files, config, sink, output, |reader| {
+        reader.has_end = options.ends;
         reader.idle = args.idle;
         consume(args, options, reader)
     })

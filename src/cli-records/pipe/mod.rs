@@ -203,7 +203,10 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     });
     runtime.shutdown_timeout(Duration::ZERO);
     let exit = outcome?;
-    Ok(if interrupt.is_set() { interrupt.exit() } else { exit })
+    if interrupt.has_cut_short(args.exit) {
+        return Ok(Exit::Interrupted);
+    }
+    Ok(if interrupt.is_set() { Exit::Done } else { exit })
 }
 
 /// Without the member's generation in TxnOffsetCommit, two members could commit the same batch (KIP-447).

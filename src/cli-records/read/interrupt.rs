@@ -12,7 +12,7 @@ use tokio::sync::Notify;
 #[derive(Default)]
 pub(crate) struct Interrupt {
     is_set: AtomicBool,
-    /// The signal requested a graceful stop, as SIGTERM does, so the exit code is 0.
+    /// The signal requested a graceful stop, as SIGTERM does.
     is_graceful: AtomicBool,
     set: Notify,
 }
@@ -53,9 +53,9 @@ impl Interrupt {
         self.is_set.load(Ordering::Relaxed)
     }
 
-    /// The exit code for the signal that was received.
-    pub(crate) fn exit(&self) -> Exit {
-        if self.is_graceful.load(Ordering::Relaxed) { Exit::Done } else { Exit::Interrupted }
+    /// Whether a signal has left the command unfinished. SIGTERM is the normal end of one that has no other.
+    pub(crate) fn has_cut_short(&self, has_end: bool) -> bool {
+        self.is_set() && (has_end || !self.is_graceful.load(Ordering::Relaxed))
     }
 
     /// Resolves once a signal has been received. Supports one waiter.

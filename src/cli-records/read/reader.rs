@@ -34,6 +34,8 @@ pub(crate) struct Reader<'a> {
     pub(super) reads: Reads,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) interrupt: Arc<Interrupt>,
+    /// Whether the command ends by itself, as with `-e`.
+    pub(crate) has_end: bool,
     /// Reading stops if no record arrives for this long.
     pub(crate) idle: Option<Duration>,
     /// When records were last printed.
@@ -99,6 +101,7 @@ impl Reader<'_> {
             progress: ReadProgress::default(),
             reads: Reads::default(),
             interrupt,
+            has_end: false,
             idle: None,
             idle_since: clock.elapsed(),
             clock,
@@ -110,7 +113,7 @@ impl Reader<'_> {
         reader.progress.finish();
         let flushed = StdoutClosed::ignore(reader.output.flush_all());
         let saved = StdoutClosed::ignore(reader.save_last_cursor());
-        let is_interrupted = reader.interrupt.is_set() && reader.interrupt.exit() == Exit::Interrupted;
+        let is_interrupted = reader.interrupt.has_cut_short(reader.has_end);
         let exit = if is_interrupted { Exit::Interrupted } else { reader.notices.exit() };
         runtime.shutdown_timeout(Duration::ZERO);
         outcome?;

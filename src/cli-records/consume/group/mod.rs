@@ -127,7 +127,7 @@ fn run_member(
     }
     let outcome = if sink.is_done() { Ok(()) } else { member.read(sink) };
     let exit = member.finish(outcome)?;
-    Ok(if interrupt.is_set() && interrupt.exit() == Exit::Interrupted { Exit::Interrupted } else { exit })
+    Ok(if interrupt.has_cut_short(args.exit) { Exit::Interrupted } else { exit })
 }
 
 enum Next {
