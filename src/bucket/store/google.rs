@@ -29,8 +29,11 @@ pub(super) fn connect(mut setup: Setup<'_>) -> Result<Client, BucketError> {
     let is_fixed = setting(BearerToken).is_some() || variables.is_true("GOOGLE_SKIP_SIGNATURE");
     setup.require(is_fixed || has_account || file.is_some())?;
     let connector = setup.connector(None, false);
-    let builder =
-        GoogleCloudStorageBuilder::new().with_bucket_name(&setup.address.bucket).with_retry(no_retries());
+    let builder = GoogleCloudStorageBuilder::new()
+        .with_bucket_name(&setup.address.bucket)
+        // Objects are deleted one at a time, and batches need another API.
+        .with_disable_bulk_delete(true)
+        .with_retry(no_retries());
     let builder = settings.iter().fold(builder, |builder, (key, value)| builder.with_config(*key, *value));
     let build =
         |builder: GoogleCloudStorageBuilder, connector| built(builder.with_http_connector(connector).build());
