@@ -102,13 +102,16 @@ pub(super) fn is_rotation_of(name: &str, original: &str) -> bool {
 /// Whether `name` is `original` with a suffix that does not continue its last word. `app.log.api.1` is not, because it may be the
 /// rotated file of `app.log.api`.
 pub(super) fn has_suffix_after(name: &str, original: &str) -> bool {
+    let is_of_other = |other: &String| other != uncompressed(name) && !has_only_words_of(other, original);
     name.strip_prefix(original).is_some_and(|suffix| !suffix.starts_with(char::is_alphabetic))
-        && !is_of_other_log(name, original)
+        && !originals(name).iter().any(is_of_other)
 }
 
 /// Whether `name` is a rotated name of a log that has other words than `original`.
 pub(super) fn is_of_other_log(name: &str, original: &str) -> bool {
-    originals(name).iter().any(|other| other != uncompressed(name) && !has_only_words_of(other, original))
+    let is_foreign = |word: &str| words(original).all(|own| own != word);
+    let shortest = originals(name).into_iter().next();
+    shortest.is_some_and(|other| other != uncompressed(name) && words(&other).any(is_foreign))
 }
 
 fn is_stamp(text: &str) -> bool {

@@ -5,8 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::content::Found;
+use super::evidence::Basis;
+use super::family_look::FamilyLook;
 use super::listing::{entries, unlisted_files};
-use super::look::FamilyLook;
 use super::notice::Notice;
 use super::position::{Position, Stamp};
 use super::siblings::{KnownFiles, NUMBER, renaming_pattern};
@@ -102,15 +103,20 @@ impl Rotated<'_> {
         // A few lines may well occur twice, so the name must not be another program's.
         let is_unnamed = file.name() != self.last.name
             && rotation::has_only_words_of(rotation::uncompressed(file.name()), &self.last.name);
-        let has_left = self.last.has_sent() || !self.is_still_current();
-        let is_distinct =
-            !self.last.is_short() || (self.last.has_sent() && file.is_compressed().unwrap_or(false));
-        (is_named_for_it || is_distinct || (is_unnamed && has_left)) && file.has(self.last).unwrap_or(false)
+        let is_compressed = file.is_compressed().unwrap_or(false);
+        let is_likely = if self.last.has_sent() {
+            !self.last.is_short() || is_compressed || is_unnamed
+        } else {
+            is_unnamed && is_compressed && self.has_left_no_trace()
+        };
+        (is_named_for_it || is_likely) && file.has(self.last).unwrap_or(false)
     }
 
-    /// An empty log that has grown may or may not have been truncated meanwhile.
-    fn is_still_current(&self) -> bool {
-        self.look.entries.last().is_some_and(|it| it.file.stamp.is_same_file(self.last.stamp))
+    /// Whether the log's own directory has neither the file that was last seen, nor a new rotated one.
+    fn has_left_no_trace(&self) -> bool {
+        !self.look.entries.iter().any(|it| {
+            it.file.stamp.is_same_file(self.last.stamp) || (it.file.is_rotated && it.basis == Basis::New)
+        })
     }
 
     /// Whether it has a compression such as xz, and was made of a log that had changed since the last look.

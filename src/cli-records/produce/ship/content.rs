@@ -299,6 +299,7 @@ impl Found {
             name: self.name().to_owned(),
             stamp: self.stamp,
             missing_since_ms: None,
+            is_archived: position.is_archived && self.held.is_some(),
             was_current: position.was_current || !self.is_rotated,
             is_live: position.is_live && self.name() == position.name,
             ..position.clone()

@@ -4,8 +4,8 @@ use klamm_cli_base::format::input::RECORD_IDLE;
 use klamm_types::plural;
 
 use super::Shipping;
-use super::look::FamilyLook;
-use super::matching::Basis;
+use super::evidence::Basis;
+use super::family_look::FamilyLook;
 use super::notice::Notice;
 use super::position::Position;
 use crate::produce::rotation;

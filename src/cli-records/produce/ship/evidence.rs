@@ -3,9 +3,19 @@
 use std::path::Path;
 
 use super::content::{FileError, Found};
-use super::matching::Basis;
 use super::position::{Position, is_current};
 use crate::produce::rotation;
+
+/// Why a file has its position.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Basis {
+    Inode,
+    InodeOfOtherShipper,
+    Time,
+    Rotation,
+    Name,
+    New,
+}
 
 /// Without birth times, a reused inode is told apart only by the way in which files of one family get their names.
 pub(super) fn is_same_file(file: &Found, position: &Position, is_of_family: bool) -> bool {

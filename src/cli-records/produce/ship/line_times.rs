@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use super::Shipping;
 use super::content::Found;
 use super::ending::Ending;
-use super::look::FamilyLook;
+use super::family_look::FamilyLook;
 use super::position::{Family, Position};
 use super::reading::{Format, Reading};
 use crate::produce::line_time::{LineTime, Moment, Waited};

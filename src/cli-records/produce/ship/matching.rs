@@ -11,7 +11,7 @@ use klamm_types::Order as _;
 
 use super::content::{FileError, Found};
 use super::evidence::{
-    common_end, copy_basis, is_backup_of, is_compression, is_same_file, is_sought, is_unseen_copy,
+    Basis, common_end, copy_basis, is_backup_of, is_compression, is_same_file, is_sought, is_unseen_copy,
     may_be_compression, may_have_become_copy, was_there_at_loss,
 };
 use super::held::HeldFiles;
@@ -19,17 +19,6 @@ use super::listing::{Listed, Listing, unlisted_files};
 use super::position::{Position, is_current};
 use super::store::Stored;
 use crate::produce::rotation;
-
-/// Why a file has its position.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Basis {
-    Inode,
-    InodeOfOtherShipper,
-    Time,
-    Rotation,
-    Name,
-    New,
-}
 
 /// A file, and what is known of it so far.
 pub(super) struct Candidate {
@@ -247,7 +236,8 @@ impl<'a> Matcher<'a> {
                     // Logs of one name in two directories are those of two programs.
                     let has_its_name =
                         other.root.file_name() != root.file_name() && is_renamed(&candidate.file);
-                    let is_copy = has_its_name || is_compression(&candidate.file, position);
+                    let is_copy =
+                        has_its_name || position.is_archived || is_compression(&candidate.file, position);
                     is_copy && candidate.offer(position, Basis::Rotation)
                 })
             });

@@ -12,6 +12,7 @@ mod counter;
 mod dry_run;
 mod ending;
 mod evidence;
+mod family_look;
 mod gaps;
 mod held;
 mod line_times;

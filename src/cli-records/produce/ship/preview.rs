@@ -17,8 +17,9 @@ use nix::unistd::{AccessFlags, access};
 
 use super::agreement::Destination;
 use super::ending::Ending;
+use super::family_look::FamilyLook;
 use super::held::HeldFiles;
-use super::look::{self, FamilyLook};
+use super::look;
 use super::notice::Notice;
 use super::store::Stored;
 use super::{Shipping, topic};

@@ -21,9 +21,10 @@ use klamm_types::{Order as _, TopicName, TopicPartition, print_duration, random}
 use super::agreement::Destination;
 use super::content::{FileError, Found};
 use super::ending::Ending;
+use super::family_look::FamilyLook;
 use super::held::HeldFiles;
 use super::line_times::{Waits, finished_ms, first_time, lacks_times};
-use super::look::{self, FamilyLook};
+use super::look;
 use super::notice::{Notice, Notices};
 use super::position::Position;
 use super::reading::{Format, ReadError, Reading, give_up};
