@@ -37,6 +37,7 @@ pub(crate) mod overtaking;
 mod pipeline;
 pub(crate) mod progress;
 pub(crate) mod reader;
+mod reads;
 pub(crate) mod reverse;
 pub(crate) mod search_flags;
 pub(crate) mod sink;

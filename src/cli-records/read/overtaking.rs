@@ -1,79 +1,15 @@
 //! Applies [the rule for compacted logs](klamm_client::overtaking) to the reads that have an end.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use anyhow::ensure;
 use klamm_client::admin::{ConfigResource, LATEST};
-use klamm_client::overtaking::Coverage;
-use klamm_client::{Assignment, ConsumerEvent};
 use klamm_log_reader::CleanupPolicy;
 use klamm_types::{TopicName, TopicPartition};
 
-use super::held::{PartitionId, id_of};
-use super::progress::Direction;
 use super::range::Range;
 use super::reader::Reader;
 use super::source::{Source, Span};
-
-/// What the consumers with an end have got of each partition.
-#[derive(Default)]
-pub(super) struct Reads(BTreeMap<PartitionId, Read>);
-
-#[derive(Default)]
-struct Read {
-    /// The offsets that the current consumer has yet to deliver.
-    rest: std::ops::Range<i64>,
-    is_forward: bool,
-    coverage: Coverage,
-    /// The offset after the last record of the consumers that have ended. It can be that of an open transaction.
-    reached: Option<i64>,
-}
-
-impl Reads {
-    pub(super) fn note_consumer(&mut self, assignments: &[Assignment], direction: Direction) {
-        for Assignment { partition, start, end, .. } in assignments {
-            let Some(end) = *end else {
-                self.0.remove(&id_of(partition));
-                continue;
-            };
-            let read = self.0.entry(id_of(partition)).or_default();
-            read.rest = *start..end;
-            read.is_forward = matches!(direction, Direction::Forward);
-        }
-    }
-
-    pub(super) fn note_event(&mut self, event: &ConsumerEvent) {
-        match event {
-            ConsumerEvent::Data(fetched) => {
-                let Some(read) = self.0.get_mut(&(Arc::clone(&fetched.topic), fetched.partition)) else {
-                    return;
-                };
-                let (next, _) = fetched.next_position();
-                read.coverage.add(read.rest.start..next, &fetched.batches);
-                read.rest.start = next;
-            }
-            ConsumerEvent::PositionReset { partition, to, .. } => {
-                let Some(read) = self.0.get_mut(&id_of(partition)) else { return };
-                read.rest.start = *to;
-            }
-            ConsumerEvent::Ended(partition) => {
-                let Some(read) = self.0.get_mut(&id_of(partition)) else { return };
-                read.coverage.add(read.rest.clone(), &[]);
-                read.reached = read.reached.max(Some(read.rest.start));
-            }
-            _ => {}
-        }
-    }
-
-    /// The offsets that retention or a trim has taken from a read of all records up to an end.
-    pub(super) fn missed(&self, event: &ConsumerEvent) -> Option<(TopicPartition, std::ops::Range<i64>)> {
-        let ConsumerEvent::PositionReset { partition, from, to } = event else { return None };
-        let read = self.0.get(&id_of(partition))?;
-        let offsets = *from..read.rest.end.min(*to);
-        if read.is_forward && !offsets.is_empty() { Some((partition.clone(), offsets)) } else { None }
-    }
-}
 
 /// Call it once `spans` are read. Gives `read` what has been added to those that the cleaner has overtaken, until none is.
 pub(crate) fn read_on(
@@ -134,8 +70,7 @@ fn later_spans(reader: &mut Reader<'_>, spans: &[Span]) -> anyhow::Result<Vec<Sp
 fn overtaken(reader: &mut Reader<'_>, spans: &[Span]) -> anyhow::Result<Vec<Span>> {
     let mut lacking = Vec::new();
     for span in spans {
-        if let Some(Read { coverage, reached: Some(start), .. }) =
-            reader.reads.0.remove(&id_of(&span.partition))
+        if let Some((coverage, start)) = reader.reads.take(&span.partition)
             && coverage.lacks_offsets()
         {
             lacking.push((coverage, Span { start, ..span.clone() }));

@@ -17,10 +17,10 @@ use super::gaps;
 use super::held::{Added, Held};
 use super::interrupt::Interrupt;
 use super::notices::Notices;
-use super::overtaking::Reads;
 use super::pipeline::PIPE_BYTES;
 use super::progress::{Direction, ReadProgress};
 use super::range::Range;
+use super::reads::Reads;
 use super::sink::Sink;
 use super::source::{Source, Span};
 
