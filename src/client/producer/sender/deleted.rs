@@ -20,11 +20,9 @@ impl Sender {
             && state.queues.iter().any(|&queue| !self.routes[queue].queue.is_empty())
     }
 
-    /// Handles a failed metadata request. Whoever deleted the topic has the bootstrap timeout to create it again, but
-    /// less than a batch may wait.
+    /// Handles a failed metadata request. Whoever deleted the topic has the bootstrap timeout to create it again.
     pub(super) fn check_missing(&mut self, topic: usize, error: &ClientError) {
         let now = self.now();
-        let patience = self.cluster.options().bootstrap_timeout.min(self.options.delivery_timeout / 2);
         let state = &mut self.topics[topic];
         let is_unknown = error.code() == Some(ErrorCode::UnknownTopicOrPartition);
         if is_unknown {
@@ -33,11 +31,8 @@ impl Sender {
         }
         let Some(since) = state.missing_since.filter(|_| self.halt != Halt::Never) else { return };
         let name = &state.name;
-        let message = if is_unknown && now >= since + patience {
-            format!(
-                "it has been deleted; create it with {}, and send the rest again",
-                suggest!("topics create {}", name)
-            )
+        let message = if is_unknown && now >= since + self.cluster.options().bootstrap_timeout {
+            create_again(name)
         } else if !error.is_retriable() {
             format!("it has been deleted, and cannot be created again: {error}")
         } else {
@@ -45,6 +40,13 @@ impl Sender {
         };
         let cause = deleted(name, message);
         self.fail_waiting(|index| index == topic, &cause);
+    }
+
+    /// Why a batch has reached its delivery timeout, if its topic is missing.
+    pub(super) fn deletion_of(&self, topic: usize) -> Option<DeliveryCause> {
+        let state = &self.topics[topic];
+        let is_deleted = state.missing_since.is_some() && self.halt != Halt::Never;
+        is_deleted.then(|| deleted(&state.name, create_again(&state.name)))
     }
 
     /// Handles a topic's new metadata, before its id is adopted.
@@ -74,6 +76,13 @@ impl Sender {
             self.fail_queue(queue, &cause);
         }
     }
+}
+
+fn create_again(name: &str) -> String {
+    format!(
+        "it has been deleted; create it with {}, and send the rest again",
+        suggest!("topics create {}", name)
+    )
 }
 
 fn deleted(name: &str, message: String) -> DeliveryCause {

@@ -26,6 +26,12 @@ impl Sender {
         }
     }
 
+    /// Why a batch has reached its delivery `timeout`, if the wait for a leader would have ended no later.
+    pub(super) fn lack_of_leader(&self, queue: usize, timeout: Duration) -> Option<DeliveryCause> {
+        let wait = self.routes[queue].leaderless.as_ref()?;
+        (self.options.leader_timeout? <= timeout).then(|| DeliveryCause::Unavailable(wait.why.clone()))
+    }
+
     fn wait_for_leader(&mut self, queue: usize, why: ClientError) {
         let now = self.now();
         let wait =

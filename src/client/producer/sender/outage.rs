@@ -71,6 +71,8 @@ impl Sender {
             while let Some(batch) = self.routes[queue].queue.expire(now, timeout) {
                 let timed_out = DeliveryCause::TimedOut { after: timeout, last: None };
                 let cause = self.routes[queue].disk_full.clone().map_or(timed_out, DeliveryCause::DiskFull);
+                let deletion = self.deletion_of(self.routes[queue].topic);
+                let cause = deletion.or_else(|| self.lack_of_leader(queue, timeout)).unwrap_or(cause);
                 self.report_delivery(queue, batch, Err(cause));
             }
         }
