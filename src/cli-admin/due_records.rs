@@ -12,6 +12,7 @@ use klamm_client::{Cluster, IsolationLevel, TopicMetadata, Topics, optional};
 use klamm_config::{
     BrokerConfig, CLEANUP_POLICY, ConfigSource, REMOTE_STORAGE_ENABLE, RecordedDefaults, TopicConfig,
 };
+use klamm_protocol::ErrorCode;
 use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition, duration_of_ms, plural, print_duration};
 
 const TOPIC_KEYS: [&str; 5] =
@@ -88,6 +89,9 @@ impl DueRecords {
         let described: BTreeMap<&str, &Configs> = described.iter().map(|it| (it.name.as_str(), it)).collect();
         let mut brokers = BTreeMap::new();
         for topic in topics {
+            if topic.error == ErrorCode::TopicAuthorizationFailed {
+                self.uncounted.push(format!("topic {}: describing it is not permitted", topic.name));
+            }
             let Some(configs) = described.get(topic.name.as_str()) else { continue };
             let mut totals: Vec<(Rule, i64, i64)> = Vec::new();
             for (broker, partitions) in by_deleting_broker(topic, change.entity.broker())? {

@@ -47,7 +47,7 @@ CASES = {
         compacted $at --config min.compaction.lag.ms=1h
         klamm configs set topic:t segment.bytes=4MiB $at; lines 4 30000 | klamm produce t -K : $at
         fails_with 'disk is full' eval 'lines 60 5 | klamm produce t -K : $at'
-        klamm configs set topic:t min.compaction.lag.ms=0 $at; await grep -q cleaned: log
+        klamm configs set --execute topic:t min.compaction.lag.ms=0 $at; await grep -q cleaned: log
         klamm topics create u $at; fails_with 'disk is full' eval 'lines 60 5 | klamm produce u $at'
         klamm topics delete u --execute $at; await eval '! ls -d s/d/u-0*'; stop
     """,

@@ -482,8 +482,8 @@ fn sigterm_before_the_end_is_no_success() {
     let job = format!("echo began; until [ -e {} ]; do sleep 0.01; done", gate.display());
     let mut stopped = Process::start(&mut worker(&broker, &["-e"], &["sh", "-c", &job]));
     stopped.line();
-    stopped.signal(nix::sys::signal::Signal::SIGTERM);
+    stopped.signal(Signal::SIGTERM);
     stopped.wait_for_log("waiting for 1 command");
-    std::fs::write(gate, "").unwrap();
+    fs::write(gate, "").unwrap();
     stopped.wait().failed(1);
 }

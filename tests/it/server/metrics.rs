@@ -228,7 +228,18 @@ fn a_record_that_is_archived_without_its_dead_letter_is_counted() {
     let jobs = broker.dir().join("lines");
     fs::write(&jobs, "exit 0\nexit 2\n").unwrap();
     broker.run(&["produce", "jobs", jobs.to_str().unwrap()]).succeeded();
-    run(klamm().args(["work", "jobs", "-g", "g", "-e", "-b", broker.address(), "--", "sh"]));
+    run(klamm().args([
+        "work",
+        "jobs",
+        "-g",
+        "g",
+        "-e",
+        "--allow-all-failures",
+        "-b",
+        broker.address(),
+        "--",
+        "sh",
+    ]));
     let dropped = || value(&get(&address, "/metrics/broker").1, "klamm_dead_letters_dropped_total");
     assert_eq!((0..1_000).find_map(|_| dropped().filter(|count| *count > 0.0)), Some(1.0));
     assert_eq!(get(&address, "/metrics/clients"), ("200".to_owned(), String::new()));

@@ -104,7 +104,7 @@ fn a_setting_that_cannot_be_read_is_named_once_and_can_be_set_anew() {
         configs("set", &["topic:codec-zstd", "max.message.bytes=5000"]).succeeded();
         let shown = configs("get", &["topic:codec-zstd", "retention.ms"]).succeeded();
         assert!(shown.contains("P1000D"), "{shown}");
-        configs("set", &["topic:codec-zstd", "retention.ms=5000000"]).succeeded();
+        configs("set", &["topic:codec-zstd", "retention.ms=5000000", "--execute"]).succeeded();
     });
     let about = |word: &str| log.lines().filter(|line| line.contains(word)).collect::<Vec<_>>();
     let [line] = about("P1000D")[..] else { panic!("not one line: {log}") };

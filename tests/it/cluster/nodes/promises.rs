@@ -91,7 +91,7 @@ fn a_directory_of_commands_keeps_its_records_on_other_nodes_also_without_the_fir
     nodes.stop(2).succeeded();
     nodes.set(2, "log.retention.hours", "1");
     nodes.start_all();
-    nodes.output_of(&words("reassign run t:0=3"), "");
+    nodes.output_of(&words("reassign run t:0=3 --execute"), "");
     eventually_blocking("what is set for one broker applies", || count(&nodes, "t") == 0);
 }
 

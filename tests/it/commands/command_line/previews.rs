@@ -39,7 +39,11 @@ fn previews() -> impl Iterator<Item = (i32, &'static str)> {
 }
 
 pub(super) fn real_command(preview: &str) -> String {
-    preview.strip_suffix(" --dry-run").map_or(format!("{preview} --execute"), str::to_owned)
+    match preview.strip_suffix(" --dry-run") {
+        Some(line) if line.starts_with("configs ") => format!("{line} --execute"),
+        Some(line) => line.to_owned(),
+        None => format!("{preview} --execute"),
+    }
 }
 
 fn shell_with(setup: &str) -> Shell {

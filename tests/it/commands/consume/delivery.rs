@@ -129,7 +129,7 @@ fn a_signal_ends_a_write_to_a_full_pipe_between_two_records() {
         eventually_blocking("a full pipe", || !is_ready(&writer, PollFlags::POLLOUT));
         drop(writer);
         send_signal(child.id(), Signal::SIGTERM);
-        assert_eq!(exit_code(&mut child), Some(0), "{line}");
+        assert_eq!(exit_code(&mut child), Some(130), "{line}");
         let mut printed = String::new();
         reader.read_to_string(&mut printed).unwrap();
         assert!(printed.ends_with('\n') && topic.lines.starts_with(&printed), "{line}");

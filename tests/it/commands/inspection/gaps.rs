@@ -376,7 +376,7 @@ fn uncleaned() -> WorkingDir {
 
 /// Returns the command's warnings.
 fn start_cleaning(cwd: &WorkingDir) -> String {
-    let line = "configs set topic:t min.compaction.lag.ms=0 min.cleanable.dirty.ratio=0 -d d";
+    let line = "configs set --execute topic:t min.compaction.lag.ms=0 min.cleanable.dirty.ratio=0 -d d";
     let output = cwd.klamm(&line.split(' ').collect::<Vec<_>>());
     assert_eq!(output.code, Some(0), "{output:?}");
     output.err

@@ -146,7 +146,7 @@ fn a_shipper_with_nothing_new_reports_what_a_start_finds() {
 fn a_shipper_with_nothing_new_still_applies_retention_and_compaction() {
     let dir = Dir::shipping();
     dir.output_of("topics create c --config cleanup.policy=compact --config segment.ms=1", "");
-    dir.output_of("configs set topic:c min.compaction.lag.ms=2000", "");
+    dir.output_of("configs set --execute topic:c min.compaction.lag.ms=2000", "");
     dir.output_of("configs set --execute topic:t retention.ms=2000", "");
     for (line, input) in [("c -K :", "k:1\nk:2\n"), ("t", "y\n"), ("c -K :", "l:1\n")] {
         dir.output_of(&format!("produce {line}"), input);

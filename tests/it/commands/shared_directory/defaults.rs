@@ -195,7 +195,7 @@ fn commands_do_nothing_that_depends_on_unknown_defaults() {
         assert!(warning.contains("no retention or compaction to aged and 1 other topic"), "{warning}");
         assert_eq!((dir.output_of("consume aged -e", "").as_str(), versions(&dir)), ("kept\n", 3));
         dir.output_of("configs set --execute broker log.cleanup.policy=delete", "");
-        dir.output_of("configs set topic:state min.compaction.lag.ms=0 delete.retention.ms=1d", "");
+        dir.output_of("configs set --execute topic:state min.compaction.lag.ms=0 delete.retention.ms=1d", "");
         assert_eq!(write_elsewhere(&dir), "");
         assert_eq!((dir.output_of("consume aged -e", "").as_str(), versions(&dir)), ("", 2));
     }

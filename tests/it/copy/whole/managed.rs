@@ -88,6 +88,6 @@ fn a_restored_topic_gets_the_default_replicas_of_brokers_whose_settings_are_hidd
         output(&format!("restore {} t --as {name} {flags}", source.path().display()));
         let described = output(&format!("topics describe {name} --json"));
         let described: serde_json::Value = serde_json::from_str(described.lines().next().unwrap()).unwrap();
-        assert_eq!(described["replication_factor"], 3, "{described}");
+        assert_eq!(described["partitions"][0]["replicas"].as_array().unwrap().len(), 3, "{described}");
     }
 }

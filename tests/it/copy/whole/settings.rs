@@ -54,7 +54,7 @@ fn a_default_that_changes_in_the_target_deletes_nothing_of_a_mirror() {
     produce(&source, "t --timestamp -2d", "a b c");
     mirror(&source, &standby, "run --once").succeeded();
     produce(&standby, "own --timestamp -2d", "x");
-    at(&standby, "configs set broker log.retention.ms=3600000").succeeded();
+    at(&standby, "configs set --execute broker log.retention.ms=3600000").succeeded();
     eventually_blocking("retention has run", || values(&standby, "own").is_empty());
     mirror(&source, &standby, "promote t --execute").succeeded();
     assert_kafkas_defaults(&standby);
