@@ -5,7 +5,8 @@
 //! - A declared length alone allocates nothing. A frame's buffer needs a reservation from the node's [`memory`].
 //! - An invalid frame (negative, empty or oversized length, a TLS hello, HTTP) closes its connection with one log line
 //!   and affects no other.
-//! - At most [`Limits::in_flight_max`] requests of a connection are in flight. Requests and responses in memory stay
+//! - At most [`Limits::in_flight_max`] requests of a connection are in flight, apart from records that wait.
+//!   Requests and responses in memory stay
 //!   within a limit per connection and the shared pools; beyond them the connection is not read, and TCP applies
 //!   backpressure.
 //! - Responses can carry file ranges ([`Piece::File`]), which go from the page cache to the socket.
@@ -198,8 +199,10 @@ pub struct Unauthenticated {
 pub struct Limits {
     /// The largest frame (`socket.request.max.bytes`).
     pub request_bytes_max: usize,
-    /// The maximum number of in-flight requests.
+    /// The maximum number of in-flight requests, without those that the next limit counts.
     pub in_flight_max: usize,
+    /// The same for requests whose records only wait, for the disk or for replicas. librdkafka sends one for each partition.
+    pub delayed_records_max: usize,
     /// Reading pauses while more bytes of responses than this wait in memory.
     pub response_bytes_max: usize,
     /// A connection on which nothing moves for this long is closed (`connections.max.idle.ms`).
@@ -221,6 +224,7 @@ impl Default for Limits {
         Self {
             request_bytes_max: 100 << 20,
             in_flight_max: 64,
+            delayed_records_max: 4_096,
             response_bytes_max: 16 << 20,
             idle_max: Duration::from_secs(600),
             first_request_max: Duration::from_secs(30),

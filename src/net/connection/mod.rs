@@ -7,6 +7,7 @@ mod accounting;
 mod closed;
 mod stuck;
 mod timeouts;
+mod wakeup;
 
 use std::collections::VecDeque;
 use std::future::Future;
@@ -22,6 +23,7 @@ use self::accounting::Account;
 pub use self::closed::Closed;
 use self::stuck::Awaited;
 use self::timeouts::{State, Timeouts};
+use self::wakeup::Wakeup;
 use super::frames::{FrameError, FrameReader};
 use super::hold::{Hold, processor_time};
 use super::memory::{Pools, RequestKind, Reservation};
@@ -46,6 +48,8 @@ struct InFlight {
     served: Served,
     /// Kept until the response is ready.
     charge: Option<Reservation>,
+    /// Only for delayed records, of which thousands can wait.
+    wakeup: Option<Arc<Wakeup>>,
 }
 
 pub struct Connection<S: Service> {
@@ -56,6 +60,8 @@ pub struct Connection<S: Service> {
     responses: VecDeque<InFlight>,
     /// The number of requests that the queued responses cover.
     in_flight: usize,
+    /// Those of them whose records wait for the disk or for replicas.
+    delayed_records: usize,
     waiting_count: usize,
     /// The memory of `responses`.
     queued_bytes: usize,
@@ -88,6 +94,7 @@ impl<S: Service> Connection<S> {
             service,
             responses: VecDeque::new(),
             in_flight: 0,
+            delayed_records: 0,
             waiting_count: 0,
             queued_bytes: 0,
             outbox: Outbox::for_buffer(socket_buffer_bytes),
@@ -203,7 +210,8 @@ impl<S: Service> Connection<S> {
     }
 
     fn has_too_many_responses(&self) -> bool {
-        self.in_flight >= self.limits.in_flight_max
+        self.in_flight - self.delayed_records >= self.limits.in_flight_max
+            || self.delayed_records >= self.limits.delayed_records_max
             || self.outbox.is_crowded()
             || self.queued_bytes + self.outbox.memory_bytes() > self.limits.response_bytes_max
     }
@@ -251,7 +259,7 @@ impl<S: Service> Connection<S> {
     /// Serves the next frame or run of frames. Returns `false` if none is complete.
     fn serve_next(&mut self, context: &mut Context<'_>) -> Result<bool, FrameError> {
         let unauthenticated = self.service.unauthenticated(&self.session);
-        let frames = self.reader.frames(self.limits.in_flight_max - self.in_flight);
+        let frames = self.reader.frames(self.limits.in_flight_max - (self.in_flight - self.delayed_records));
         if unauthenticated.is_none()
             && let Some(run) = self.service.call_run(&mut self.session, frames)
         {
@@ -287,15 +295,19 @@ impl<S: Service> Connection<S> {
                 self.throttle_for(pause);
             }
             reply => {
-                let mut charge = None;
+                let (mut charge, mut wakeup) = (None, None);
                 if let Reply::Now(response) = &reply {
                     self.queued_bytes += memory_bytes(response);
                 } else {
                     charge = self.charge_waiting(kind, size);
                     self.waiting_count += 1;
+                    if kind == RequestKind::Records {
+                        self.delayed_records += frames;
+                        wakeup = Some(Wakeup::new(context.waker()));
+                    }
                 }
                 self.in_flight += frames;
-                self.responses.push_back(InFlight { served: Served { frames, reply }, charge });
+                self.responses.push_back(InFlight { served: Served { frames, reply }, charge, wakeup });
             }
         }
         self.charge_responses();
@@ -304,10 +316,14 @@ impl<S: Service> Connection<S> {
     /// Polls delayed responses, and moves those at the front of the queue to the outbox.
     fn collect_responses(&mut self, context: &mut Context<'_>) {
         if self.waiting_count > 0 {
-            for InFlight { served: Served { reply, .. }, charge } in &mut self.responses {
-                if let Reply::Later(future) = reply
-                    && let Poll::Ready(response) = future.as_mut().poll(context)
-                {
+            for InFlight { served: Served { reply, .. }, charge, wakeup } in &mut self.responses {
+                let Reply::Later(future) = reply else { continue };
+                let polled = match wakeup.as_ref().map(Wakeup::take) {
+                    None => future.as_mut().poll(context),
+                    Some(Some(waker)) => future.as_mut().poll(&mut Context::from_waker(&waker)),
+                    Some(None) => Poll::Pending,
+                };
+                if let Poll::Ready(response) = polled {
                     self.queued_bytes += memory_bytes(&response);
                     *reply = Reply::Now(response);
                     *charge = None;
@@ -318,6 +334,9 @@ impl<S: Service> Connection<S> {
         while let Some(first) = self.responses.pop_front() {
             let Reply::Now(response) = first.served.reply else { return self.responses.push_front(first) };
             self.in_flight -= first.served.frames;
+            if first.wakeup.is_some() {
+                self.delayed_records -= first.served.frames;
+            }
             self.queued_bytes -= memory_bytes(&response);
             match response {
                 RequestOutcome::Send(pieces) => self.outbox.push(pieces),
@@ -340,6 +359,7 @@ impl<S: Service> Connection<S> {
         self.ending = Some(Closed::Rejected(reason));
         self.responses.clear();
         self.in_flight = 0;
+        self.delayed_records = 0;
         self.waiting_count = 0;
         self.queued_bytes = 0;
     }

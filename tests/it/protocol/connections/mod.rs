@@ -222,6 +222,23 @@ async fn no_more_requests_are_read_than_may_be_in_flight() {
 }
 
 #[tokio::test]
+async fn records_that_only_wait_have_a_limit_of_their_own() {
+    let fixture = fixture(Limits { in_flight_max: 3, delayed_records_max: 200, ..Limits::default() });
+    let mut stream = fixture.connect();
+    let request = |number: usize| format!("p{number:07}").into_bytes();
+    stream.write_all(&Vec::from_iter((0..300).flat_map(|number| framed(&request(number))))).await.unwrap();
+    eventually("200 requests have arrived", async || fixture.echo.seen.lock().len() >= 200).await;
+    for _ in 0..100 {
+        tokio::task::yield_now().await;
+    }
+    assert_eq!(fixture.echo.seen.lock().len(), 200);
+    for number in 0..300 {
+        fixture.echo.notice.notify_one();
+        assert_eq!(read_frame(&mut stream).await, request(number));
+    }
+}
+
+#[tokio::test]
 async fn large_frames_share_their_pool_and_all_get_through() {
     let fixture = fixture(Limits::default());
     let payload = vec![b'x'; 700_000];
