@@ -4,16 +4,20 @@
 //! and other producers pay nothing.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_protocol::{ErrorCode, Str};
 use klamm_record::BatchHeader;
 use klamm_storage::VerificationRequest;
-use klamm_types::duration_of_ms;
+use klamm_types::{Backoff, duration_of_ms};
 
 use super::error::ProduceError;
 use super::{Batch, Job, State};
 use crate::broker::Broker;
 use crate::transactions::verifier::{TransactionSupport, VerificationQuery};
+
+/// The markers of the previous transaction usually take one sync.
+const FIRST_PAUSE: Duration = Duration::from_millis(1);
 
 impl Job {
     /// Whether any batch still needs verification.
@@ -44,6 +48,8 @@ impl Job {
         let config = broker.core.config();
         let patience_ms = config.verification.retry_backoff_max_ms.min(config.request_timeout_ms);
         let deadline = broker.core.clock.elapsed() + duration_of_ms(patience_ms);
+        let backoff = Backoff::up_to(FIRST_PAUSE, duration_of_ms(config.verification.retry_backoff_ms));
+        let mut attempts = 0;
         while let Some((query, pending)) = self.begin_verification(broker, support) {
             let codes = broker.verifier.verify(&query).await;
             // The previous transaction is still completing. That is brief, so retry here and spare the producer a
@@ -52,7 +58,8 @@ impl Job {
                 && codes.contains(&ErrorCode::ConcurrentTransactions)
                 && broker.core.clock.elapsed() < deadline
             {
-                broker.core.clock.wait(duration_of_ms(config.verification.retry_backoff_ms)).await;
+                attempts += 1;
+                broker.core.clock.wait(backoff.after(attempts)).await;
                 continue;
             }
             for (at, code) in pending.into_iter().zip(codes) {
