@@ -93,7 +93,7 @@ impl Partition {
             Role::Leader(leader) if leader.epoch() == requested.leader_epoch => {}
             _ => return Err(PartitionError::NotLeader),
         }
-        let is_flushed = !requested.must_flush || locked.log.flushed_offset() >= requested.end_offset;
+        let is_flushed = !requested.must_flush || locked.log.durable_offset() >= requested.end_offset;
         let is_committed = !requested.must_commit || locked.log.high_watermark() >= requested.end_offset;
         Ok(is_flushed && is_committed)
     }

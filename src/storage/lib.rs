@@ -4,7 +4,7 @@
 //! and leader epochs. The crate is synchronous, and has no threads, clock or log lock of its own. All system calls go
 //! through [`disk`], which tests replace with a fault-injecting disk.
 //!
-//! Guarantees: an appended batch survives a killed process, and a batch below [`Log::flushed_offset`] survives a power
+//! Guarantees: an appended batch survives a killed process, and a batch below [`Log::durable_offset`] survives a power
 //! failure. A read never returns a partially written batch. After a failed write, the log directory accepts nothing
 //! more. Recovery repairs the effects of a crash automatically; other damage is logged, and no intact batch is lost to
 //! it.
@@ -71,7 +71,7 @@ pub use klamm_config::Tiering;
 pub use leader_epochs::{EpochEnd, LeaderEpochs, epoch_at, epochs_to_append};
 pub use log::{
     Appended, CopyChunk, Deleted, Dirtiness, FlushKind, FlushTicket, Log, LogDirContext, ReadSlice,
-    ReadStart, dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
+    ReadStart, RecordsTicket, dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
 };
 pub use log::{CopyMode, PROMOTION_EPOCH_STEP, RemotePart, StableSegment};
 pub use mirror_checkpoint::{MIRROR_FILE, MirrorCheckpoint};

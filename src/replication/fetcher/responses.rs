@@ -282,7 +282,7 @@ fn append(
     match partition.append_fetched(requested, &fetched_data(data), now_ms)? {
         // Flush first, because the next fetch tells the leader that this replica has the records.
         FollowerAppend::Done { must_flush: true, .. } => Ok(disk_job(move || {
-            partition.flush()?;
+            partition.flush_as(klamm_storage::FlushKind::Records)?;
             Ok(Next::Fetch)
         })),
         FollowerAppend::Done { .. } | FollowerAppend::Ignored => Ok(Next::Fetch),

@@ -78,7 +78,7 @@ impl ReplicaContext {
     pub fn flushes(&self, kind: FlushKind) -> &FlushQueue {
         match kind {
             FlushKind::Directory | FlushKind::Background => &self.background_flushes,
-            FlushKind::Awaited => &self.urgent_flushes,
+            FlushKind::Records | FlushKind::Whole => &self.urgent_flushes,
         }
     }
 

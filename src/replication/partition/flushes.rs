@@ -9,23 +9,37 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Weak};
 
 use klamm_storage::{FlushKind, FlushTicket, Log, StorageError};
-use parking_lot::{Condvar, Mutex};
+use klamm_types::Offset;
+use klamm_workers::DiskMutex;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::{Durability, Partition};
+
+/// The locks that a flush holds, in the order in which they are taken. A flush in the background has `segments` only while it syncs
+/// the `.log` files, so no acknowledgement waits for its other files.
+#[derive(Debug, Default)]
+pub(crate) struct FlushLocks {
+    /// Two flushes at once would write the same leader epoch checkpoint.
+    rest: DiskMutex<()>,
+    segments: DiskMutex<()>,
+}
+
+impl FlushLocks {
+    /// Waits for the flushes in progress, and keeps new ones from starting.
+    pub(crate) fn lock(&self) -> [MutexGuard<'_, ()>; 2] {
+        [self.rest.lock(), self.segments.lock()]
+    }
+}
 
 impl Partition {
     /// Makes `durability` require a flush, whatever `flush.messages` is, and starts that flush.
     pub fn require_flush(&self, durability: &mut Durability) {
         durability.must_flush = true;
-        self.flush_soon();
+        self.request_flush(FlushKind::Records);
     }
 
     /// Queues the log for a flusher thread.
-    pub fn flush_soon(&self) {
-        self.request_flush(FlushKind::Awaited);
-    }
-
-    pub(super) fn request_flush(&self, kind: FlushKind) {
+    pub fn request_flush(&self, kind: FlushKind) {
         if self.flush_states[kind as usize].request() {
             self.context.flushes(kind).put(Weak::clone(&self.this), kind);
         }
@@ -34,12 +48,13 @@ impl Partition {
     /// Flushes everything appended so far, without holding the log's lock during the sync. After an error, the caller
     /// must take the log directory offline.
     pub fn flush(&self) -> Result<(), StorageError> {
-        self.flush_as(FlushKind::Awaited)
+        self.flush_as(FlushKind::Whole)
     }
 
     /// Like [`Partition::flush`], for any kind.
     pub fn flush_as(&self, kind: FlushKind) -> Result<(), StorageError> {
-        let _one_at_a_time = self.flushing.lock();
+        let lock = if kind == FlushKind::Records { &self.flushing.segments } else { &self.flushing.rest };
+        let _one_at_a_time = lock.lock();
         let state = &self.flush_states[kind as usize];
         state.begin();
         let synced = self.sync(kind);
@@ -57,6 +72,9 @@ impl Partition {
             return self.sync_ticket(&self.peek_log(Log::directory_ticket)?);
         }
         let end = self.peek_log(Log::log_end_offset);
+        if kind == FlushKind::Records {
+            return self.sync_records(end);
+        }
         while let Some(ticket) = self.with_log_unchecked(Log::flush_ticket)? {
             self.sync_ticket(&ticket)?;
             if ticket.covers(end) || self.check_online().is_err() {
@@ -66,20 +84,44 @@ impl Partition {
         Ok(())
     }
 
+    fn sync_records(&self, end: Offset) -> Result<(), StorageError> {
+        while let Some(ticket) = self.with_log_unchecked(Log::records_ticket)? {
+            if !ticket.sync(&|| self.check_online().is_ok())? {
+                break;
+            }
+            let durable = self.complete_flush(|log| log.mark_durable(&ticket));
+            if durable >= end || self.check_online().is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
     fn sync_ticket(&self, ticket: &FlushTicket) -> Result<(), StorageError> {
         // The deletion of a partition waits for its flush, and all later metadata waits for the deletion.
-        if !ticket.sync_while(&|| self.check_online().is_ok())? {
+        let is_needed = || self.check_online().is_ok();
+        let segments = self.flushing.segments.lock();
+        if !ticket.sync_segments(&is_needed)? {
             return Ok(());
         }
+        drop(segments);
+        if ticket.sync_rest(&is_needed)? {
+            self.complete_flush(|log| log.mark_flushed(ticket));
+        }
+        Ok(())
+    }
+
+    /// Wakes what has waited for a sync, which `mark` notes in the log. Returns the durable offset.
+    fn complete_flush(&self, mark: impl FnOnce(&mut Log)) -> Offset {
         let mut locked = self.lock();
-        locked.log.mark_flushed(ticket);
+        mark(&mut locked.log);
         let has_advanced = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
-        let flushed = locked.log.flushed_offset();
+        let durable = locked.log.durable_offset();
         drop(locked);
         self.complete_delayed_operations(has_advanced, high_watermark);
-        self.waiters.notify_offset(flushed);
-        Ok(())
+        self.waiters.notify_offset(durable);
+        durable
     }
 }
 

@@ -172,7 +172,7 @@ impl Partition {
             Writer::Marker { transaction_version: 0 },
             usize::from(has_markers),
         );
-        self.flush_soon();
+        self.request_flush(klamm_storage::FlushKind::Whole);
         Ok(log)
     }
 

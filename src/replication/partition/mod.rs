@@ -218,17 +218,16 @@ pub struct Partition {
     was_busy: AtomicBool,
     /// As of the last release of `log`.
     fetch_offsets: Mutex<FetchOffsets>,
-    /// Consumers waiting for visible bytes, and acknowledgements waiting for the flushed offset.
+    /// Consumers waiting for visible bytes, and acknowledgements waiting for the durable offset.
     waiters: Waiters,
     /// Followers waiting for appended bytes, and acknowledgements waiting for the high watermark.
     replication: Waiters,
     /// DeleteRecords requests waiting for the low watermark.
     delete_records_waiters: Waiters,
     /// By [`klamm_storage::FlushKind`].
-    flush_states: [FlushState; 3],
-    /// Held during a flush, and taken before `log`. Concurrent flushes would write the same leader epoch checkpoint,
-    /// and a flush during a directory rename would look like a disk failure.
-    pub(super) flushing: DiskMutex<()>,
+    flush_states: [FlushState; 4],
+    /// Held during a flush, and taken before `log`. A flush during a directory rename would look like a disk failure.
+    pub(super) flushing: flushes::FlushLocks,
     directory: ArcSwap<PathBuf>,
     /// The future log of a move between log directories. Taken after `flushing` and before `log`.
     pub(super) future: DiskMutex<Option<Box<Log>>>,
@@ -269,7 +268,7 @@ impl Partition {
             replication: Waiters::default(),
             delete_records_waiters: Waiters::default(),
             flush_states: Default::default(),
-            flushing: DiskMutex::new(()),
+            flushing: flushes::FlushLocks::default(),
             directory: ArcSwap::new(directory),
             future: DiskMutex::default(),
             traffic: Traffic::default(),

@@ -384,7 +384,7 @@ impl<S: Shard> Slot<S> {
         active.end = end.unwrap_or(active.end);
         if must_flush {
             self.flush_end.store(active.end.0, Ordering::Release);
-            self.partition.flush_soon();
+            self.partition.request_flush(klamm_storage::FlushKind::Records);
         }
         let mut own = None;
         for (of, response) in responses {

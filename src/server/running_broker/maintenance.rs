@@ -229,7 +229,7 @@ fn flush_all(core: &Core) -> Result<(), StorageError> {
     // The flusher threads work in parallel; this thread then waits for each log or finds it flushed.
     for partition in &partitions {
         if partition.peek_log(|log| log.flushed_offset() < log.log_end_offset()) {
-            partition.flush_soon();
+            partition.request_flush(klamm_storage::FlushKind::Whole);
         }
     }
     let flushed = partitions.iter().try_for_each(|partition| partition.flush());

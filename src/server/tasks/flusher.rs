@@ -17,7 +17,7 @@ use tracing::error;
 pub type OnFailure = dyn Fn(&Partition, &StorageError) + Send + Sync;
 
 /// Each queue, and the most threads for it.
-const POOLS: [(FlushKind, usize); 2] = [(FlushKind::Awaited, 128), (FlushKind::Background, 16)];
+const POOLS: [(FlushKind, usize); 2] = [(FlushKind::Records, 128), (FlushKind::Background, 16)];
 
 pub struct Flusher {
     pools: [Arc<Pool>; 2],

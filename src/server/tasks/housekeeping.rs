@@ -297,7 +297,7 @@ fn delete_expired_segments(core: &Core, partition: &Partition, now_ms: i64) {
 
 fn flush_if_due(partition: &Partition, now_ms: i64) {
     if partition.with_log(-1, |log| Ok(log.is_flush_due(now_ms))).unwrap_or(false) {
-        partition.flush_soon();
+        partition.request_flush(FlushKind::Records);
     }
 }
 

@@ -189,6 +189,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn flushes_early(&self) -> bool {
         false
     }
+    /// Whether several syncs at once take less time than one after another.
+    fn overlaps_syncs(&self) -> bool {
+        false
+    }
 }
 
 /// Bytes that can be read at any position, which is all that a reader of a log needs.
@@ -490,6 +494,10 @@ impl Disk for RealDisk {
 
     fn flushes_early(&self) -> bool {
         self.flushes_early
+    }
+
+    fn overlaps_syncs(&self) -> bool {
+        true
     }
 }
 

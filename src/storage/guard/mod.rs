@@ -282,6 +282,10 @@ impl Disk for GuardedDisk {
     fn flushes_early(&self) -> bool {
         self.inner.flushes_early()
     }
+
+    fn overlaps_syncs(&self) -> bool {
+        self.inner.overlaps_syncs()
+    }
 }
 
 impl ReadFile for GuardedFile {

@@ -32,7 +32,7 @@ pub struct Appended {
     pub log_start_offset: Offset,
     /// The batch is a duplicate, and the offsets are those of the original.
     pub duplicate: bool,
-    /// The acknowledgement waits until [`Log::flushed_offset`] is at least this (`flush.messages`).
+    /// The acknowledgement waits until [`Log::durable_offset`] is at least this (`flush.messages`).
     pub must_flush_to: Option<Offset>,
     /// A segment was rolled, and the old one should be flushed soon.
     pub rolled: bool,
@@ -369,7 +369,7 @@ impl Log {
         self.request_recovery_snapshot_in_time(now_ms);
         let must_flush = self.is_flush_due_by_count();
         if must_flush {
-            self.request_flush(FlushKind::Awaited);
+            self.request_flush(FlushKind::Records);
         } else if self.is_early_flush_due(size_before, self.segments[slot].size) {
             self.request_flush(FlushKind::Background);
         } else if size_before == 0 {
@@ -407,9 +407,9 @@ impl Log {
     ) -> Appended {
         let is_log_append_time = header.timestamp_type() == TimestampType::LogAppendTime;
         // The original may not be flushed yet, and the duplicate must not be acknowledged before it is.
-        let unflushed = first.last_offset.next() > self.flushed_offset && self.options.flush_messages <= 1;
+        let unflushed = first.last_offset.next() > self.durable_offset && self.options.flush_messages <= 1;
         if unflushed {
-            self.request_flush(FlushKind::Awaited);
+            self.request_flush(FlushKind::Records);
         }
         Appended {
             base_offset: first.base_offset,

@@ -2,7 +2,8 @@
 //!
 //! The owner takes a [`FlushTicket`] under the lock, calls [`FlushTicket::sync`] without it, and then
 //! [`Log::mark_flushed`] under the lock. Batches appended in between belong to the next ticket. Usually only the `.log` file
-//! of the active segment is synced: its indexes are rebuilt after a crash, and synced when it is sealed.
+//! of the active segment is synced: its indexes are rebuilt after a crash, and synced when it is sealed. An acknowledgement
+//! waits for [less](super::records_ticket).
 
 use std::sync::Arc;
 
@@ -19,7 +20,7 @@ use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::offset_checkpoints::{Generation, LogCheckpoint};
 
 /// A ticket keeps the files of its segments open, and any number may have rolled during a slow flush.
-const TICKET_SEGMENTS_MAX: usize = 4;
+pub(super) const TICKET_SEGMENTS_MAX: usize = 4;
 
 /// The files that a flush must sync. Holds no lock. A log may have only one ticket in progress, and none while its
 /// directory is renamed, because the ticket writes the leader epoch checkpoint by path.
@@ -29,6 +30,8 @@ pub struct FlushTicket {
     /// The base offset of the first segment that is left to the next ticket.
     rest: Option<Offset>,
     generation: Generation,
+    /// The `.log` files.
+    segments: Vec<Arc<dyn DiskFile>>,
     files: Vec<Arc<dyn DiskFile>>,
     snapshots: Vec<Offset>,
     /// Segments whose indexes are among the files.
@@ -60,17 +63,34 @@ impl FlushTicket {
 
     /// Blocks on the disk. An error takes the log directory offline; a failed sync is never retried.
     pub fn sync(&self) -> Result<(), StorageError> {
-        self.sync_while(&|| true).map(drop)
+        self.sync_segments(&|| true)?;
+        self.sync_rest(&|| true).map(drop)
     }
 
-    /// Like [`FlushTicket::sync`], but stops between two files unless it `is_needed`. Returns whether it was completed.
-    pub fn sync_while(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
-        let dir = &self.location.dir;
-        for file in &self.files {
-            file.sync().map_err(StorageError::io("sync a file of", dir))?;
+    /// The first half of [`FlushTicket::sync`]. Each half stops between two files unless it `is_needed`, and returns whether it
+    /// was completed.
+    pub fn sync_segments(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
+        self.sync_files(&self.segments, is_needed)
+    }
+
+    fn sync_files(
+        &self,
+        files: &[Arc<dyn DiskFile>],
+        is_needed: &dyn Fn() -> bool,
+    ) -> Result<bool, StorageError> {
+        for file in files {
+            file.sync().map_err(StorageError::io("sync a file of", &self.location.dir))?;
             if !is_needed() {
                 return Ok(false);
             }
+        }
+        Ok(true)
+    }
+
+    pub fn sync_rest(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
+        let dir = &self.location.dir;
+        if !self.sync_files(&self.files, is_needed)? {
+            return Ok(false);
         }
         if let Some(directory) = dir.parent().filter(|_| self.needs_parent_sync) {
             self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
@@ -93,25 +113,21 @@ impl Log {
     pub fn flush_ticket(&mut self) -> Result<Option<FlushTicket>, StorageError> {
         self.flush_request = None;
         let is_flushed = self.flushed_offset >= self.log_end_offset;
-        let needs_dir_sync = self.dir_changes > self.dir_changes_synced;
-        let is_metadata_synced = !self.has_unstored_epochs
-            && !self.has_unsynced_topic_id
-            && self.unsynced_snapshots.is_empty()
-            && self.unsynced_indexes.is_empty();
-        if is_flushed && !needs_dir_sync && is_metadata_synced && !self.is_recovery_snapshot_due() {
+        if is_flushed && !self.has_files_to_flush() {
             return Ok(None);
         }
-        let mut files = Vec::with_capacity(1);
-        let first_unflushed = self.segment_slot(self.flushed_offset);
+        let (mut segments, mut files) = (Vec::with_capacity(1), Vec::new());
+        let is_durable = self.durable_offset >= self.log_end_offset;
+        let first_unsynced = self.segment_slot(self.durable_offset);
         let mut unsynced = self.segments.iter().enumerate().filter(|(slot, segment)| {
-            (!is_flushed && *slot >= first_unflushed) || self.unsynced_indexes.contains(&segment.base)
+            (!is_durable && *slot >= first_unsynced) || self.unsynced_indexes.contains(&segment.base)
         });
         for (_, segment) in unsynced.by_ref().take(TICKET_SEGMENTS_MAX) {
-            segment.files_to_sync(
-                &self.location,
-                self.unsynced_indexes.contains(&segment.base),
-                &mut files,
-            )?;
+            let Some(log) = segment.log_to_sync(&self.location)? else { continue };
+            segments.push(log);
+            if self.unsynced_indexes.contains(&segment.base) {
+                segment.indexes_to_sync(&self.location, &mut files)?;
+            }
         }
         let rest = unsynced.next().map(|(_, segment)| segment.base);
         let limit = rest.unwrap_or(Offset(i64::MAX));
@@ -119,7 +135,7 @@ impl Log {
             self.unsynced_snapshots.iter().copied().filter(|offset| *offset <= limit).collect();
         files.extend(self.snapshot_files(&snapshots)?);
         let recovery_snapshot = if rest.is_none() { self.take_recovery_snapshot()? } else { None };
-        if recovery_snapshot.is_some() && self.syncs_indexes_for_snapshots() {
+        if recovery_snapshot.is_some() {
             self.segments[self.segments.len() - 1].indexes_to_sync(&self.location, &mut files)?;
         }
         if self.has_unsynced_topic_id {
@@ -128,6 +144,7 @@ impl Log {
         Ok(Some(FlushTicket {
             up_to: self.log_end_offset.min(limit),
             rest,
+            segments,
             files,
             snapshots,
             indexes: self.unsynced_indexes.iter().copied().filter(|base| *base < limit).collect(),
@@ -138,6 +155,19 @@ impl Log {
             recovery_snapshot,
             ..self.entries_ticket()
         }))
+    }
+
+    /// Whether recovery could not begin at the end of the synced batches.
+    pub(super) fn has_unsynced_metadata(&self) -> bool {
+        self.has_unstored_epochs || !self.unsynced_snapshots.is_empty() || !self.unsynced_indexes.is_empty()
+    }
+
+    /// Whether a flush has work, apart from batches.
+    pub(super) fn has_files_to_flush(&self) -> bool {
+        self.has_unsynced_metadata()
+            || self.has_unsynced_topic_id
+            || self.dir_changes > self.dir_changes_synced
+            || self.is_recovery_snapshot_due()
     }
 
     fn snapshot_files(&self, offsets: &[Offset]) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {
@@ -166,7 +196,7 @@ impl Log {
         self.is_replica() && self.has_unsynced_topic_id
     }
 
-    fn topic_id_files(&self) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {
+    pub(super) fn topic_id_files(&self) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {
         let mut files = Vec::new();
         for name in [PARTITION_METADATA_FILE].into_iter().chain(self.mirror.as_ref().map(|_| MIRROR_FILE)) {
             let path = self.location.named(name);
@@ -181,6 +211,7 @@ impl Log {
             up_to: self.flushed_offset,
             rest: None,
             generation: self.generation.clone(),
+            segments: Vec::new(),
             files: Vec::new(),
             snapshots: Vec::new(),
             indexes: Vec::new(),
@@ -229,9 +260,7 @@ impl Log {
             }
         }
         self.flushed_offset = self.flushed_offset.max(ticket.up_to);
-        if self.flushed_offset >= self.log_end_offset {
-            self.unflushed_since_ms = None;
-        }
+        self.advance_durable_offset(ticket.up_to);
         self.assert_offsets();
     }
 
@@ -247,7 +276,7 @@ impl Log {
     }
 
     pub(super) fn is_flush_due_by_count(&self) -> bool {
-        self.log_end_offset - self.flushed_offset >= self.options.flush_messages
+        self.log_end_offset - self.durable_offset >= self.options.flush_messages
     }
 
     /// Whether a segment has grown past another step. No acknowledgement waits for this flush.

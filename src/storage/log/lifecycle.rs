@@ -24,7 +24,7 @@ use crate::offset_checkpoints::{Checkpoint, Generation, OffsetCheckpoints};
 use crate::options::LogOptions;
 use crate::partition_dir::DIR_NAME_MAX;
 use crate::producer_state::ProducerStateManager;
-use crate::recovery::{self, OpenHints, Recovered};
+use crate::recovery::{self, LoadedLog, OpenHints, Recovered};
 use crate::segment::Segment;
 
 /// What all logs of one log directory share.
@@ -44,6 +44,29 @@ impl LogDirContext {
     }
 }
 
+fn create_empty_dir(
+    context: &LogDirContext,
+    dir: &Path,
+    partition: &TopicPartition,
+) -> Result<(), StorageError> {
+    let disk = &context.disk;
+    if disk.stat(dir).map_err(StorageError::io("stat", dir))?.is_some() {
+        let entries = disk.list(dir).map_err(StorageError::io("list", dir))?;
+        if !entries.is_empty() {
+            return Err(StorageError::Exists { path: dir.to_owned() });
+        }
+    }
+    log_missing_dir(context, dir, partition);
+    context.checkpoints.forget(&**disk, slice::from_ref(partition))?;
+    disk.create_dir(dir).map_err(StorageError::io("create", dir))
+}
+
+/// A flush syncs the entry of each segment in which it has records.
+fn synced_base(loaded: &LoadedLog, has_unsynced_entries: bool) -> Offset {
+    let mut bases = loaded.segments.iter().map(|it| it.base);
+    bases.rfind(|base| !has_unsynced_entries || *base < loaded.flushed_offset).unwrap_or(Offset::UNKNOWN)
+}
+
 impl Log {
     /// Creates an empty log, with `partition.metadata` if a topic id is given. Fails with `Exists` if the directory is
     /// not empty.
@@ -55,17 +78,8 @@ impl Log {
         options: LogOptions,
         now_ms: i64,
     ) -> Result<Self, StorageError> {
-        let disk = &context.disk;
-        if disk.stat(dir).map_err(StorageError::io("stat", dir))?.is_some() {
-            let entries = disk.list(dir).map_err(StorageError::io("list", dir))?;
-            if !entries.is_empty() {
-                return Err(StorageError::Exists { path: dir.to_owned() });
-            }
-        }
-        log_missing_dir(context, dir, &partition);
-        context.checkpoints.forget(&**disk, slice::from_ref(&partition))?;
-        disk.create_dir(dir).map_err(StorageError::io("create", dir))?;
-        let location = LogLocation::new(Arc::clone(disk), dir, &options);
+        create_empty_dir(context, dir, &partition)?;
+        let location = LogLocation::new(Arc::clone(&context.disk), dir, &options);
         let preallocated_len = options.preallocate.then_some(options.segment_bytes);
         let jitter_ms = options.random_jitter_ms();
         let segment = Segment::create(&location, Offset::ZERO, jitter_ms, preallocated_len, now_ms)?;
@@ -79,6 +93,7 @@ impl Log {
             local_log_start_offset: Offset::ZERO,
             high_watermark: Offset::ZERO,
             log_end_offset: Offset::ZERO,
+            durable_offset: Offset::ZERO,
             flushed_offset: Offset::ZERO,
             producers: ProducerStateManager::default(),
             epochs: LeaderEpochs::default(),
@@ -156,13 +171,7 @@ impl Log {
         let local_start =
             loaded.segments.first().map_or(Offset::ZERO, |it| it.base).max(loaded.log_start_offset);
         let has_unsynced_entries = !hints.clean || loaded.may_have_new_files();
-        // A flush syncs the entry of each segment in which it has records.
-        let synced_base = loaded
-            .segments
-            .iter()
-            .map(|it| it.base)
-            .rfind(|base| !has_unsynced_entries || *base < loaded.flushed_offset)
-            .unwrap_or(Offset::UNKNOWN);
+        let synced_base = synced_base(&loaded, has_unsynced_entries);
         let mut log = Self {
             location,
             partition,
@@ -173,6 +182,7 @@ impl Log {
             local_log_start_offset: local_start,
             high_watermark: local_start,
             log_end_offset: loaded.log_end_offset,
+            durable_offset: loaded.flushed_offset,
             flushed_offset: loaded.flushed_offset,
             producers: loaded.producers,
             epochs: loaded.epochs,

@@ -95,7 +95,7 @@ impl Log {
             let snapshot = self.producers.retake_snapshot(&self.location, offset)?;
             self.unsynced_snapshots.extend(snapshot);
             self.dir_changes += 1;
-            self.request_flush(FlushKind::Awaited);
+            self.request_flush(FlushKind::Whole);
         }
         Ok(())
     }

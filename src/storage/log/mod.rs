@@ -10,7 +10,7 @@
 //! the owner has called [`Log::rely_on_flusher`].
 //!
 //! The leader calls `append_as_leader`, and a follower `append_as_follower`. When either returns, the bytes are in the
-//! page cache; everything below [`Log::flushed_offset`] is durable. After a failed write or sync, the whole log
+//! page cache; everything below [`Log::durable_offset`] is on the disk. After a failed write or sync, the whole log
 //! directory is offline and every call that uses the disk fails.
 
 mod aborted;
@@ -26,6 +26,7 @@ mod mirror;
 mod producer_history;
 mod producers;
 mod read;
+mod records_ticket;
 mod recovery_snapshots;
 mod relocate;
 mod retention;
@@ -47,6 +48,7 @@ use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use lifecycle::{LogDirContext, dir_name_for_delete, dir_name_for_stray};
 pub use mirror::{CopyMode, PROMOTION_EPOCH_STEP};
 pub use read::{ReadSlice, ReadStart};
+pub use records_ticket::RecordsTicket;
 pub use relocate::{CopyChunk, dir_name_for_future};
 pub use retention::Deleted;
 pub use tier::{RemotePart, StableSegment};
@@ -72,8 +74,10 @@ pub enum FlushKind {
     Directory,
     /// Nobody waits for it, as after a roll.
     Background,
-    /// An acknowledgement waits for it.
-    Awaited,
+    /// An acknowledgement waits for the records: see [`Log::records_ticket`]. The rest follows in the background.
+    Records,
+    /// Somebody waits for all of the log's files.
+    Whole,
 }
 
 #[derive(Debug)]
@@ -88,6 +92,7 @@ pub struct Log {
     local_log_start_offset: Offset,
     high_watermark: Offset,
     log_end_offset: Offset,
+    durable_offset: Offset,
     flushed_offset: Offset,
     producers: ProducerStateManager,
     epochs: LeaderEpochs,
@@ -181,7 +186,7 @@ impl Log {
             self.advance_log_start(self.local_log_start_offset);
         }
         if self.is_flush_due_by_count() {
-            self.request_flush(FlushKind::Awaited);
+            self.request_flush(FlushKind::Records);
         }
         self.location.index_interval_bytes = options.index_interval_bytes;
     }
@@ -223,7 +228,12 @@ impl Log {
         self.log_end_offset
     }
 
-    /// Everything below this offset is durable.
+    /// The batches below this offset survive a power failure, and may be acknowledged.
+    pub fn durable_offset(&self) -> Offset {
+        self.durable_offset
+    }
+
+    /// Below this offset, the leader epochs and the producer snapshots are durable too.
     pub fn flushed_offset(&self) -> Offset {
         self.flushed_offset
     }
@@ -234,9 +244,9 @@ impl Log {
         self.unsynced_indexes.iter().copied().chain([self.flushed_offset]).min().unwrap_or(Offset::ZERO)
     }
 
-    /// The limit for the high watermark: the flushed offset with `flush.messages=1`, otherwise the log end offset.
+    /// The limit for the high watermark: the durable offset with `flush.messages=1`, otherwise the log end offset.
     pub fn visible_end_offset(&self) -> Offset {
-        if self.options.flush_messages <= 1 { self.flushed_offset } else { self.log_end_offset }
+        if self.options.flush_messages <= 1 { self.durable_offset } else { self.log_end_offset }
     }
 
     pub fn size_bytes(&self) -> u64 {

@@ -172,12 +172,6 @@ impl Log {
         Ok(Some(PendingSnapshot { snapshot, file: Arc::clone(&state.file) }))
     }
 
-    /// Whether the flush for a snapshot also syncs the indexes, so that it holds after a power failure too. Acknowledgements must
-    /// not wait for that.
-    pub(super) fn syncs_indexes_for_snapshots(&self) -> bool {
-        self.options.flush_messages == i64::MAX && !self.partition.topic.is_internal()
-    }
-
     /// Must follow the end of the generation, which stops a flush in progress from writing one, and precede the truncation.
     pub(super) fn remove_recovery_snapshot(&mut self) -> Result<(), StorageError> {
         if let Some(state) = &self.recovery_snapshot {

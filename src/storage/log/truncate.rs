@@ -142,6 +142,7 @@ impl Log {
         self.log_start_offset = offset;
         self.local_log_start_offset = offset;
         self.high_watermark = offset;
+        self.durable_offset = offset;
         self.flushed_offset = offset;
         self.unflushed_since_ms = None;
         self.is_modified = true;
@@ -153,6 +154,7 @@ impl Log {
     fn set_end_offset(&mut self, offset: Offset) {
         self.log_end_offset = offset;
         self.high_watermark = self.high_watermark.min(offset);
+        self.durable_offset = self.durable_offset.min(offset);
         self.flushed_offset = self.flushed_offset.min(offset);
     }
 

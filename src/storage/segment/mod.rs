@@ -604,21 +604,25 @@ impl Segment {
         Ok(())
     }
 
-    /// Collects the `.log` file and, if `with_indexes`, the indexes.
+    /// The `.log` file and the indexes.
     pub(super) fn files_to_sync(
         &self,
         location: &LogLocation,
-        with_indexes: bool,
-        out: &mut Vec<Arc<dyn DiskFile>>,
-    ) -> Result<(), StorageError> {
+    ) -> Result<Vec<Arc<dyn DiskFile>>, StorageError> {
+        let Some(log) = self.log_to_sync(location)? else { return Ok(Vec::new()) };
+        let mut files = vec![log];
+        self.indexes_to_sync(location, &mut files)?;
+        Ok(files)
+    }
+
+    pub(super) fn log_to_sync(
+        &self,
+        location: &LogLocation,
+    ) -> Result<Option<Arc<dyn DiskFile>>, StorageError> {
         if self.is_pinned {
-            return Ok(());
+            return Ok(None);
         }
-        out.push(Arc::clone(self.log_file(location)?));
-        if with_indexes {
-            self.indexes_to_sync(location, out)?;
-        }
-        Ok(())
+        Ok(Some(Arc::clone(self.log_file(location)?)))
     }
 
     pub(super) fn indexes_to_sync(
@@ -637,8 +641,7 @@ impl Segment {
 
     /// Syncs the log and its indexes.
     pub(super) fn sync(&self, location: &LogLocation) -> Result<(), StorageError> {
-        let mut files = Vec::new();
-        self.files_to_sync(location, true, &mut files)?;
+        let files = self.files_to_sync(location)?;
         files
             .iter()
             .try_for_each(|file| file.sync())

@@ -541,7 +541,7 @@ impl Cleaning {
                     .map_err(StorageError::io("write transaction index of", &path))?;
                 files.push(Arc::clone(file));
             }
-            output.segment.files_to_sync(&location, true, &mut files)?;
+            files.extend(output.segment.files_to_sync(&location)?);
             let log_file = output.segment.log_file(&location)?;
             log_file.set_modified_ms(modified_ms).map_err(StorageError::io("set mtime of", &path))?;
             for file in files {

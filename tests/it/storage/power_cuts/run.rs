@@ -278,6 +278,12 @@ impl Run {
         self.acknowledge(name);
     }
 
+    /// Syncs only what an acknowledgement waits for.
+    pub fn sync_records(&mut self, name: &str) {
+        self.partitions[name].flush_as(FlushKind::Records).unwrap();
+        self.acknowledge(name);
+    }
+
     /// Flushes what has asked for it, as the broker's threads do.
     pub fn flush_requested(&mut self) {
         while let Some((partition, kind)) = self.surroundings.flushes(FlushKind::Background).next() {
@@ -296,9 +302,9 @@ impl Run {
         self.acknowledge(name);
     }
 
-    /// Everything that the log calls flushed must be there from now on.
+    /// Everything that the log calls durable must be there from now on.
     fn acknowledge(&mut self, name: &str) {
-        let flushed = self.with_log(name, |log| log.flushed_offset().0);
+        let flushed = self.with_log(name, |log| log.durable_offset().0);
         let now = self.disk.changes();
         for one in &mut self.story.partitions.get_mut(name).unwrap().written {
             if one.last < flushed && one.cut.is_none() {

@@ -10,6 +10,8 @@ type Workload = fn(&mut Run);
 /// All that have a name.
 pub const ALL: &[(&str, Workload)] = &[
     ("append, each flushed", append_each_flushed),
+    ("acknowledgements that no flush follows", acknowledgements),
+    ("preallocated acknowledgements", acknowledgements),
     ("append, flushed now and then", append_flushed_now_and_then),
     ("flushes that overlap appends and rolls", overlapping_flushes),
     ("rolls without a batch between", rolls),
@@ -59,6 +61,7 @@ pub fn setup_of(name: &str) -> Setup {
             setup.options.compact = true;
             setup.options.is_replicated = true;
         }
+        "preallocated acknowledgements" => setup.options.preallocate = true,
         "several directories" => setup.directories = 3,
         "preallocated files" | "preallocated rolls at the recovery point" => setup.options.preallocate = true,
         _ => {}
@@ -76,6 +79,23 @@ fn append_each_flushed(run: &mut Run) {
     for _ in 0..3 {
         run.append("t-0", 1);
         run.flush("t-0");
+    }
+}
+
+/// Through rolls, elections and transactions, whose files lag behind.
+fn acknowledgements(run: &mut Run) {
+    run.create("t-0");
+    for round in 0..6 {
+        run.append_of("t-0", 3, 7, true);
+        run.sync_records("t-0");
+        run.end("t-0", 7, round % 2 == 0);
+        run.sync_records("t-0");
+        match round {
+            1 | 4 => run.elect("t-0"),
+            2 => run.checkpoint(Checkpoint::RecoveryPoint),
+            3 => run.flush_requested(),
+            _ => {}
+        }
     }
 }
 
@@ -467,7 +487,8 @@ pub fn random(run: &mut Run, random: &mut Random) {
             12..=17 => run.append_of(name, 1 + random.below(2), 1 + random.below(3) as i64, false),
             18..=20 => run.append_of(name, 1, 7, true),
             21 | 22 => run.end(name, 7, random.one_in(2)),
-            23..=27 => run.flush(name),
+            23 | 24 => run.flush(name),
+            25..=27 => run.sync_records(name),
             28 | 29 => run.checkpoint(Checkpoint::RecoveryPoint),
             30 => run.checkpoint(Checkpoint::LogStartOffset),
             31 => run.roll(name),

@@ -1,0 +1,157 @@
+//! Syncs only what an acknowledgement needs: the `.log` bytes, the names that lead to them, and the topic id.
+//!
+//! That advances [`Log::durable_offset`]. Recovery rebuilds the indexes, the producer state and the leader epochs from those bytes,
+//! so their files are left to a [flush](super::flush) in the background, and only that advances the recovery point.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::thread;
+
+use klamm_types::Offset;
+
+use super::flush::TICKET_SEGMENTS_MAX;
+use super::{FlushKind, Log};
+use crate::disk::DiskFile;
+use crate::error::StorageError;
+use crate::log_files::LogLocation;
+use crate::offset_checkpoints::Generation;
+
+const THREAD_STACK_BYTES: usize = 256 << 10;
+
+/// Holds no lock. Of two syncs of a file at once, only one learns of an error. So a log may have only one such ticket in progress,
+/// and none during [`super::FlushTicket::sync_segments`], or while its directory is renamed.
+#[derive(Debug)]
+pub struct RecordsTicket {
+    up_to: Offset,
+    /// Whether the log has nothing else to sync below `up_to`, so that this is a whole flush.
+    is_whole: bool,
+    generation: Generation,
+    files: Vec<Arc<dyn DiskFile>>,
+    dir_changes: u64,
+    active_base: Offset,
+    needs_dir_sync: bool,
+    needs_parent_sync: bool,
+    has_topic_id: bool,
+    location: LogLocation,
+}
+
+#[derive(Clone, Copy)]
+enum Part<'a> {
+    File(&'a dyn DiskFile),
+    Directory(&'a Path),
+}
+
+impl RecordsTicket {
+    /// Blocks on the disk. An error takes the log directory offline. It stops between two syncs unless it `is_needed`, and returns
+    /// whether it was completed.
+    pub fn sync(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
+        let dir = &self.location.dir;
+        let mut parts: Vec<Part<'_>> = self.files.iter().map(|file| Part::File(&**file)).collect();
+        if self.needs_dir_sync {
+            parts.push(Part::Directory(dir));
+        }
+        if self.needs_parent_sync {
+            parts.extend(dir.parent().map(Part::Directory));
+        }
+        if self.location.disk.overlaps_syncs() {
+            return self.sync_together(&parts).map(|()| true);
+        }
+        for part in parts {
+            self.sync_part(part)?;
+            if !is_needed() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// No part depends on another, since nothing is acknowledged before all are synced.
+    fn sync_together(&self, parts: &[Part<'_>]) -> Result<(), StorageError> {
+        let Some((first, others)) = parts.split_first() else { return Ok(()) };
+        thread::scope(|scope| {
+            let mut threads = Vec::new();
+            for &part in others {
+                let builder = thread::Builder::new().name("flush".to_owned()).stack_size(THREAD_STACK_BYTES);
+                match builder.spawn_scoped(scope, move || self.sync_part(part)) {
+                    Ok(thread) => threads.push(thread),
+                    Err(_) => self.sync_part(part)?,
+                }
+            }
+            self.sync_part(*first)?;
+            for thread in threads {
+                thread.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))?;
+            }
+            Ok(())
+        })
+    }
+
+    fn sync_part(&self, part: Part<'_>) -> Result<(), StorageError> {
+        match part {
+            Part::File(file) => file.sync().map_err(StorageError::io("sync a file of", &self.location.dir)),
+            Part::Directory(dir) => self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir)),
+        }
+    }
+}
+
+impl Log {
+    /// Collects what must be synced before the batches so far are acknowledged; `None` if they may be.
+    pub fn records_ticket(&mut self) -> Result<Option<RecordsTicket>, StorageError> {
+        if self.durable_offset >= self.log_end_offset {
+            self.request_rest();
+            return Ok(None);
+        }
+        // If a sealed segment got its preallocated zeros back, recovery would end the log there.
+        let first = self.segment_slot(self.durable_offset.previous());
+        let mut unsynced = self.segments[first..].iter();
+        let mut files = Vec::with_capacity(1);
+        for segment in unsynced.by_ref().take(TICKET_SEGMENTS_MAX) {
+            files.extend(segment.log_to_sync(&self.location)?);
+        }
+        if self.has_unsynced_topic_id {
+            files.extend(self.topic_id_files()?);
+        }
+        Ok(Some(RecordsTicket {
+            up_to: unsynced.next().map_or(self.log_end_offset, |rest| rest.base),
+            is_whole: !self.has_unsynced_metadata(),
+            generation: self.generation.clone(),
+            files,
+            dir_changes: self.dir_changes,
+            active_base: self.active_segment_base_offset(),
+            needs_dir_sync: self.has_unsynced_dir_changes(),
+            needs_parent_sync: !self.is_dir_synced,
+            has_topic_id: self.has_unsynced_topic_id,
+            location: self.location.clone(),
+        }))
+    }
+
+    /// Advances the durable offset after `ticket` was synced. A ticket from before a truncation is ignored.
+    pub fn mark_durable(&mut self, ticket: &RecordsTicket) {
+        if ticket.generation.has_ended() {
+            return;
+        }
+        self.has_unsynced_topic_id &= !ticket.has_topic_id;
+        self.is_dir_synced |= ticket.needs_parent_sync;
+        self.dir_changes_synced = self.dir_changes_synced.max(ticket.dir_changes);
+        self.synced_base = self.synced_base.max(ticket.active_base);
+        self.advance_durable_offset(ticket.up_to);
+        if ticket.is_whole {
+            self.flushed_offset = self.flushed_offset.max(ticket.up_to);
+        }
+        self.request_rest();
+        self.assert_offsets();
+    }
+
+    pub(super) fn advance_durable_offset(&mut self, offset: Offset) {
+        self.durable_offset = self.durable_offset.max(offset);
+        if self.durable_offset >= self.log_end_offset {
+            self.unflushed_since_ms = None;
+        }
+    }
+
+    /// The request for the records has replaced any request for a flush in the background.
+    fn request_rest(&mut self) {
+        if self.flushed_offset < self.durable_offset || self.has_files_to_flush() {
+            self.request_flush(FlushKind::Background);
+        }
+    }
+}
