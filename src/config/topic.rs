@@ -169,7 +169,7 @@ impl TopicConfig {
             delete_retention_ms: view.integer("delete.retention.ms"),
             file_delete_delay_ms: view.integer("file.delete.delay.ms"),
             flush_messages: view.integer("flush.messages"),
-            flush_ms: view.integer("flush.ms"),
+            flush_ms: view.flush_ms(),
             follower_throttled: ThrottledReplicas::of(&view.list("follower.replication.throttled.replicas")),
             index_interval_bytes: view.size("index.interval.bytes"),
             leader_throttled: ThrottledReplicas::of(&view.list("leader.replication.throttled.replicas")),
@@ -302,6 +302,13 @@ impl View<'_> {
 
     pub(super) fn cleanup_policy(&self) -> CleanupPolicy {
         CleanupPolicy::parse(&self.list(CLEANUP_POLICY).join(","))
+    }
+
+    fn flush_ms(&self) -> i64 {
+        /// With the time until the next check, a command syncs each record within a second.
+        const OF_COMMAND: i64 = 250;
+        let flush_ms = self.integer("flush.ms");
+        if self.layers.is_command { flush_ms.min(OF_COMMAND) } else { flush_ms }
     }
 
     pub(super) fn retention_ms(&self) -> Option<i64> {

@@ -18,6 +18,7 @@ pub mod messages;
 pub mod mirror;
 pub mod phrases;
 pub mod programs;
+pub mod synced;
 mod text;
 pub mod tier;
 pub mod uncounted;

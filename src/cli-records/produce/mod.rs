@@ -132,6 +132,7 @@ fn send(
     let inputs =
         if args.ships() { Vec::new() } else { inputs::check_all(topic(args), args, syntax, output)? };
     limit_outages(args, &inputs, &mut config.producer);
+    config.producer.awaits_sync = options.is_report && matches!(args.connection.target()?, Target::Dir(_));
     let runtime = Runtime::new(2)?;
     // A usage error must come before a directory is opened.
     args.audit.check()?;

@@ -78,6 +78,8 @@ pub struct ProducerOptions {
     pub delivery_timeout: Duration,
     /// Whether the user has chosen `delivery_timeout`.
     pub is_delivery_timeout_given: bool,
+    /// Whether a klamm broker is asked to sync each batch before it acknowledges that.
+    pub awaits_sync: bool,
     /// How long records wait for a leaderless partition, if less than `delivery_timeout`.
     pub leader_timeout: Option<Duration>,
     /// `retries`: the maximum number of attempts after the first.
@@ -211,6 +213,7 @@ impl Default for ProducerOptions {
             buffer_bytes: 32 << 20,
             delivery_timeout: Duration::from_secs(120),
             is_delivery_timeout_given: false,
+            awaits_sync: false,
             leader_timeout: None,
             retries: i32::MAX as u32,
             codec: Codec::None,

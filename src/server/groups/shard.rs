@@ -6,6 +6,7 @@ use bytes::Bytes;
 use klamm_config::BrokerConfig;
 use klamm_coordinator::{LogError, Request, Response, StateReport, StateTask, StepContext, replay};
 use klamm_metadata::authorization::named;
+use klamm_record::BatchHeader;
 use klamm_types::{OFFSETS_TOPIC, Offset, random, task};
 
 use super::share_state_changes;
@@ -52,12 +53,11 @@ impl Shard for klamm_coordinator::Shard {
         };
         let compression = codec_of(around.config.groups.offsets_topic_codec);
         let batches = effects.batches(around.now.wall_ms, compression, around.record_bytes_max)?;
-        Ok(Effects {
-            batches,
-            must_flush: false,
-            responses: effects.responses,
-            side_effects: effects.state_tasks,
-        })
+        // The offsets of a transaction must be durable before the decision to commit it is.
+        let is_transactional =
+            |batch: &Bytes| BatchHeader::parse(batch).is_ok_and(|it| it.is_transactional());
+        let must_flush = around.config.is_command() && batches.iter().any(is_transactional);
+        Ok(Effects { batches, must_flush, responses: effects.responses, side_effects: effects.state_tasks })
     }
 
     fn next_deadline_ms(&self) -> Option<i64> {

@@ -12,7 +12,6 @@ use klamm_protocol::messages::write_txn_markers_request::{
 };
 use klamm_protocol::messages::write_txn_markers_response::WriteTxnMarkersResponse;
 use klamm_protocol::{ErrorCode, Str};
-use klamm_types::shipping::is_shipper;
 use klamm_types::task;
 
 use super::marker_writer::{self, Written};
@@ -60,7 +59,7 @@ impl MarkerSender {
 fn write_here(slot: &Arc<Slot<Shard>>, marker: &Marker, partitions: &[Partition]) -> Option<MarkerResponse> {
     let mut written =
         marker_writer::write(&slot.core, &slot.services.markers.groups, &writable(marker, partitions));
-    if is_shipper(&marker.transactional_id) {
+    if super::is_synced(&marker.transactional_id, &slot.core.config()) {
         written.iter_mut().for_each(Written::require_flush);
     }
     if !marker_writer::is_waiting(&written) {

@@ -15,4 +15,12 @@ mod producer_ids;
 mod shard;
 pub(crate) mod verifier;
 
+use klamm_config::BrokerConfig;
+use klamm_types::shipping::is_shipper;
 pub use shard::{TransactionCoordinator, TransactionServices};
+
+/// Whether each step of a transaction is synced before the next, whatever `flush.messages` is. A power failure then leaves all of
+/// the transaction or nothing.
+pub(crate) fn is_synced(transactional_id: &str, config: &BrokerConfig) -> bool {
+    config.is_command() || is_shipper(transactional_id)
+}

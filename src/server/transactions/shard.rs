@@ -10,7 +10,6 @@ use klamm_coordinator::transactions::{
 };
 use klamm_metadata::authorization::named;
 use klamm_protocol::ErrorCode;
-use klamm_types::shipping::is_shipper;
 use klamm_types::{Offset, TRANSACTION_STATE_TOPIC, task};
 
 use super::marker_sender::MarkerSender;
@@ -94,7 +93,7 @@ impl Shard for transactions::Shard {
         let draws = effects.needs_producer_ids.then_some(SideEffect::AllocateProducerIds);
         let side_effects = effects.markers.into_iter().map(SideEffect::Mark).chain(draws).collect();
         let must_flush = effects.records.iter().any(|record| {
-            matches!(record, TransactionRecord::Transaction { transactional_id, .. } if is_shipper(transactional_id))
+            matches!(record, TransactionRecord::Transaction { transactional_id, .. } if super::is_synced(transactional_id, around.config))
         });
         Ok(Effects { batches, must_flush, responses, side_effects })
     }

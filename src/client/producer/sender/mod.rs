@@ -538,7 +538,11 @@ impl Sender {
             },
             timeout_ms: i32::try_from(self.cluster.options().request_timeout.as_millis()).unwrap_or(i32::MAX),
             topic_data: topic_data.collect(),
-            ..Default::default()
+            unknown_tags: if self.options.awaits_sync {
+                klamm_protocol::synced::tags()
+            } else {
+                Default::default()
+            },
         }
     }
 

@@ -32,7 +32,6 @@ use klamm_record::{BatchHeader, ValidatedBatch};
 use klamm_replication::{Accepted, Acks, Partition, PartitionError, Topic, Writer};
 use klamm_security::authorization::Operation;
 use klamm_storage::{AppendError, VerificationGuard, VerificationRequest};
-use klamm_types::shipping::is_shipper;
 use klamm_types::{TopicName, Uuid, duration_of_ms};
 
 use self::check::Check;
@@ -44,6 +43,7 @@ use crate::core::acknowledgement::until_safe;
 use crate::request::call::{Call, text};
 use crate::request::intake::{PartitionKey, Turn, Wait};
 use crate::request::session::Session;
+use crate::transactions::is_synced;
 
 /// From this version on, Produce names topics by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -88,6 +88,8 @@ struct Job {
     call: Call,
     transactional_id: Option<Str>,
     acks: i16,
+    /// Whatever `flush.messages` is.
+    must_sync: bool,
     timeout: Duration,
     topics: Vec<(Str, Uuid)>,
     parts: Vec<Part>,
@@ -126,9 +128,12 @@ impl Job {
     fn new(broker: &Arc<Broker>, call: Call, request: &ProduceRequest) -> Self {
         broker.core.note_writer();
         let rejected = reject_whole(request, &call.authorization);
+        let is_synced = |id: &Str| is_synced(id, &broker.core.config());
         let mut job = Self {
             transactional_id: request.transactional_id.as_ref().map(Str::detached),
             acks: request.acks,
+            must_sync: klamm_protocol::synced::is_in(&request.unknown_tags)
+                || request.transactional_id.as_ref().is_some_and(is_synced),
             timeout: duration_of_ms(request.timeout_ms),
             topics: Vec::with_capacity(request.topic_data.len()),
             parts: Vec::with_capacity(request.topic_data.len()),
@@ -265,7 +270,7 @@ impl Job {
             if let State::Ready(batch) = &part.state {
                 part.state = append_one(broker, batch, self.call.version, acks);
                 if let State::Appended(partition, accepted) = &mut part.state
-                    && self.transactional_id.as_deref().is_some_and(is_shipper)
+                    && self.must_sync
                 {
                     partition.require_flush(&mut accepted.durability);
                 }

@@ -128,6 +128,9 @@ impl Decoded {
     fn single_batch(&self) -> Option<SingleBatch> {
         let Self { header, request } = self;
         let ([topic], None) = (request.topic_data.as_slice(), &request.transactional_id) else { return None };
+        if klamm_protocol::synced::is_in(&request.unknown_tags) {
+            return None;
+        }
         let [partition] = topic.partition_data.as_slice() else { return None };
         let batch = partition.records.as_ref()?.inline()?.clone();
         let target = Target {
@@ -158,6 +161,7 @@ impl Target {
         Job {
             call,
             transactional_id: None,
+            must_sync: false,
             acks: self.acks,
             timeout: duration_of_ms(self.timeout_ms),
             topics: vec![(self.topic.clone(), self.topic_id)],

@@ -1,12 +1,13 @@
 //! A failed sync or write, and a segment that is removed, are final for every command that uses the directory.
 
 use super::*;
-use crate::support::{CommandOutput, Process, preload, run_with_input};
+use crate::support::{CommandOutput, Process, eventually_blocking, preload, run_with_input};
 
-/// Fails the syncs of topic `b`, and only in the process that loads it.
+/// Fails the syncs of topic `b`, and only in the process that loads it. While the file `GATE` exists, they wait.
 const FAILING_SYNC: &str = r#"
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -14,6 +15,7 @@ int fdatasync(int fd) {
     char link[64], path[4096] = {0};
     snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
     if (readlink(link, path, sizeof path - 1) > 0 && strstr(path, "/b-0/00000000000000000000.log")) {
+        while (access(getenv("GATE"), F_OK) == 0) usleep(1000);
         errno = EIO;
         return -1;
     }
@@ -30,7 +32,24 @@ int fdatasync(int fd) { return fsync(fd); }
 "#;
 
 fn with_failing_sync(dir: &Dir, line: &str) -> Command {
-    with_library(dir, FAILING_SYNC, line)
+    let mut command = with_library(dir, FAILING_SYNC, line);
+    command.env("GATE", gate(dir));
+    command
+}
+
+fn gate(dir: &Dir) -> PathBuf {
+    dir.above.path().join("gate")
+}
+
+/// A writer of topic `b` whose line is stored, and not synced while the gate exists.
+fn unsynced_writer(dir: &Dir) -> Process {
+    fs::write(gate(dir), "").unwrap();
+    let count = || dir.run("count b", "").out.trim().parse().unwrap_or(0);
+    let before: usize = count();
+    let mut writer = dir.start("produce b");
+    writer.write("first\n");
+    eventually_blocking("the line is stored", || count() > before);
+    writer
 }
 
 fn with_library(dir: &Dir, text: &str, line: &str) -> Command {
@@ -50,9 +69,10 @@ fn no_attached_command_syncs_again_after_the_holders_sync_has_failed() {
     let dir = Dir::new();
     let mut holder = Process::start(&mut with_failing_sync(&dir, "produce a --report"));
     send(&mut holder, "first");
-    let [mut idle, mut busy, mut suspended] =
-        ["b", "b", "c"].map(|topic| dir.writer(&format!("produce {topic}")));
+    let (mut idle, mut busy) = (unsynced_writer(&dir), unsynced_writer(&dir));
+    let mut suspended = dir.writer("produce c");
     suspended.suspend(Signal::SIGSTOP);
+    fs::remove_file(gate(&dir)).unwrap();
     assert_names_the_sync(&holder.finish());
     assert_names_the_sync(&idle.finish());
     busy.write("second\n");
@@ -69,8 +89,8 @@ fn a_failed_sync_of_serve_is_final_too() {
     let dir = Dir::new();
     let mut server = Process::start(&mut with_failing_sync(&dir, "serve --listen 127.0.0.1:0"));
     server.line();
-    let mut first = dir.writer("produce b");
-    let mut second = dir.writer("produce b");
+    let (mut first, mut second) = (unsynced_writer(&dir), unsynced_writer(&dir));
+    fs::remove_file(gate(&dir)).unwrap();
     assert_names_the_sync(&first.finish());
     server.stop_with(Signal::SIGKILL);
     assert_names_the_sync(&second.finish());
@@ -91,8 +111,9 @@ fn a_failure_is_final_even_if_the_lock_file_was_removed() {
     let dir = Dir::new();
     let mut holder = Process::start(&mut with_failing_sync(&dir, "produce a --report"));
     send(&mut holder, "first");
-    let mut other = dir.writer("produce b");
+    let mut other = unsynced_writer(&dir);
     fs::remove_file(dir.path.join(".lock")).unwrap();
+    fs::remove_file(gate(&dir)).unwrap();
     holder.finish().failed(1);
     assert_names_the_sync(&other.finish());
 }

@@ -17,6 +17,7 @@ mod renames;
 mod running_writers;
 mod stress;
 mod suspension;
+mod syncs;
 mod takeover;
 mod teams;
 mod transactions;

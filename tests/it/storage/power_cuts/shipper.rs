@@ -1,4 +1,4 @@
-//! The real `produce --resume` and a broker on the hostile disk: after a power cut, the next run leaves each line there once.
+//! The real `produce --resume` or `pipe`, and a broker on the hostile disk: after a power cut, the next run leaves each line there once.
 
 use std::fs;
 use std::path::Path;
@@ -17,14 +17,27 @@ const SHIP: &str = "produce t --resume app.log -K : --commit-every 4";
 const LINES: usize = 12;
 
 fn start(runtime: &Runtime, disk: &Arc<FaultyDisk>) -> RunningNode {
-    let flags = [("num.partitions", "2"), ("transaction.state.log.num.partitions", "1")];
+    start_as(runtime, disk, |config| config)
+}
+
+fn start_as(
+    runtime: &Runtime,
+    disk: &Arc<FaultyDisk>,
+    role: fn(BrokerConfig) -> BrokerConfig,
+) -> RunningNode {
+    let flags = [
+        ("num.partitions", "2"),
+        ("transaction.state.log.num.partitions", "1"),
+        ("offsets.topic.num.partitions", "1"),
+        ("group.initial.rebalance.delay.ms", "0"),
+    ];
     let layers = Layers {
         dirs: vec!["/data".into()],
         listen: vec!["127.0.0.1:0".to_owned()],
         flags: flags.map(|(key, value)| (key.to_owned(), value.to_owned())).to_vec(),
         ..Layers::default()
     };
-    let options = NodeOptions::new(BrokerConfig::load(layers).unwrap().0);
+    let options = NodeOptions::new(role(BrokerConfig::load(layers).unwrap().0));
     runtime
         .block_on(RunningNode::start(NodeOptions { disk: Arc::<FaultyDisk>::clone(disk), ..options }))
         .unwrap()
@@ -32,7 +45,7 @@ fn start(runtime: &Runtime, disk: &Arc<FaultyDisk>) -> RunningNode {
 
 fn command(broker: &RunningNode, home: &Path, arguments: &str) -> CommandOutput {
     let address = broker.ready().listeners[0].to_string();
-    run(klamm().args(arguments.split(' ')).args(["-b", &address]).current_dir(home))
+    run(klamm().args(arguments.split(' ')).env("KLAMM_BOOTSTRAP", address).current_dir(home))
 }
 
 #[test]
@@ -67,4 +80,38 @@ fn a_shipper_sends_each_line_once_through_a_power_cut_at_every_call() {
         }
     }
     count.finish("a shipper");
+}
+
+#[test]
+fn a_pipe_in_a_directory_is_exactly_once_through_a_power_cut_at_every_call() {
+    const PIPE: &str = "pipe in out -g g -X group.instance.id=a --batch 2 -e -- cat";
+    let (runtime, home, disk) = (Runtime::new().unwrap(), tempfile::tempdir().unwrap(), FaultyDisk::new());
+    let start = |disk: &Arc<FaultyDisk>| start_as(&runtime, disk, |config| config.for_command());
+    fs::write(home.path().join("lines"), "0\n1\n2\n3\n").unwrap();
+    let broker = start(&disk);
+    for line in ["topics create in out -p 1", "produce in lines"] {
+        command(&broker, home.path(), line).succeeded();
+    }
+    runtime.block_on(broker.shutdown()).unwrap();
+    let broker = start(&disk);
+    disk.record();
+    command(&broker, home.path(), PIPE).succeeded();
+    let moments = disk.crash_points();
+    runtime.block_on(broker.shutdown()).unwrap();
+
+    let mut count = Count { workloads: 1, ..Count::default() };
+    for moment in moments.iter().rev().step_by(if seeds(0) == 0 { 11 } else { 1 }) {
+        count.moments += 1;
+        for survival in survivals(moment.change, seeds(0)) {
+            count.restarts += 1;
+            let broker = start(&moment.restart(survival));
+            let piped = [(); 2].map(|()| command(&broker, home.path(), PIPE));
+            let read = command(&broker, home.path(), "consume out -e");
+            if piped.iter().any(|it| it.code != Some(0)) || read.out != "0\n1\n2\n3\n" {
+                count.broken.push(format!("{moment:?}, {survival:?}: {read:?}, {piped:?}"));
+            }
+            runtime.block_on(broker.shutdown()).unwrap();
+        }
+    }
+    count.finish("a pipe");
 }
