@@ -46,16 +46,16 @@ class Page:
     def total(self, prefix: str) -> float:
         return sum(value for name in self.named(prefix) if not callable(value := self.series[name]))
 
-    def but(self, prefix: str, value: Value) -> "Page":
+    def but(self, prefix: str, value: Value) -> Page:
         """With another value in series that the process has exported."""
         if not self.named(prefix):
             raise Mismatch(f"the process exported no {prefix}")
         return Page(self.series | dict.fromkeys(self.named(prefix), value))
 
-    def only(self, *prefixes: str) -> "Page":
+    def only(self, *prefixes: str) -> Page:
         return Page({name: self.series[name] for prefix in prefixes for name in self.named(prefix)})
 
-    def replaced(self, old: str, new: str) -> "Page":
+    def replaced(self, old: str, new: str) -> Page:
         return Page({name.replace(old, new): value for name, value in self.series.items()})
 
 

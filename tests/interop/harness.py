@@ -203,7 +203,8 @@ class KafkaTools:
         """Exit code, stdout, stderr."""
         request = {"class": class_of(tool, self.version), "args": [str(arg) for arg in args], "stdin": given, "seconds": seconds}
         answer = self.process.call(request, seconds + 10)
-        return answer["code"], *(base64.b64decode(answer[part]).decode(errors="replace") for part in ("out", "err"))
+        out, err = (base64.b64decode(answer[part]).decode(errors="replace") for part in ("out", "err"))
+        return answer["code"], out, err
 
     def out(self, tool: str, *args: Any, **options: Any) -> str:
         code, out, err = self.run(tool, *args, **options)

@@ -35,7 +35,7 @@ class Kafka:
     def command(self, properties: Path, _: str) -> list[Any]:
         return ["env", f"KAFKA_VERSION={self.version}", "KAFKA_HEAP=-Xmx320m", KAFKA, "serve", properties]
 
-    def format(self, nodes: Sequence["MixedNode"], is_first: bool) -> None:
+    def format(self, nodes: Sequence[MixedNode], is_first: bool) -> None:
         subprocess.run([KAFKA, "install"], check=True, capture_output=True, env=kafka_environment(self.version))
         with contextlib.closing(KafkaTools(version=self.version)) as tools:
             for node in nodes:
@@ -58,7 +58,7 @@ class Klamm:
         """Only an empty directory needs the id."""
         return [self.binary or klamm(), "serve", "--config", properties, *([f"--cluster-id={cluster_id}"] if cluster_id else [])]
 
-    def format(self, nodes: Sequence["MixedNode"], is_first: bool) -> None:
+    def format(self, nodes: Sequence[MixedNode], is_first: bool) -> None:
         """klamm formats its directories when it starts."""
 
 
@@ -88,9 +88,9 @@ def random_id() -> str:
 class MixedNode(Node):
     """`program` is what the next start runs."""
 
-    cluster: "MixedCluster"
+    cluster: MixedCluster
 
-    def __init__(self, cluster: "MixedCluster", number: int, program: Program) -> None:
+    def __init__(self, cluster: MixedCluster, number: int, program: Program) -> None:
         super().__init__(cluster, number)
         self.program = program
         self.properties = cluster.folder / f"n{number}.properties"

@@ -95,7 +95,7 @@ class Names(socketserver.UDPServer):
 
 
 class Pod:
-    def __init__(self, owner: "StatefulSet", ordinal: int, address: Address) -> None:
+    def __init__(self, owner: StatefulSet, ordinal: int, address: Address) -> None:
         self.spec, self.ordinal, self.address = owner.pod_spec, ordinal, address
         self.container, = self.spec["containers"]
         self.name, self.link = f"{owner.name}-{ordinal}", f"pod{len(owner.names.changes)}"

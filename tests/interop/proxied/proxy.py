@@ -34,7 +34,7 @@ class Outage(Disconnect):
 class Exchange:
     """One request, and the means to answer it."""
 
-    def __init__(self, proxy: "Proxy", client: socket.socket, broker: socket.socket, request: bytes) -> None:
+    def __init__(self, proxy: Proxy, client: socket.socket, broker: socket.socket, request: bytes) -> None:
         self.proxy = proxy
         self.codec = proxy.codec
         self.client = client

@@ -28,7 +28,7 @@ DENIALS = ("AUTHORIZATION_FAILED", "POLICY_VIOLATION", "UNKNOWN_MEMBER_ID")
 class Command:
     name: str
     # Prepares the cluster, runs the command, and checks the result.
-    play: Callable[["Trial"], None]
+    play: Callable[[Trial], None]
     # The Java clients that would do its work. For a request that several of them send, the first counts.
     clients: tuple[Client, ...] = (Client.ADMIN,)
     # From its first request of these APIs on, the manual promises that it outlasts a broker's restart.

@@ -70,7 +70,7 @@ class Application:
             raise Mismatch(f"javac {driver.name}: {shorten(done.stderr)}")
 
     @contextlib.contextmanager
-    def running(self, main: str, *args: Any) -> Iterator["Running"]:
+    def running(self, main: str, *args: Any) -> Iterator[Running]:
         # Spark needs the export.
         options = ["-Xmx512m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "--add-exports=java.base/sun.nio.ch=ALL-UNNAMED",
                    f"-Dlog4j2.configurationFile={jars_of_kafka()}/log4j2.properties"]

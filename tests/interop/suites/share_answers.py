@@ -45,7 +45,7 @@ class Script:
         self.queue = queue
         self.heard: list[tuple[str, Any]] = []
 
-    def begin(self, group: dict[str, Any] | None = None) -> "Asker":
+    def begin(self, group: dict[str, Any] | None = None) -> Asker:
         self.queue.create(group, partitions=2)
         for _ in range(3):
             self.queue.fill(5)
@@ -76,7 +76,7 @@ class Asker:
     def heartbeat(self, what: str, **body: Any) -> dict[str, Any]:
         return self.ask(what, "SHARE_GROUP_HEARTBEAT", 1, {"memberEpoch": self.member_epoch, **body})
 
-    def joined(self) -> "Asker":
+    def joined(self) -> Asker:
         def is_assigned() -> bool:
             self.script.ask("", "FIND_COORDINATOR", 4, self.id, coordinatorKeys=[self.queue.name])
             answer = self.heartbeat("", subscribedTopicNames=[self.queue.name])

@@ -64,7 +64,7 @@ def verdict_on(one: Delivery) -> Verdict:
 class Worker:
     """A member in a process of its own, over all its lives. It notes each delivery with its job."""
 
-    def __init__(self, storm: "Storm", mode: Mode) -> None:
+    def __init__(self, storm: Storm, mode: Mode) -> None:
         self.storm, self.mode = storm, mode
         self.taken = 0
         self.driver = self.start_driver()

@@ -46,9 +46,9 @@ CASES = {
         disk s 30; serve -d s/d --set log.cleaner.backoff.ms=50 --set log.segment.delete.delay.ms=3600000
         compacted $at --config min.compaction.lag.ms=1h
         klamm configs set topic:t segment.bytes=4MiB $at; lines 4 30000 | klamm produce t -K : $at
-        fails_with 'disk is full' eval 'lines 60 5 | klamm produce t -K : $at'
+        fails_with 'disk is full' eval 'lines 60 5 | klamm produce t -K : --timeout 2s $at'
         klamm configs set --execute topic:t min.compaction.lag.ms=0 $at; await grep -q cleaned: log
-        klamm topics create u $at; fails_with 'disk is full' eval 'lines 60 5 | klamm produce u $at'
+        klamm topics create u $at; fails_with 'disk is full' eval 'lines 60 5 | klamm produce u --timeout 2s $at'
         klamm topics delete u --execute $at; await eval '! ls -d s/d/u-0*'; stop
     """,
     "a node starts on a disk that the cleaner has filled": """
