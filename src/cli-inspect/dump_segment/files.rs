@@ -19,9 +19,13 @@ use crate::dump_segment::{batches, indexes, small_files};
 
 /// A progress bar over all logs in `targets`.
 pub(super) fn progress(disk: &dyn Disk, targets: &[Target], output: &Output) -> ProgressBar {
+    output.progress_bytes(log_sizes(disk, targets).into_iter().flatten().sum(), "reading")
+}
+
+/// `None` for a log that is gone.
+fn log_sizes(disk: &dyn Disk, targets: &[Target]) -> Vec<Option<u64>> {
     let logs = targets.iter().filter(|target| target.content.holds_batches());
-    let total: u64 = logs.filter_map(|log| disk.stat(&log.path).ok()?).map(|stat| stat.len).sum();
-    output.progress_bytes(total, "reading")
+    logs.map(|log| Some(disk.stat(&log.path).ok()??.len)).collect()
 }
 
 pub(super) fn run(mut dump: Dump<'_>, paths: &[PathBuf]) -> anyhow::Result<Exit> {
@@ -43,7 +47,17 @@ pub(super) fn run(mut dump: Dump<'_>, paths: &[PathBuf]) -> anyhow::Result<Exit>
     if !is_check {
         dump.output.when_closed(WhenClosed::Stop);
     }
+    let sizes = log_sizes(&*dump.disk, &found.targets);
     StdoutClosed::ignore(dump_files(&mut dump, &found, &ranges))?;
+    if dump.outcome.is_damaged || dump.outcome.has_failed {
+        let sizes_now = log_sizes(&*dump.disk, &found.targets);
+        if sizes_now.iter().zip(&sizes).any(|(now, before)| now < before) {
+            dump.output.error(
+                "segments were replaced or deleted during the dump, which may be the cause; run it again",
+            );
+            return Ok(Exit::Failed);
+        }
+    }
     let has_other_files = found.targets.iter().any(|target| !target.content.holds_batches());
     if dump.request.is_narrowed() && !is_check && has_other_files && takes_hints() {
         dump.output.info("a range narrows only logs; name the directory to leave out its other files");

@@ -110,6 +110,8 @@ pub struct Checked {
     pub outcomes: Vec<LogOutcome>,
     /// All logs of the directory were read.
     pub is_whole: bool,
+    /// A file was gone when its turn came.
+    lacks_listed_file: bool,
 }
 
 impl Checked {
@@ -126,6 +128,7 @@ impl Checked {
             damage: 0,
             outcomes: Vec::new(),
             is_whole: false,
+            lacks_listed_file: false,
         }
     }
 
@@ -347,7 +350,16 @@ impl Pass {
     }
 
     fn check(&mut self, target: &Target, output: &Output) -> io::Result<Checked> {
+        let failures = self.failed.len();
         let mut checked = self.read(target, None, Some(output))?;
+        for _ in 1..CHECKS_MAX {
+            if !checked.lacks_listed_file || !self.may_have_changed(target, checked.state)? {
+                break;
+            }
+            self.failed.truncate(failures);
+            self.load_metadata();
+            checked = self.read(target, None, Some(output))?;
+        }
         for look in 1..CHECKS_MAX {
             if checked.damage == 0 || !self.may_have_changed(target, checked.state)? {
                 break;
@@ -407,6 +419,7 @@ impl Pass {
             logs.iter_mut().for_each(LogCheck::prepare_repair);
         }
         for (log, error) in self.read_logs(&logs, output) {
+            checked.lacks_listed_file |= error.kind() == io::ErrorKind::NotFound;
             self.failed.push(format!("{}: {error}", logs[log].dir().display()));
         }
         for log in logs {

@@ -51,7 +51,7 @@ const KEYS: usize = 30;
 const HOUR_MS: i64 = 3_600_000;
 /// A record of a later hour rolls the segment.
 const TOPIC: &str =
-    "--config cleanup.policy=compact --config segment.ms=1800000 --config min.cleanable.dirty.ratio=0";
+    "--config cleanup.policy=compact --config segment.ms=1800000 --config min.cleanable.dirty.ratio=0.01";
 const PATIENT: &str = "--timeout=2m";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,9 +65,11 @@ enum Promise {
     InCopy(&'static str),
     InCopyOrFailure(&'static str),
     Success,
+    /// It exits with 1 if the cleaner has replaced a file that it was to show.
+    SuccessOrFailure,
 }
 
-use Promise::{AllKeys, AllKeysOrFailure, FirstKey, InCopy, InCopyOrFailure, Success};
+use Promise::{AllKeys, AllKeysOrFailure, FirstKey, InCopy, InCopyOrFailure, Success, SuccessOrFailure};
 
 const OF_COPY: &str = "consume TOPIC -e -d copy";
 
@@ -92,7 +94,7 @@ const FILE_READERS: &[(&str, Promise)] = &[
     ("restore DIR --execute -d copy", InCopy(OF_COPY)),
     ("restore DIR --execute --produce -d copy", InCopyOrFailure(OF_COPY)),
     ("verify DIR", Success),
-    ("dump-segment DIR/TOPIC-0", Success),
+    ("dump-segment DIR/TOPIC-0", SuccessOrFailure),
     ("topics list -l SOURCE", Success),
 ];
 
@@ -195,7 +197,10 @@ impl Walk {
             random: Random::new(),
             failures: Vec::new(),
         };
-        for &(line, promise) in readers {
+        let only = std::env::var("KLAMM_MODEL_READERS").unwrap_or_default();
+        for &(line, promise) in
+            readers.iter().filter(|(line, _)| only.split(',').any(|it| line.starts_with(it)))
+        {
             let count = walk.trial(&scene(), line, promise, Writer::Appends, 0);
             assert!(count > 1, "{line}: no operation is seen");
             for &writer in writers {
@@ -245,7 +250,8 @@ impl Walk {
             (InCopy(reader) | InCopyOrFailure(reader), Some(0)) => {
                 has_keys(&run(&mut scene.command(reader)).out, KEYS)
             }
-            (Success, Some(0)) => true,
+            (Success | SuccessOrFailure, Some(0)) => true,
+            (SuccessOrFailure, Some(1)) => may_fail,
             (AllKeysOrFailure | InCopyOrFailure(_), Some(1)) => may_fail && err.contains("compaction"),
             _ => false,
         };
