@@ -30,6 +30,9 @@ sys.path.insert(0, str(HERE / "drivers"))
 T = TypeVar("T")
 CODECS = ("none", "gzip", "snappy", "lz4", "zstd")
 SMALL_JVM = ("-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
+# Kafka's default, and what `klamm serve --no-sync` sets. As a setting, it also suits Kafka and earlier releases of klamm.
+NO_SYNC = "log.flush.interval.messages=9223372036854775807"
+SET_NO_SYNC = ("--set", NO_SYNC)
 # A process claims a block of TCP ports by holding the UDP port of its first number, as tests/it/support/ports.rs does.
 PORT_BLOCK = 10
 PORT_CLAIMS: list[contextlib.ExitStack] = []

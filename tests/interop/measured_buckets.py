@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import HERE, KlammBroker, World, klamm, klamm_out, wait_until
+from harness import HERE, SET_NO_SYNC, KlammBroker, World, klamm, klamm_out, wait_until
 from measured_copies import fill, shell
 from nodes import command
 from stores import BUCKET, Proxy, SeaweedFs, installed
@@ -41,7 +41,7 @@ class Bench:
         with open(self.folder / "lines", "wb") as lines:
             subprocess.run([sys.executable, HERE / "peers/lines", "flat", str(LINES)], stdout=lines, check=True)
         self.megabytes = (self.folder / "lines").stat().st_size / 1e6
-        self.source = world.broker("klamm")
+        self.source = world.broker("klamm", args=SET_NO_SYNC)
         self.store.await_bucket()
 
     def shell(self, command: str) -> tuple[float, float]:
@@ -126,7 +126,7 @@ def requests(bench: Bench) -> Iterator[str]:
 
 def memory_turn(bench: Bench) -> list[tuple[float, float]]:
     """The seconds and mebibytes of each command."""
-    url, target = bench.store.url("many"), bench.world.broker("klamm")
+    url, target = bench.store.url("many"), bench.world.broker("klamm", args=SET_NO_SYNC)
     commands = [bench.backup("many"), f"klamm consume many -e -d {url} > /dev/null", f"klamm verify {url}",
                 f"klamm restore {url} -d restored --execute", f"klamm restore {url} -b {target.bootstrap} --execute --timeout 60s"]
     found = [bench.shell(line) for line in commands]
@@ -152,7 +152,7 @@ def memory(bench: Bench) -> Iterator[str]:
 
 def with_tier(bench: Bench, directory: Path) -> KlammBroker:
     broker = KlammBroker(directory, "--tier", bench.store.url(directory.name), "--set", "remote.log.manager.task.interval.ms=1000",
-                         env=bench.machine.env)
+                         *SET_NO_SYNC, env=bench.machine.env)
     bench.world.running.append(broker)
     return broker
 

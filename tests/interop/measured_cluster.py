@@ -1,5 +1,6 @@
 """What `measure --only cluster` and `measure --only partitions` measure: three nodes of klamm beside three of Apache Kafka,
-default settings, every topic with three replicas and `min.insync.replicas=2`. One cluster at a time has something to do."""
+default settings except that klamm does not sync either, every topic with three replicas and `min.insync.replicas=2`. One cluster
+at a time has something to do."""
 
 import contextlib
 import itertools
@@ -13,7 +14,7 @@ import time
 from collections import defaultdict
 from pathlib import Path
 
-from harness import HERE, KAFKA, PEERS_HOME, Mismatch, free_ports, klamm_out, run_klamm, wait_until
+from harness import HERE, KAFKA, NO_SYNC, PEERS_HOME, Mismatch, free_ports, klamm_out, run_klamm, wait_until
 from nodes import Cluster
 
 # Title, the bench, and its unit.
@@ -330,7 +331,7 @@ def partitions(world):
     """The table of many partitions, as lines. Both clusters are never there together."""
     tables = []
     for kind in KINDS:
-        nodes = kind(world.folder / f"{kind.name}-many")
+        nodes = kind(world.folder / f"{kind.name}-many", settings=[NO_SYNC])
         try:
             tables.append(list(many(nodes)))
         finally:
@@ -343,7 +344,7 @@ def partitions(world):
 def replicated(world, runs):
     """The row of large batches alone."""
     with contextlib.ExitStack() as stack:
-        both = [stack.enter_context(contextlib.closing(kind(world.folder / f"{kind.name}-nodes"))) for kind in KINDS]
+        both = [stack.enter_context(contextlib.closing(kind(world.folder / f"{kind.name}-nodes", settings=[NO_SYNC]))) for kind in KINDS]
         yield from loads(both, runs, LOADS[1:2])
 
 
@@ -352,7 +353,7 @@ def rows(world, runs, kills):
     both, idle = [], []
     try:
         for kind in KINDS:
-            both.append(kind(world.folder / f"{kind.name}-nodes"))
+            both.append(kind(world.folder / f"{kind.name}-nodes", settings=[NO_SYNC]))
             time.sleep(5)
             idle.append(resident(both[-1]))
         yield from loads(both, runs)

@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import World, klamm, klamm_out
+from harness import SET_NO_SYNC, World, klamm, klamm_out
 
 LINES = 1_500_000
 PARTITIONS, MANY_PARTITIONS = 6, 1000
@@ -38,7 +38,7 @@ def copies(world: World, folder: Path, source: str, topic: str, has_peers: bool)
     """One turn of each way to copy `topic`, into a new directory or broker."""
     shutil.rmtree(folder / "backup", ignore_errors=True)
     (folder / "file").unlink(missing_ok=True)
-    target = world.broker("klamm")
+    target = world.broker("klamm", args=SET_NO_SYNC)
     commands = {
         "backup": f"klamm backup -b {source} backup {topic}",
         "mirror": f"klamm mirror run --from {source} -b {target.bootstrap} {topic} --once",
@@ -63,7 +63,7 @@ def rows(world: World, runs: int) -> Iterator[str]:
     with open(folder / "lines", "wb") as lines:
         subprocess.run([sys.executable, Path(__file__).parent / "peers/lines", "flat", str(LINES)], stdout=lines, check=True)
     megabytes = (folder / "lines").stat().st_size / 1e6
-    source = world.broker("klamm").bootstrap
+    source = world.broker("klamm", args=SET_NO_SYNC).bootstrap
     yield f"| {megabytes:.0f} MB, batches | `backup` | `consume` | Ratio | `mirror run` | kcat | Ratio |\n|---|---|---|---|---|---|---|"
     for topic, arguments in FILLS.items():
         klamm_out("topics", "create", topic, "-p", PARTITIONS, "-b", source)

@@ -11,7 +11,7 @@ from statistics import median
 from typing import Any
 
 import slow_disk
-from harness import World, klamm_out
+from harness import SET_NO_SYNC, World, klamm_out
 from measured_floor import Floor, built
 
 CONNECTIONS = 64
@@ -30,7 +30,7 @@ def topics(kind: str, count: int) -> list[str]:
 
 def flushed(world: World, runs: int) -> Iterator[str]:
     """`flush.messages=1` beside no syncs, and beside the floor, which does little but wait for the disk."""
-    floor, ours = Floor(world.folder / "floor", built()), world.broker("klamm")
+    floor, ours = Floor(world.folder / "floor", built()), world.broker("klamm", args=SET_NO_SYNC)
     world.running.append(floor)
     klamm_out("topics", "create", *topics("cached", CONNECTIONS), "-b", ours.bootstrap)
     klamm_out("topics", "create", *topics("synced", CONNECTIONS), "--config", "flush.messages=1", "-b", ours.bootstrap)
@@ -86,7 +86,7 @@ def beside(broker: Any, source: Any, reader_of: Callable[[Any], float]) -> tuple
 
 def backlog(world: World, runs: int) -> Iterator[str]:
     """A reader at another broker takes as much of the disk and the cores: what that costs the producer is not its broker's."""
-    ours, other = world.broker("klamm"), world.broker("klamm")
+    ours, other = world.broker("klamm", args=SET_NO_SYNC), world.broker("klamm", args=SET_NO_SYNC)
     for broker in ours, other:
         klamm_out("topics", "create", "backlog", "--config", f"segment.bytes={64 << 20}", "-b", broker.bootstrap)
         bench(broker, "produce", "backlog", "--batch", 16, "-s", 1000, "-n", BACKLOG_RECORDS)

@@ -12,11 +12,11 @@ from pathlib import Path
 
 from comparison import Figures, Plan, Subject, topic_of
 from exact_requests import Partition, batch
-from harness import Driver, build_java, wait_until
+from harness import NO_SYNC, Driver, build_java, wait_until
 from measured_cluster import PATIENCE, are_whole, cpu_seconds, note
 
 DEFAULTS = {"seconds": 8, "warm_up": 180, "partitions": 1_000}
-SETTINGS = ("log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=0")
+SETTINGS = (NO_SYNC, "log.segment.delete.delay.ms=100", "log.initial.task.delay.ms=0")
 JVM = ("-Xms1g", "-Xmx1g", "-XX:+UseParallelGC", "-XX:+AlwaysPreTouch")
 FEW, FULL_SPEED = 12, 0
 LEAD_IN_SECONDS = 2

@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from statistics import median
 from typing import Any
 
-from harness import KlammBroker, World, free_ports, klamm_out
+from harness import SET_NO_SYNC, KlammBroker, World, free_ports, klamm_out
 
 # Title, what `klamm bench` does, and what processor time is counted for, with its size.
 LOADS: list[tuple[str, list[Any], str, str, float]] = [
@@ -47,7 +47,8 @@ def measure(broker: KlammBroker, load: list[Any], counted: str) -> float:
 def rows(world: World, runs: int) -> Iterator[str]:
     """The table, as lines."""
     address, is_over = f"127.0.0.1:{free_ports()}", threading.Event()
-    brokers = [world.broker("klamm", "without", DELETE_SOON), world.broker("klamm", "with", ["--metrics", address, *DELETE_SOON])]
+    brokers = [world.broker("klamm", "without", [*SET_NO_SYNC, *DELETE_SOON]),
+               world.broker("klamm", "with", ["--metrics", address, *SET_NO_SYNC, *DELETE_SOON])]
     threading.Thread(target=scrape, args=(address, is_over), daemon=True).start()
     yield "| load | processor time without metrics | with metrics | ratio: median, and half of the turns |"
     yield "|---|---|---|---|"

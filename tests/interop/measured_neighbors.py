@@ -16,13 +16,13 @@ from concurrent.futures import ThreadPoolExecutor
 
 from comparison import Figures, Plan, Subject, light_client, topic_of
 from exact_requests import Partition, batch, ms_ago, produce_frame
-from harness import Driver, expect, wait_until
+from harness import NO_SYNC, Driver, expect, wait_until
 from measured_cluster import note
 from slow_disk import COLD_READ, SYNC, WRITE, Delay, SlowDisk, evict
 
 DEFAULTS = {"seconds": 3, "warm_up": 4, "partitions": 100}
 # librdkafka looks for a coordinator even if it joins no group, which creates the topic of offsets.
-SETTINGS = ("log.cleaner.backoff.ms=500", "log.initial.task.delay.ms=0", "offsets.topic.num.partitions=1")
+SETTINGS = (NO_SYNC, "log.cleaner.backoff.ms=500", "log.initial.task.delay.ms=0", "offsets.topic.num.partitions=1")
 # A segment's age is the difference between its records' timestamps, so a row need not wait for it.
 HOURLY = "segment.ms=3600000"
 CLIENTS, BATCHES_IN_FLIGHT, BACKLOG_BATCHES = 3, 5, 320

@@ -16,7 +16,7 @@ from typing import Any
 
 import group_load
 
-from harness import KlammBroker, World, klamm, klamm_out
+from harness import SET_NO_SYNC, KlammBroker, World, klamm, klamm_out
 from measured_idle import of_status
 
 PARTITIONS, GROUPS, CONNECTIONS, GIGABYTES = 100_000, 10_000, 18_000, 100
@@ -35,7 +35,7 @@ class Node(KlammBroker):
 
     def __init__(self, directory: Path) -> None:
         began = time.monotonic()
-        super().__init__(directory, "--metrics", "127.0.0.1:0", "--set", f"max.connections={2 * CONNECTIONS}")
+        super().__init__(directory, "--metrics", "127.0.0.1:0", "--set", f"max.connections={2 * CONNECTIONS}", *SET_NO_SYNC)
         self.started = time.monotonic() - began
         atexit.register(self.kill)
 

@@ -16,12 +16,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 from comparison import Figures, Plan, Subject, java_client, light_client
 from exact_requests import Partition, batch
-from harness import SMALL_JVM, Driver, Mismatch, expect, wait_until
+from harness import NO_SYNC, SMALL_JVM, Driver, Mismatch, expect, wait_until
 from measured_cluster import PATIENCE, await_whole, has_ended, note
 from slow_disk import SYNC, Delay, SlowDisk
 
 DEFAULTS = {"seconds": 5, "warm_up": 3, "partitions": 5_000}
-SETTINGS = ("offsets.topic.num.partitions=1", "log.initial.task.delay.ms=0")
+SETTINGS = (NO_SYNC, "offsets.topic.num.partitions=1", "log.initial.task.delay.ms=0")
 FEW, PARTITIONS_PER_TOPIC, RECORD_INTERVAL_SECONDS = 10, 1_000, 0.02
 # A complete fetch request has over 30 bytes for each partition.
 INCREMENTAL_BYTES_MAX = 250

@@ -14,7 +14,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from harness import HERE, PEERS_HOME, Driver, Mismatch, World, free_ports, klamm_out
+from harness import HERE, PEERS_HOME, SET_NO_SYNC, Driver, Mismatch, World, free_ports, klamm_out
 from measured_cluster import cpu_seconds, note
 from measured_transactions import bench, create
 from queues import DELAY
@@ -49,7 +49,7 @@ def measure(broker: Any, title: str, topic: str, load: list[Any], seconds: int) 
 
 def rows(world: World, runs: int) -> Iterator[str]:
     """The table, as lines."""
-    brokers = [world.broker(kind, args=JOIN_SOON) for kind in ("klamm", "kafka")]
+    brokers = [world.broker(kind, args=[*SET_NO_SYNC, *JOIN_SOON]) for kind in ("klamm", "kafka")]
     for broker in brokers:
         create(broker, "filled", PARTITIONS)
         create(broker, "live", 1)
@@ -78,7 +78,7 @@ def memory(broker: Any, field: str = "VmRSS") -> str:
 def delayed(world: World, shuffled: bool) -> Iterator[tuple[str, str]]:
     """A column of the table."""
     name, port = f"delayed-{shuffled}", free_ports()
-    broker = world.broker("klamm", name, JOIN_SOON, port)
+    broker = world.broker("klamm", name, [*SET_NO_SYNC, *JOIN_SOON], port)
     klamm_out("configs", "set", "group:delayed", "share.auto.offset.reset=earliest", "-b", broker.bootstrap)
     klamm_out("topics", "create", "delayed", "-p", 1, "--config", f"{DELAY}=true", "-b", broker.bootstrap)
     with contextlib.closing(Driver([PEERS_HOME / "python/bin/python", HERE / "drivers/delayed_load.py", broker.bootstrap, "delayed"])) as load:
@@ -89,7 +89,7 @@ def delayed(world: World, shuffled: bool) -> Iterator[tuple[str, str]]:
         yield "resident memory while they wait", memory(broker)
         broker.kill()
         began = time.monotonic()
-        broker = world.broker("klamm", name, JOIN_SOON, port)
+        broker = world.broker("klamm", name, [*SET_NO_SYNC, *JOIN_SOON], port)
         yield "start after `kill -9`", f"{time.monotonic() - began:.2f} s"
         yield "then a new member gets a record behind them after", f"{load.overtake()['seconds']:.2f} s"
         if time.time() > first - 1:

@@ -11,7 +11,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple
 
-from harness import World, free_ports, klamm_out, run_klamm, wait_until
+from harness import SET_NO_SYNC, World, free_ports, klamm_out, run_klamm, wait_until
 
 USER = "measured"
 SECONDS = "3s"
@@ -37,10 +37,10 @@ class Way(NamedTuple):
 
 def ways(world: World) -> Iterator[Way]:
     """klamm over TLS and in clear, and Apache Kafka over TLS."""
-    ours = world.broker("klamm", args=["--tls", "--user", USER, *DELETE_SOON])
+    ours = world.broker("klamm", args=["--tls", "--user", USER, *SET_NO_SYNC, *DELETE_SOON])
     folder = Path(ours.directory)
     yield Way("klamm", ours.pid(), ["-F", folder / "client.properties"])
-    plain = world.broker("klamm", args=DELETE_SOON)
+    plain = world.broker("klamm", args=[*SET_NO_SYNC, *DELETE_SOON])
     yield Way("klamm in clear", plain.pid(), ["-b", plain.bootstrap])
     port = free_ports(3)
     listeners = f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{port + 1},SASL_SSL://127.0.0.1:{port + 2}"

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from statistics import median
 from typing import Any
 
-from harness import World, klamm_out, run_klamm, wait_until
+from harness import SET_NO_SYNC, World, klamm_out, run_klamm, wait_until
 
 SECONDS = "2s"
 PARTITIONS = 16
@@ -56,7 +56,7 @@ def measure(broker: Any, title: str, load: list[Any], topic: str, is_counted: bo
 
 def rows(world: World, runs: int) -> Iterator[str]:
     """The table, as lines."""
-    brokers = [world.broker("klamm"), world.broker("kafka")]
+    brokers = [world.broker("klamm", args=SET_NO_SYNC), world.broker("kafka")]
     for broker in brokers:
         create(broker, "written", PARTITIONS)
         create(broker, "filled", 1)

@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from harness import BROKERS, KlammBroker, World, klamm, klamm_out, wait_until
+from harness import BROKERS, SET_NO_SYNC, KlammBroker, World, klamm, klamm_out, wait_until
 
 PARTITIONS = 50
 STORED_BYTES = 8_000_000_000
@@ -26,7 +26,8 @@ def read_in_group(bootstrap: str, group: str, protocol: str) -> float:
 
 def groups(world: World, runs: int) -> Iterator[str]:
     # The script that starts Kafka sets the delay to 0.
-    brokers = [world.broker("klamm"), world.broker("kafka", args=["--set", "group.initial.rebalance.delay.ms=3000"])]
+    brokers = [world.broker("klamm", args=SET_NO_SYNC),
+               world.broker("kafka", args=["--set", "group.initial.rebalance.delay.ms=3000"])]
     yield "| `consume -g -e` of one record | klamm | Kafka |\n|---|--:|--:|"
     for protocol, title in (("classic", "In a classic group"), ("consumer", "In a KIP-848 group that was just left")):
         turns = []
@@ -53,7 +54,7 @@ def has_served(bootstrap: str) -> bool:
 
 def restart(folder: Path, kind: str, is_quiet: bool) -> tuple[float, int, int]:
     """The seconds until a killed broker serves again, and the bytes that it has read and written."""
-    broker = BROKERS[kind](folder)
+    broker = BROKERS[kind](folder, *SET_NO_SYNC)
     try:
         klamm_out("topics", "create", "t", "-p", PARTITIONS, "-b", broker.bootstrap)
         wait_until("all partitions have leaders", lambda: has_served(broker.bootstrap), 60)
@@ -70,7 +71,7 @@ def restart(folder: Path, kind: str, is_quiet: bool) -> tuple[float, int, int]:
                 broker.kill()
                 producer.kill()
         began = time.perf_counter()
-        broker = BROKERS[kind](folder)
+        broker = BROKERS[kind](folder, *SET_NO_SYNC)
         wait_until("the broker serves", lambda: has_served(broker.bootstrap), 600)
         took = time.perf_counter() - began
         time.sleep(SETTLING_SECONDS)
