@@ -52,14 +52,16 @@ def shown(value: float) -> str:
 
 
 class Subject:
-    """The running nodes of one kind of broker. Every topic has a replica on each."""
+    """The running nodes of one kind of broker. Every topic has a replica on each. `directories` are empty ones for their logs."""
 
-    def __init__(self, plan: Plan, name: str, count: int, settings: Sequence[str] = (), env: dict[str, str] | None = None) -> None:
+    def __init__(self, plan: Plan, name: str, count: int, settings: Sequence[str] = (), env: dict[str, str] | None = None,
+                 directories: Sequence[Path] = ()) -> None:
         self.plan, self.name, self.row = plan, name, "warm-up"
         note(f"starting {name}, nodes: {count}")
         self.folder = plan.folder / f"{name}-{count}"
         args = self.folder, count, settings, env
-        self.nodes = KafkaNodes(*args) if name == "kafka" else KlammNodes(*args, plan.earlier if name == "earlier" else "")
+        binary = plan.earlier if name == "earlier" else ""
+        self.nodes = KafkaNodes(*args, directories) if name == "kafka" else KlammNodes(*args, binary, directories)
         self.bootstrap: str = self.nodes.bootstrap
         self.addresses = dict(enumerate(self.bootstrap.split(","), 1))
         self.topic_numbers = itertools.count()

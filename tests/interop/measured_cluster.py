@@ -36,9 +36,11 @@ STOP_SECONDS_MAX = 120
 class KlammNodes:
     name = "klamm"
 
-    def __init__(self, folder, count=3, settings=(), env=None, binary=""):
+    def __init__(self, folder, count=3, settings=(), env=None, binary="", directories=()):
         self.cluster = Cluster(folder, count, count, settings, is_apart=False)
         self.cluster.env, self.cluster.binary = env, binary
+        for node, directory in zip(self.cluster.nodes.values(), directories):
+            node.directory = directory
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(self.close)
             self.cluster.start()
@@ -68,8 +70,11 @@ class KlammNodes:
 class KafkaNodes:
     name = "kafka"
 
-    def __init__(self, folder, count=3, settings=(), env=None):
+    def __init__(self, folder, count=3, settings=(), env=None, directories=()):
         self.folder, self.env = Path(folder), env
+        for node, directory in enumerate(directories, 1):
+            self.folder.mkdir(exist_ok=True)
+            self.log_dir(node).symlink_to(directory)
         args = ["--nodes", str(count), "--port", str(free_ports(22)), *(word for setting in settings for word in ("--set", setting))]
         with contextlib.ExitStack() as on_failure:
             on_failure.callback(self.close)
