@@ -7,7 +7,7 @@ import struct
 from pathlib import Path
 from typing import Any
 
-from harness import Book, KafkaBroker, KlammBroker, World, expect, free_ports, run_klamm
+from harness import NO_SYNC, Book, KafkaBroker, KlammBroker, World, expect, free_ports, run_klamm
 from suites.transactional_clients import MINUTE_MS, Place, refused
 
 TOPICS = ("committed", "aborted", "decided", "continued", "fenced", "forsaken")
@@ -82,7 +82,8 @@ def go_on(place: Place) -> None:
 
 def hand_over(world: World, giver: str, taker: str) -> None:
     directory = Directory(world, f"{giver}-to-{taker}")
-    place = Place(world, directory.serve(giver, f"{EXPIRY}=3600000"))
+    # A broker that syncs cannot lose a marker after its transaction is complete.
+    place = Place(world, directory.serve(giver, NO_SYNC, f"{EXPIRY}=3600000"))
     leave_at_every_stage(place, directory)
     directory.serve(taker, f"{EXPIRY}={EXPIRY_MS[taker]}")
     go_on(place)
