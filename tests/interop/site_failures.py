@@ -1,4 +1,4 @@
-"""All three nodes lose power without --durable, and every other time one loses its disk too.
+"""All three nodes lose power with --no-sync, and every other time one loses its disk too.
 
 Acknowledged records may be lost then. But the cluster returns without a command, the most complete replica leads, and a record that
 any replica has kept is served, or saved in a .kept file."""
@@ -14,13 +14,13 @@ from pathlib import Path
 import compacted
 import replicas
 from feeder import Feeder
-from harness import klamm, run_klamm, wait_until
+from harness import NO_SYNC, klamm, run_klamm, wait_until
 from nodes import PATIENCE, Cluster
 from power import Power
 from segments import Batch, log_batches
 
 PLAIN = "plain"
-SETTINGS = ["min.insync.replicas=2", "log.cleaner.backoff.ms=1000"]
+SETTINGS = [NO_SYNC, "min.insync.replicas=2", "log.cleaner.backoff.ms=1000"]
 PARTITIONS = [(topic, index) for topic in (PLAIN, compacted.TOPIC) for index in range(3)]
 FORMAT = "%o %k:%s\\n"
 # Each round has keys of its own.
@@ -61,7 +61,8 @@ def without_replaced(lines: set[bytes], served: set[bytes]) -> set[bytes]:
 class Site:
     def __init__(self, cluster: Cluster, seed: int) -> None:
         self.cluster, self.nodes = cluster, list(cluster.nodes.values())
-        self.power, self.rng = Power(cluster, seed), random.Random(seed)
+        # `intact_batches` checks no checksum, so it would take a batch with a lost block for intact.
+        self.power, self.rng = Power(cluster, seed, reorder_chance=0), random.Random(seed)
         self.effects = {"different ends": 0, "holes": 0, "lost disks": 0}
 
     def folders(self, topic: str, index: int) -> list[Path]:

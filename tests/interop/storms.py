@@ -29,6 +29,11 @@ def both_ways(number: int, others: Iterable[int]) -> list[tuple[int, int]]:
     return [link for other in others for link in ((number, other), (other, number))]
 
 
+def is_any_journaled(losses: list[Loss]) -> bool:
+    """Whether a node had acknowledged bytes that only its journal has kept."""
+    return any(loss.is_journaled for loss in losses)
+
+
 class Storm:
     """Faults, one after the other: which, where and for how long is the seed's."""
 
@@ -168,10 +173,10 @@ class Storm:
             time.sleep(seconds_apart)
 
     def lose_power(self, number: int, strength: float) -> bool:
-        return bool(self.power_failure(number, strength, rolls=0))
+        return is_any_journaled(self.power_failure(number, strength, rolls=0))
 
     def stall_and_lose_power(self, number: int, strength: float) -> bool:
-        return Loss(compacted.TOPIC, is_hole=True) in self.power_failure(number, strength, rolls=3)
+        return any(loss.topic == compacted.TOPIC and loss.is_hole for loss in self.power_failure(number, strength, rolls=3))
 
     def power_failure(self, number: int, strength: float, rolls: int) -> list[Loss]:
         """Only while every replica is in sync: one that has the only copy may not lose it."""
@@ -307,7 +312,7 @@ class Storm:
 
 
 class DurableStorm(Storm):
-    """Power failures of the whole site, for nodes that sync before they acknowledge."""
+    """Power failures of the whole site."""
 
     def possible_kinds(self) -> list[Kind]:
         return [self.all_lose_power_and_one_its_disk, self.all_lose_power]
@@ -318,7 +323,7 @@ class DurableStorm(Storm):
         time.sleep(self.rng.uniform(0, 0.5))
         losses = self.power.cut(nodes)
         self.say(f"all nodes lose power, and bytes of {len(losses)} segments")
-        return bool(losses)
+        return is_any_journaled(losses)
 
     def all_lose_power(self, _: int, strength: float) -> bool:
         has_lost = self.cut_all_power()

@@ -5,7 +5,7 @@ go back; transactions are seen whole or not at all; in the end all replicas hold
 After each fault of the first case, all work must complete: see `convergence`. The same holds for those of `long_faults`, of which a
 sample has two.
 
-With --durable, it also holds when all nodes lose power and one its disk. `site_failures` has what holds without. A sample has one of the two.
+It also holds when all nodes lose power and one its disk. `site_failures` has what holds with --no-sync. A sample has one of the two.
 
 The same holds where some nodes run Apache Kafka, and a node's program is replaced as a further kind of fault. A sample leaves that out.
 
@@ -34,7 +34,6 @@ import threading
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import compacted
 import history
@@ -269,11 +268,6 @@ def mixed_cluster(folder, count, settings, **options):
     return cluster
 
 
-def durable_cluster(folder: Path, count: int, settings: list[str], **options: Any) -> Cluster:
-    """This is the setting of --durable."""
-    return Cluster(folder, count, settings=[*settings, "log.flush.interval.messages=1"], **options)
-
-
 def run(world, title, count, partitions, moving, storm_of, make_cluster=Cluster, make_storm=Storm, more_findings=lambda _: []):
     """A whole run: a cluster, its clients, faults, and the judgement."""
     seed = SEED
@@ -339,7 +333,7 @@ def conclude(cluster, clients, storm, mover):
     total = judged.acknowledged_count()
     print(f"        {total:,} records acknowledged, {judged.given_up.total()} given up, {sum(map(len, judged.log.values())):,} in the log; "
           f"{mover.done} partitions moved ({mover.refused} commands in vain); {len(violations)} violations", flush=True)
-    print(f"        {storm.tally()}", flush=True)
+    print(f"        {storm.tally()}\n        {storm.power.tally()}", flush=True)
     if clients.locked_up:
         print(f"        locked up by librdkafka itself, and killed: {', '.join(clients.locked_up)}", flush=True)
     if judged.excused:
@@ -462,7 +456,7 @@ def bounces(storm, clients):
         turn += 1
 
 
-def site_without_durable(world: World, rounds: int) -> None:
+def site_without_syncs(world: World, rounds: int) -> None:
     print(f"        seed {SEED}", flush=True)
     if wrong := site_failures.run(Path(os.environ.get("CHAOS_KEEP", world.folder)) / f"chaos-site-{SEED}", rounds, SEED):
         raise findings(wrong, SEED)
@@ -483,8 +477,8 @@ def cases(world, book):
               functools.partial(faults_with_convergence, count=faults))
     book.case("nor do bounces while 20 partitions are reassigned", run, world, "bounces", 5, 20, 20, bounces)
     sites = [("nor do power failures of a durable site, with a lost disk", run, world, "durable", 4, 6, 1,
-              functools.partial(all_faults, count=site_faults), durable_cluster, DurableStorm),
-             ("after a site's power failure, what any replica has kept is served or saved", site_without_durable, world, site_faults)]
+              functools.partial(all_faults, count=site_faults), Cluster, DurableStorm),
+             ("after a site's power failure, what any replica has kept is served or saved", site_without_syncs, world, site_faults)]
     for site in world.some(sites, 1):
         book.case(*site)
     for fault in world.sample.sample(long_faults.FAULTS, 2) if world.sample else long_faults.FAULTS:
