@@ -6,14 +6,13 @@
 x-node: &node
   image: klamm
   # The first node creates the certificate authority and the secret, and the others copy them.
-  # A power failure hits all replicas at once, so only --durable keeps what they have acknowledged.
   command:
     - bash
     - -c
     - |
       trap exit TERM
       until [ $$KAFKA_NODE_ID = 1 ] || cp /mnt/secrets/{authority.pem,cluster.secret} /etc/kafka/secrets; do sleep 1; done
-      exec klamm serve --environment -d /var/lib/kafka/data --durable --tls=/etc/kafka/secrets --user admin
+      exec klamm serve --environment -d /var/lib/kafka/data --tls=/etc/kafka/secrets --user admin
   restart: unless-stopped
   # A node hands over its partitions and syncs its logs before it exits.
   stop_grace_period: 5m
