@@ -8,6 +8,7 @@
 
 mod disk;
 mod mutex;
+mod parallel;
 mod runtime;
 mod stalls;
 mod syncs;
@@ -15,6 +16,7 @@ mod turn;
 
 pub use disk::{disk_operation, wait_for_disk};
 pub use mutex::DiskMutex;
+pub use parallel::for_each_parallel;
 pub use runtime::serving_runtime;
 pub use stalls::{Operand, Stalls, stalls};
 pub use syncs::{SyncException, SyncScope, checked_sync};

@@ -6,11 +6,10 @@
 
 mod removal;
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
 
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration, ReplicaDirectory, Topic as TopicImage};
@@ -20,6 +19,7 @@ use klamm_storage::{
     Log, LogCheckpoint, LogDirectories, LogDirectory, LogOptions, PlannedLog, Recovered, StorageError,
 };
 use klamm_types::{BrokerId, Clock, Offset, TopicName, TopicPartition, Uuid, random};
+use klamm_workers::for_each_parallel;
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
@@ -648,23 +648,4 @@ fn log_recovery(id: &TopicPartition, recovered: &Recovered) {
     if let Some(error) = &recovered.error {
         info!(partition = %id, bytes = recovered.bytes_truncated, segments = recovered.segments_dropped, "recovered; truncated after the last valid batch: {error}");
     }
-}
-
-/// Runs `action` for each item on up to `threads` threads. Starting one is worthwhile for `per_thread` items.
-fn for_each_parallel<T: Send>(items: Vec<T>, threads: usize, per_thread: usize, action: impl Fn(T) + Sync) {
-    let threads = threads.min(items.len().div_ceil(per_thread));
-    if threads <= 1 {
-        return items.into_iter().for_each(action);
-    }
-    let queue = Mutex::new(VecDeque::from(items));
-    let next = || queue.lock().pop_front();
-    thread::scope(|scope| {
-        for _ in 0..threads {
-            scope.spawn(|| {
-                while let Some(item) = next() {
-                    action(item);
-                }
-            });
-        }
-    });
 }

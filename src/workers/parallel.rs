@@ -1,0 +1,30 @@
+//! Runs work that waits for the disk on several threads.
+
+use std::collections::VecDeque;
+use std::thread;
+
+use parking_lot::Mutex;
+
+/// Runs `action` for each item on up to `threads` threads. Starting one is worthwhile for `per_thread` items.
+pub fn for_each_parallel<T: Send>(
+    items: Vec<T>,
+    threads: usize,
+    per_thread: usize,
+    action: impl Fn(T) + Sync,
+) {
+    let threads = threads.min(items.len().div_ceil(per_thread));
+    if threads <= 1 {
+        return items.into_iter().for_each(action);
+    }
+    let queue = Mutex::new(VecDeque::from(items));
+    let next = || queue.lock().pop_front();
+    thread::scope(|scope| {
+        for _ in 0..threads {
+            scope.spawn(|| {
+                while let Some(item) = next() {
+                    action(item);
+                }
+            });
+        }
+    });
+}
