@@ -1,11 +1,11 @@
 //! What the readers of one prefix have met. They get each error too, but may take it for a file that they can do without.
 
-use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use klamm_storage::journal::JournalListener;
 
 use crate::error::BucketError;
 use crate::manifest::MANIFEST_KEY;
@@ -20,7 +20,7 @@ pub struct Failure<'a> {
 }
 
 /// Is told of every failure in a prefix.
-pub trait FailureListener: fmt::Debug + Send + Sync {
+pub trait FailureListener: JournalListener {
     fn on_failure(&self, failure: Failure<'_>);
 }
 

@@ -9,6 +9,7 @@ use klamm_storage::RealDisk;
 use klamm_storage::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError,
 };
+use klamm_storage::journal::JournalView;
 
 use crate::address::is_bucket;
 use crate::error::BucketError;
@@ -16,7 +17,7 @@ use crate::failures::FailureListener;
 use crate::prefix::Prefix;
 use crate::tier_view::TierView;
 
-/// The host's file system, and the prefixes that were opened with it, read-only.
+/// The host's file system with the journals of crashed nodes laid over it, and the prefixes that were opened with it, read-only.
 #[derive(Debug)]
 pub struct ReadDisk {
     local: Arc<dyn Disk>,
@@ -25,7 +26,7 @@ pub struct ReadDisk {
 
 impl ReadDisk {
     pub fn local() -> Arc<Self> {
-        Arc::new(Self { local: RealDisk::new(), prefixes: Vec::new() })
+        Arc::new(Self { local: JournalView::over(RealDisk::new(), None), prefixes: Vec::new() })
     }
 
     /// Opens those of `paths` that are in buckets. If one fails, so does every call on it.
@@ -33,7 +34,8 @@ impl ReadDisk {
         paths: impl IntoIterator<Item = &'p Path>,
         listener: &Arc<dyn FailureListener>,
     ) -> Arc<Self> {
-        let mut disk = Self { local: RealDisk::new(), prefixes: Vec::new() };
+        let local = JournalView::over(RealDisk::new(), Some(Arc::clone(listener) as _));
+        let mut disk = Self { local, prefixes: Vec::new() };
         for path in paths.into_iter().filter(|path| is_bucket(path)) {
             if !disk.prefixes.iter().any(|(root, _)| path.starts_with(root)) {
                 let prefix = Prefix::around(path, listener);

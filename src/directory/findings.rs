@@ -6,6 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use klamm_bucket::{BucketError, Failure, FailureListener, Location, ReadDisk};
+use klamm_storage::journal::{JournalListener, JournalProblem};
 use klamm_storage::{Damage, DamageKind};
 use klamm_types::TopicPartition;
 use parking_lot::Mutex;
@@ -156,9 +157,24 @@ impl Findings {
         Arc::new(self.clone())
     }
 
-    /// Opens `path`. If it is in a bucket, its errors are recorded here.
+    /// Opens `path`. The errors of its bucket or its journal are recorded here.
     pub fn locate(&self, path: &Path) -> Location {
         ReadDisk::open([path], &self.bucket_listener()).at(path)
+    }
+}
+
+impl JournalListener for Findings {
+    fn on_journal_problem(&self, problem: JournalProblem<'_>) {
+        self.add(match problem {
+            JournalProblem::Damaged(damage) => Finding::new(
+                Severity::Damage,
+                format!("{damage}. The next start or repair saves the bytes in a .kept file, and keeps all other records"),
+            ),
+            JournalProblem::Unreadable(error) => Finding::new(
+                Severity::Failure,
+                format!("{error}. It may have acknowledged records: read as its owner, or start the node once"),
+            ),
+        });
     }
 }
 

@@ -39,6 +39,7 @@ pub use leader::{
 pub use manager::Partitions;
 pub use partition::context::ReplicaContext;
 pub use partition::flushes::FlushQueue;
+pub use partition::journal_queue::JournalQueue;
 pub use partition::mirror::{MirrorLog, VerbatimBatches};
 pub use partition::role::Following;
 pub use partition::writer::Writer;

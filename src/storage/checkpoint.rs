@@ -28,6 +28,8 @@ pub const META_PROPERTIES_FILE: &str = "meta.properties";
 pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 /// Per log directory: locked while a broker uses it.
 pub const LOCK_FILE: &str = ".lock";
+/// Per log directory: the two files of the [journal](crate::journal), which take turns. Kafka has neither.
+pub const JOURNAL_FILES: [&str; 2] = ["klamm-0.journal", "klamm-1.journal"];
 /// The socket on which the lock holder serves other klamm commands. Kafka has no such file.
 pub const SOCKET_FILE: &str = ".klamm.sock";
 

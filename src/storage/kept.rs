@@ -24,10 +24,23 @@ pub fn save_range(
     path: &Path,
     range: Range<u64>,
 ) -> io::Result<PathBuf> {
-    let kept = unused_name(disk, &suffixed(path, &format!(".{}", range.start)))?;
-    copy_range(file, range, disk, &kept)?;
+    let (kept, mut copy) = create_for(disk, path, range.start, range.end - range.start)?;
+    copy.append_range(file, range)?;
+    copy.finish()?;
     path.parent().map_or(Ok(()), |dir| disk.sync_dir(dir))?;
     Ok(kept)
+}
+
+/// A new `.kept` file for so many `bytes` that belong at `position` of the file at `path`.
+pub(crate) fn create_for<'a>(
+    disk: &'a dyn Disk,
+    path: &Path,
+    position: u64,
+    bytes: u64,
+) -> io::Result<(PathBuf, CopyFile<'a>)> {
+    let kept = unused_name(disk, &suffixed(path, &format!(".{position}")))?;
+    let copy = CopyFile::create(disk, &kept, bytes, Reserve::Most)?;
+    Ok((kept, copy))
 }
 
 /// Returns the new path, or `None` if the file is missing.

@@ -28,6 +28,7 @@ pub mod gaps;
 mod guard;
 mod index_builder;
 mod index_file;
+pub mod journal;
 pub mod kept;
 pub mod last_command;
 mod leader_epochs;
@@ -70,8 +71,8 @@ pub use index_builder::IndexBuilder;
 pub use klamm_config::Tiering;
 pub use leader_epochs::{EpochEnd, LeaderEpochs, epoch_at, epochs_to_append};
 pub use log::{
-    Appended, CopyChunk, Deleted, Dirtiness, FlushKind, FlushTicket, Log, LogDirContext, ReadSlice,
-    ReadStart, RecordsTicket, dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
+    Appended, CopyChunk, Deleted, Dirtiness, FlushKind, FlushTicket, JournalTicket, Log, LogDirContext,
+    ReadSlice, ReadStart, RecordsTicket, dir_name_for_delete, dir_name_for_future, dir_name_for_stray,
 };
 pub use log::{CopyMode, PROMOTION_EPOCH_STEP, RemotePart, StableSegment};
 pub use mirror_checkpoint::{MIRROR_FILE, MirrorCheckpoint};

@@ -19,6 +19,8 @@ pub const SWAP_SUFFIX: &str = ".swap";
 pub const UNFINISHED_REPAIR_FILE: &str = "unfinished-repair";
 /// Where the recovery of a log begins. Programs that do not know the file remove it, because of its ending.
 pub const RECOVERY_SNAPSHOT_FILE: &str = "recovery-snapshot.deleted";
+/// An empty file with the same ending: the markers of the log's transactions were synced before those ended.
+pub const SYNCED_MARKERS_FILE: &str = "synced-markers.deleted";
 /// Follows the offset of a replica's gap checkpoint, which has that ending for the same reason.
 const GAP_CHECKPOINT_SUFFIX: &str = ".gaps.deleted";
 

@@ -39,6 +39,11 @@ impl Generation {
         self.latest.load(Ordering::Acquire) != self.number
     }
 
+    /// Whether this is a clone of `current`, the generation of a log, and has not ended.
+    pub(super) fn is_current_of(&self, current: &Self) -> bool {
+        Arc::ptr_eq(&self.latest, &current.latest) && !self.has_ended()
+    }
+
     /// Whether the log was never truncated.
     pub(super) fn is_first(&self) -> bool {
         self.number == 0

@@ -25,6 +25,8 @@ pub enum SyncException {
     RollAtStart,
     /// The index of a sealed segment is missing or corrupt, and the reader needs it.
     IndexRebuild,
+    /// A segment's name is about to lead to other bytes, and the journal still has entries for it.
+    Journal,
 }
 
 impl SyncException {

@@ -15,7 +15,7 @@ use crate::dump_segment::dump::{CurrentFile, Dump, DumpError};
 use crate::dump_segment::lines::{Target, WAS_DELETED};
 use crate::dump_segment::range::Range;
 use crate::dump_segment::targets::Discovered;
-use crate::dump_segment::{batches, indexes, small_files};
+use crate::dump_segment::{batches, indexes, journal, small_files};
 
 /// A progress bar over all logs in `targets`.
 pub(super) fn progress(disk: &dyn Disk, targets: &[Target], output: &Output) -> ProgressBar {
@@ -121,6 +121,7 @@ fn dump_entries(dump: &mut Dump<'_>, target: &Target) -> Result<(), DumpError> {
         Content::TimeRanges(base) => indexes::time_ranges(dump, target, base),
         Content::TransactionIndex(base) => small_files::transaction_index(dump, target, base),
         Content::ProducerSnapshot(_) => small_files::producer_snapshot(dump, target),
+        Content::Journal => journal::entries(dump, target),
         _ => small_files::text_file(dump, target),
     }
 }

@@ -236,6 +236,7 @@ fn kind_of_entries(content: Content) -> &'static str {
         Content::MetaProperties => "meta_properties",
         Content::QuorumState => "quorum_state",
         Content::CleanShutdown => "clean_shutdown",
+        Content::Journal => "journal",
         Content::Lock => "lock",
     }
 }

@@ -19,6 +19,7 @@ mod hex;
 mod indexes;
 mod java_json;
 mod java_text;
+mod journal;
 mod json;
 mod lines;
 mod next_intact;

@@ -55,7 +55,7 @@ impl Target {
             PartitionDir::parse(&path).is_some() && !holds_partitions && location.tier().is_none();
         let is_partition = holds_batches || is_named_so;
         Ok(if is_partition && !is_log_directory(disk, &path)? {
-            Self::Partition(path)
+            Self::Partition(in_log_directory(disk, path)?)
         } else {
             Self::Directory(path)
         })
@@ -86,6 +86,17 @@ impl Target {
             Self::File { dir, .. } => Plan::files(disk, dir, known),
         }
     }
+}
+
+/// Follows a link from elsewhere to a partition's folder, because the lock and the journal of its log directory count.
+fn in_log_directory(disk: &dyn Disk, folder: PathBuf) -> io::Result<PathBuf> {
+    let is_inside =
+        |folder: &Path| folder.parent().map_or(Ok(false), |parent| is_log_directory(disk, parent));
+    if !folder.is_symlink() || is_inside(&folder)? {
+        return Ok(folder);
+    }
+    let real = folder.canonicalize()?;
+    Ok(if is_inside(&real)? { real } else { folder })
 }
 
 /// The result for one target.

@@ -64,6 +64,11 @@ fn repair_all(
     let mut session = Session::begin(disk, paths, options, output)?;
     let mut tiers = Tiers::default();
     let mut given_up: Vec<(PathBuf, Finding)> = Vec::new();
+    for locked in &session.targets {
+        for damage in locked.journal_damage.clone() {
+            given_up.push((locked.target.clone(), Finding::of_journal(damage, Remedy::Kept)));
+        }
+    }
     while session.round < ROUNDS_MAX {
         copies.restore(&mut session, output)?;
         tiers.restore(&mut session, output)?;

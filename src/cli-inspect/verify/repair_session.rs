@@ -16,6 +16,7 @@ use klamm_log_reader::verify::{
 use klamm_log_reader::{State, state_of};
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::disk::{DiskLock, LockError};
+use klamm_storage::journal::{JournalDamage, write_back};
 use klamm_storage::listing::finish_swap;
 use klamm_storage::{Disk, PartitionDir};
 use klamm_types::{Offset, suggest};
@@ -226,6 +227,8 @@ pub(super) struct LockedTarget {
     pub(super) target: PathBuf,
     pub(super) directory: PathBuf,
     pub(super) state: State,
+    /// Of the journal, which has been written back and removed.
+    pub(super) journal_damage: Vec<JournalDamage>,
     _lock: Option<Box<dyn DiskLock>>,
 }
 
@@ -241,6 +244,7 @@ impl LockedTarget {
         };
         // Read the state again, since it is stable only under the lock.
         let state = state_of(&**disk, &directory)?;
-        Ok(Self { target: target.to_owned(), directory, state, _lock: lock })
+        let journal_damage = write_back(disk, &directory)?;
+        Ok(Self { target: target.to_owned(), directory, state, journal_damage, _lock: lock })
     }
 }

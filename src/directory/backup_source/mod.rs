@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::{Context as _, ensure};
-use klamm_bucket::{Location, PartitionKey};
+use klamm_bucket::PartitionKey;
 use klamm_copier::backup_source::{LocalBatch, Origin};
 use klamm_copier::{
     CopyError, Cursor, Description, PartitionError, Read, ReadLimits, Selection, SkippedItem, SkippedKind,
@@ -62,7 +62,7 @@ impl FileSource {
             opened.push((dir, directory));
         }
         let options = CopyOptions { is_continued: true, ..CopyOptions::default() };
-        let directory = Directory::open_for_copy(&Location::local(path), findings, options)?;
+        let directory = Directory::open_for_copy(&findings.locate(path), findings, options)?;
         let copies_positions = catalog.topics.contains_key(POSITIONS_TOPIC)
             || selection.topics.is_empty()
             || selection.asks_for_positions();

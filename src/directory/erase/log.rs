@@ -6,11 +6,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use anyhow::ensure;
+use klamm_bucket::Location;
 use klamm_log_reader::{DirectoryReader, LogReader, TransactionOutcome};
 use klamm_record::{BatchHeader, DecompressionLimits, RecordRef, Scratch};
 use klamm_storage::erasure::{StoredBatch, StoredSegment, empty_discarded_segment, is_discarded_segment};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch};
-use klamm_storage::{Disk, RealDisk, StorageError};
+use klamm_storage::{Disk, StorageError};
 use klamm_types::{Offset, TopicPartition};
 
 const END: Offset = Offset(i64::MAX);
@@ -289,7 +290,7 @@ impl LogErasure {
 
 /// Whether a file of the partition in the log directory `dir` has records below the log start offset.
 pub fn has_trimmed_records(dir: &Path, partition: &TopicPartition) -> anyhow::Result<bool> {
-    let disk: Arc<dyn Disk> = RealDisk::new();
+    let disk = Location::local(dir).disk();
     let Some(log) = DirectoryReader::open(Arc::clone(&disk), dir)?.log(partition)? else { return Ok(true) };
     let start = log.log_start_offset()?;
     let mut cursor = log.cursor(log.segments()?.first().map_or(start, |first| first.base));

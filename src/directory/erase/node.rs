@@ -12,13 +12,14 @@ use klamm_metadata::{Image, PartitionRegistration};
 use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{LOCK_FILE, MetaProperties};
 use klamm_storage::disk::{DiskLock, LockError};
+use klamm_storage::journal::{JournalView, write_back};
 use klamm_storage::log_files::SWAP_SUFFIX;
 use klamm_storage::{DirKind, Disk, PartitionDir, RealDisk};
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{METADATA_TOPIC, SCHEMAS_TOPIC, TargetFlags, TopicName, TopicPartition, suggest};
 
 use super::log::LogErasure;
-use crate::findings::Findings;
+use crate::findings::{Finding, Findings, Severity};
 use crate::reader::{Directory, require_log_directory};
 use crate::suggestions::no_such_topic;
 use crate::writing::reject_zookeeper_mode;
@@ -55,9 +56,11 @@ pub(super) struct NodeDirectory {
 }
 
 impl Node {
-    /// With `locks`, no other process can write to the directories until the node is dropped.
+    /// With `locks`, no other process can write to the directories until the node is dropped, and the journal of a
+    /// crash is written back and removed.
     pub fn open(paths: &[PathBuf], locks: bool, findings: &Findings) -> anyhow::Result<Self> {
-        let disk: Arc<dyn Disk> = RealDisk::new();
+        let host: Arc<dyn Disk> = RealDisk::new();
+        let disk: Arc<dyn Disk> = JournalView::over(Arc::clone(&host), Some(Arc::new(findings.clone())));
         let mut held = Vec::new();
         let mut directories: Vec<NodeDirectory> = Vec::new();
         reject_zookeeper_mode(paths)?;
@@ -70,7 +73,12 @@ impl Node {
                     path.display()
                 );
             }
-            held.extend(locks.then(|| lock(&*disk, path)).transpose()?);
+            if locks {
+                held.push(lock(&*disk, path)?);
+                for damage in write_back(&host, path)? {
+                    findings.add(Finding::new(Severity::Damage, damage.to_string()));
+                }
+            }
             directories.push(NodeDirectory { logs: reader.dirs()?, reader, meta });
         }
         let has_metadata =

@@ -7,6 +7,7 @@ use anyhow::Context as _;
 use klamm_config::DEAD_LETTER_TOPIC;
 use klamm_copier::SAVE_TO;
 use klamm_storage::erasure::is_discarded_segment;
+use klamm_storage::journal::is_kept_journal;
 use klamm_storage::log_files::parse_file_name;
 use klamm_storage::{DIR_NAME_MAX, DirKind, PartitionDir};
 use klamm_types::{Order as _, TopicName, plural};
@@ -66,6 +67,8 @@ impl Node {
             let number = name.strip_prefix(topic.as_str()).and_then(|rest| rest.strip_prefix('-'));
             if name == SAVE_TO {
                 add(path, "a mirror has saved records there");
+            } else if is_kept_journal(name) {
+                add(path, "it has the damaged bytes of a journal, which may be of any topic");
             } else if number.is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit())) {
                 add(path, "it is named like a partition");
             }

@@ -1,13 +1,14 @@
 //! Classifies the files of a log directory by name.
 
 use klamm_storage::checkpoint::{
-    CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOCK_FILE,
-    LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE, SOCKET_FILE,
+    CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, JOURNAL_FILES, LEADER_EPOCH_FILE,
+    LOCK_FILE, LOG_START_OFFSET_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, RECOVERY_POINT_FILE,
+    SOCKET_FILE,
 };
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::last_command::LAST_COMMAND_FILE;
 use klamm_storage::log_files::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, RECOVERY_SNAPSHOT_FILE, parse_gap_checkpoint,
+    CLEANED_SUFFIX, DELETED_SUFFIX, RECOVERY_SNAPSHOT_FILE, SYNCED_MARKERS_FILE, parse_gap_checkpoint,
 };
 use klamm_types::Offset;
 
@@ -37,6 +38,8 @@ pub enum Content {
     MetaProperties,
     QuorumState,
     CleanShutdown,
+    /// One of the two files of a log directory's journal.
+    Journal,
     /// `.lock`: always empty.
     Lock,
 }
@@ -55,6 +58,7 @@ impl Content {
             META_PROPERTIES_FILE => Self::MetaProperties,
             CLEAN_SHUTDOWN_FILE => Self::CleanShutdown,
             LOCK_FILE => Self::Lock,
+            _ if JOURNAL_FILES.contains(&name) => Self::Journal,
             _ => return Self::of_numbered(name),
         })
     }
@@ -79,8 +83,13 @@ impl Content {
 
     /// Whether this is a file that klamm keeps in a log directory for its next start, and that has no records.
     pub fn is_for_next_start(name: &str) -> bool {
-        [klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE, LAST_COMMAND_FILE, RECOVERY_SNAPSHOT_FILE]
-            .contains(&name)
+        [
+            klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE,
+            LAST_COMMAND_FILE,
+            RECOVERY_SNAPSHOT_FILE,
+            SYNCED_MARKERS_FILE,
+        ]
+        .contains(&name)
             || parse_gap_checkpoint(name).is_some()
     }
 

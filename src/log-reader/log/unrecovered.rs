@@ -62,7 +62,7 @@ impl LogReader {
                 tiering: if self.is_tiered { Tiering::On } else { Tiering::Off },
                 ..LogOptions::default()
             };
-            preview_recovery(self.dir(), options, hints).ok()
+            preview_recovery(&directory.disk, self.dir(), options, hints).ok()
         };
         forecast.preview.get_or_init(run).as_ref()
     }

@@ -12,6 +12,7 @@ use klamm_storage::checkpoint::{
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE,
 };
 use klamm_storage::disk::Disk;
+use klamm_storage::journal::check_journal;
 use klamm_storage::kept::KEPT_SUFFIX;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::tier_file::TIER_FILE;
@@ -67,6 +68,9 @@ impl Plan {
     pub fn directory(disk: &Arc<dyn Disk>, path: &Path, known: Option<&KnownMetadata>) -> io::Result<Self> {
         let mut plan = Self::files(disk, path, known)?;
         let Some(info) = plan.info.take() else { return Ok(plan) };
+        for damage in check_journal(disk, path)? {
+            plan.findings.push(Finding::of_journal(damage, Remedy::WriteBackJournal));
+        }
         for dir in std::mem::take(&mut plan.dirs) {
             plan.dir(disk, dir, &info, known)?;
         }
@@ -194,6 +198,7 @@ impl Plan {
                 Content::Offsets
                 | Content::MetaProperties
                 | Content::CleanShutdown
+                | Content::Journal
                 | Content::Lock
                 | Content::QuorumState,
             ) => Ok(()),

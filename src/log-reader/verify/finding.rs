@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::PathBuf;
 
 use klamm_storage::checkpoint::MetaProperties;
+use klamm_storage::journal::JournalDamage;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
 
 /// The most findings that are reported per log, which bounds the memory for a thoroughly corrupt log.
@@ -80,6 +81,8 @@ pub enum Remedy {
     SetLeaderEpoch(LeaderEpoch),
     RebuildIndex,
     FinishRepair,
+    /// A repair writes the journal back before it verifies anything.
+    WriteBackJournal,
     /// An only replica has lost its folder. The new one is repaired like a log that has lost all segments.
     CreateFolder,
     /// That needs no recovery of the partition, so it does not count as repairable.
@@ -176,6 +179,9 @@ impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Nothing => f.write_str("--repair cannot fix it"),
+            Self::WriteBackJournal => {
+                f.write_str("the next start or --repair saves the bytes in a .kept file, and keeps all other records")
+            }
             Self::Kept => f.write_str("remove it when you no longer need it"),
             Self::NeedsOperator => f.write_str("recovery would truncate the log here; --repair does not change it"),
             Self::DirectorySkipped => f.write_str("--repair does not change this folder, because of its other damage"),
@@ -253,6 +259,10 @@ impl Finding {
         let file = file.into();
         let what = what.into();
         Self { severity: Severity::Damage, file, position: None, offset: None, what, remedy }
+    }
+
+    pub fn of_journal(damage: JournalDamage, remedy: Remedy) -> Self {
+        Self::damage(damage.file, damage.why, remedy).at(damage.position)
     }
 
     /// A directory or special file where a regular file is expected.

@@ -81,6 +81,10 @@ impl Disk for RegularFiles {
         self.0.stats()
     }
 
+    fn overlaps_syncs(&self) -> bool {
+        self.0.overlaps_syncs()
+    }
+
     fn is_near_open_files_limit(&self) -> bool {
         self.0.is_near_open_files_limit()
     }

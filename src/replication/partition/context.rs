@@ -3,8 +3,9 @@
 
 use std::collections::HashMap;
 use std::fmt;
-use std::sync::Arc;
+use std::path::Path;
 use std::sync::atomic::{AtomicI64, AtomicU8, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use arc_swap::ArcSwap;
 use klamm_config::BrokerConfig;
@@ -13,6 +14,7 @@ use klamm_storage::{Checkpoint, FlushKind};
 use klamm_types::{BrokerId, Clock};
 
 use super::flushes::FlushQueue;
+use super::journal_queue::JournalQueue;
 use crate::leader::{BrokerStatus, IsrParams};
 use crate::state_limits::StateLimits;
 use crate::traffic::{IsrChanges, RemovedTraffic};
@@ -25,6 +27,8 @@ pub struct ReplicaContext {
     broker_statuses: ArcSwap<HashMap<i32, BrokerStatus>>,
     urgent_flushes: FlushQueue,
     background_flushes: FlushQueue,
+    /// Unset in the broker of a command.
+    journal_queues: OnceLock<Vec<Arc<JournalQueue>>>,
     removed_traffic: RemovedTraffic,
     isr_changes: IsrChanges,
     state_limits: StateLimits,
@@ -47,6 +51,7 @@ impl ReplicaContext {
             broker_statuses: ArcSwap::default(),
             urgent_flushes: FlushQueue::default(),
             background_flushes: FlushQueue::default(),
+            journal_queues: OnceLock::new(),
             removed_traffic: RemovedTraffic::default(),
             isr_changes: IsrChanges::default(),
             state_limits: StateLimits::default(),
@@ -80,6 +85,19 @@ impl ReplicaContext {
             FlushKind::Directory | FlushKind::Background => &self.background_flushes,
             FlushKind::Records | FlushKind::Whole => &self.urgent_flushes,
         }
+    }
+
+    /// From now on, small writes go to these queues, which the caller must serve. Only the first call takes effect.
+    pub fn use_journals(&self, queues: Vec<Arc<JournalQueue>>) {
+        drop(self.journal_queues.set(queues));
+    }
+
+    pub fn journal_queues(&self) -> &[Arc<JournalQueue>] {
+        self.journal_queues.get().map_or(&[], Vec::as_slice)
+    }
+
+    pub(super) fn journal_queue_of(&self, directory: &Path) -> Option<&Arc<JournalQueue>> {
+        self.journal_queues().iter().find(|queue| queue.directory().as_os_str() == directory.as_os_str())
     }
 
     /// The traffic counts of removed replicas.

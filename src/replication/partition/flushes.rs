@@ -13,7 +13,9 @@ use klamm_types::Offset;
 use klamm_workers::DiskMutex;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
+use super::role::Locked;
 use super::{Durability, Partition};
+use crate::waiters::Waiter;
 
 /// The locks that a flush holds, in the order in which they are taken. A flush in the background has `segments` only while it syncs
 /// the `.log` files, so no acknowledgement waits for its other files.
@@ -41,8 +43,38 @@ impl Partition {
     /// Queues the log for a flusher thread.
     pub fn request_flush(&self, kind: FlushKind) {
         if self.flush_states[kind as usize].request() {
-            self.context.flushes(kind).put(Weak::clone(&self.this), kind);
+            self.queue_flush(kind);
         }
+    }
+
+    fn queue_flush(&self, kind: FlushKind) {
+        if kind == FlushKind::Records
+            && self.fits_journal.load(Ordering::Relaxed)
+            && let Some(queue) = self.context.journal_queue_of(&self.directory.load())
+            && queue.takes_next(self.context.now_ms())
+        {
+            return queue.waiting.put(self, kind);
+        }
+        self.context.flushes(kind).put(self, kind);
+    }
+
+    pub(super) fn end_flush(&self, kind: FlushKind) {
+        if self.flush_states[kind as usize].end() {
+            self.queue_flush(kind);
+        }
+    }
+
+    /// Whether `flush.messages` asks for a sync. If so, one follows, and fires `waiter`.
+    pub(crate) fn wait_for_sync(&self, waiter: &Waiter) -> bool {
+        // Register before checking, so that no change is missed in between.
+        self.waiters.wait_for_offset(waiter, Offset::ZERO);
+        if self.check_online().is_err() || !self.peek_log(Log::is_flush_due_by_count) {
+            return false;
+        }
+        if self.flush_states[FlushKind::Records as usize].is_idle() {
+            self.request_flush(FlushKind::Records);
+        }
+        true
     }
 
     /// Flushes everything appended so far, without holding the log's lock during the sync. After an error, the caller
@@ -55,12 +87,9 @@ impl Partition {
     pub fn flush_as(&self, kind: FlushKind) -> Result<(), StorageError> {
         let lock = if kind == FlushKind::Records { &self.flushing.segments } else { &self.flushing.rest };
         let _one_at_a_time = lock.lock();
-        let state = &self.flush_states[kind as usize];
-        state.begin();
+        self.flush_states[kind as usize].begin();
         let synced = self.sync(kind);
-        if state.end() {
-            self.context.flushes(kind).put(Weak::clone(&self.this), kind);
-        }
+        self.end_flush(kind);
         synced
     }
 
@@ -89,8 +118,9 @@ impl Partition {
             if !ticket.sync(&|| self.check_online().is_ok())? {
                 break;
             }
-            let durable = self.complete_flush(|log| log.mark_durable(&ticket));
-            if durable >= end || self.check_online().is_err() {
+            let mut locked = self.lock();
+            locked.log.mark_durable(&ticket);
+            if self.complete_flush(locked) >= end || self.check_online().is_err() {
                 break;
             }
         }
@@ -106,15 +136,15 @@ impl Partition {
         }
         drop(segments);
         if ticket.sync_rest(&is_needed)? {
-            self.complete_flush(|log| log.mark_flushed(ticket));
+            let mut locked = self.lock();
+            locked.log.mark_flushed(ticket);
+            self.complete_flush(locked);
         }
         Ok(())
     }
 
-    /// Wakes what has waited for a sync, which `mark` notes in the log. Returns the durable offset.
-    fn complete_flush(&self, mark: impl FnOnce(&mut Log)) -> Offset {
-        let mut locked = self.lock();
-        mark(&mut locked.log);
+    /// Wakes what has waited for a sync that the log has just noted. Returns the durable offset.
+    pub(super) fn complete_flush(&self, mut locked: Locked<'_>) -> Offset {
         let has_advanced = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();
         let durable = locked.log.durable_offset();
@@ -136,6 +166,10 @@ impl FlushState {
     /// Returns `true` if the caller must queue the partition.
     pub(crate) fn request(&self) -> bool {
         self.0.fetch_or(Self::REQUESTED, Ordering::AcqRel) == 0
+    }
+
+    fn is_idle(&self) -> bool {
+        self.0.load(Ordering::Acquire) == 0
     }
 
     /// Starts a flush, which covers all requests so far.
@@ -165,9 +199,15 @@ struct Queue {
 }
 
 impl FlushQueue {
-    fn put(&self, partition: Weak<Partition>, kind: FlushKind) {
-        self.queue.lock().partitions.push_back((partition, kind));
+    pub(super) fn put(&self, partition: &Partition, kind: FlushKind) {
+        self.queue.lock().partitions.push_back((Weak::clone(&partition.this), kind));
         self.filled.notify_one();
+    }
+
+    /// The oldest partition, if one is queued.
+    pub(super) fn try_next(&self) -> Option<Arc<Partition>> {
+        let partitions = &mut self.queue.lock().partitions;
+        std::iter::from_fn(|| partitions.pop_front()).find_map(|(partition, _)| partition.upgrade())
     }
 
     /// Blocks until a partition is queued, and returns the oldest. Returns `None` once the queue is closed and empty.

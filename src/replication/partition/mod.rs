@@ -1,12 +1,13 @@
 //! A partition with a replica on this broker: its log and role under one lock, and the requests that wait for it.
 //!
-//! Without followers, the high watermark is the log end offset, or the flushed offset with `flush.messages=1`, so that
+//! Without followers, the high watermark is the log end offset, or the durable offset with `flush.messages=1`, so that
 //! consumers never read what a power failure could lose. With followers, it is the lowest log end offset in the ISR
 //! (see `leader`). A follower takes it from its leader. Waiters are woken after the lock is released.
 
 mod append;
 pub(crate) mod context;
 pub(crate) mod flushes;
+pub(crate) mod journal_queue;
 pub(crate) mod mirror;
 pub(crate) mod read;
 pub(crate) mod role;
@@ -226,6 +227,8 @@ pub struct Partition {
     delete_records_waiters: Waiters,
     /// By [`klamm_storage::FlushKind`].
     flush_states: [FlushState; 4],
+    /// [`Log::fits_journal`], as of the last release of `log`.
+    fits_journal: AtomicBool,
     /// Held during a flush, and taken before `log`. A flush during a directory rename would look like a disk failure.
     pub(super) flushing: flushes::FlushLocks,
     directory: ArcSwap<PathBuf>,
@@ -268,6 +271,7 @@ impl Partition {
             replication: Waiters::default(),
             delete_records_waiters: Waiters::default(),
             flush_states: Default::default(),
+            fits_journal: AtomicBool::new(false),
             flushing: flushes::FlushLocks::default(),
             directory: ArcSwap::new(directory),
             future: DiskMutex::default(),
@@ -357,7 +361,7 @@ impl Partition {
         let leader = Leader::new(self.context.node().0, registration, end, self.context.now_ms());
         if leader.is_alone() {
             // Without other replicas, everything recovered after a shutdown is committed.
-            locked.log.advance_high_watermark(end);
+            locked.log.advance_high_watermark(locked.log.visible_end_offset());
         }
         locked.role = Role::Leader(leader);
     }

@@ -208,6 +208,7 @@ impl Drop for Locked<'_> {
         }
         if let Some(before) = self.offsets_before {
             self.partition.context().touch();
+            self.partition.fits_journal.store(self.held.log.fits_journal(), Ordering::Relaxed);
             self.mark_sessions(before);
             let added = self.held.log.producer_count().saturating_sub(self.producers_before);
             if added > 0 {

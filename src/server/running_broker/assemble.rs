@@ -121,11 +121,8 @@ fn report_absent_directories(options: &BrokerOptions, image: &Image, partitions:
 
 pub(super) fn start_flusher(core: &Core) -> Result<Flusher, BrokerError> {
     let failures = core.failures.clone();
-    let on_failure: Arc<OnFailure> = Arc::new(move |partition, error| {
-        error!(partition = %partition.id(), "cannot flush the log: {error}");
-        failures.check();
-    });
-    Flusher::start(core.partitions.context(), &on_failure, core.config().is_command())
+    let on_failure: Arc<OnFailure> = Arc::new(move || failures.check());
+    Flusher::start(core.partitions.context(), &core.directories, &on_failure, core.config().is_command())
         .map_err(|error| BrokerError::Internal(format!("cannot start a thread to flush logs: {error}")))
 }
 

@@ -126,6 +126,7 @@ impl RunningBroker {
         let broker = assemble::assemble(Arc::clone(&core), &options);
         broker.transactions.services.producer_ids.continue_with(options.producer_ids, &core);
         let config = core.config();
+        log_unless_syncing(&config);
         let rates = AddressRates::of(core.image().client_quotas());
         let quotas = ConnectionQuotas::new(Arc::clone(&core.clock), options.connection_limits, rates);
         connection_limits::follow(&quotas, &options.config, &config);
@@ -166,6 +167,9 @@ impl RunningBroker {
         broker.share_states.follow();
         self.spawn_worker(metadata_publisher::follow(Arc::clone(&broker), quotas));
         self.spawn_worker(housekeeping::run(core()));
+        for journal in self.flusher.journals.clone() {
+            self.spawn_worker(journal.retire_files(core()));
+        }
         self.spawn_worker(cleaner::run(core()));
         self.spawn_worker(mover::run(core(), Arc::clone(&broker.mover)));
         self.spawn_worker(full_disks::run(core()));
@@ -253,6 +257,16 @@ impl RunningBroker {
             Stopped { points: broker.core.partitions.close(processors() * CLOSING_THREADS), last_command }
         };
         Ok(spawn_blocking(close).await?)
+    }
+}
+
+fn log_unless_syncing(config: &BrokerConfig) {
+    let messages = config.topic_defaults.flush_messages;
+    if messages > 1 && !config.is_command() {
+        tracing::info!(
+            "log.flush.interval.messages is {messages}: records are acknowledged before they are on the disk, and a power \
+            failure can take them"
+        );
     }
 }
 

@@ -7,6 +7,7 @@ pub(crate) mod flusher;
 pub(crate) mod full_disks;
 pub(crate) mod housekeeping;
 pub(crate) mod isr;
+mod journals;
 pub mod leaderless;
 pub(crate) mod log_ends;
 pub(crate) mod mover;

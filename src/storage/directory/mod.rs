@@ -24,6 +24,7 @@ use super::disk::{
 };
 use super::error::StorageError;
 use super::guard::{DirectoryHealth, GuardedDisk};
+use super::journal::{Journal, write_back};
 use super::last_command::{LAST_COMMAND_FILE, LastCommand};
 use super::log::{Log, LogDirContext, dir_name_for_delete, dir_name_for_future, dir_name_for_stray};
 use super::log_files::{Suffix, parse_file_name};
@@ -60,6 +61,7 @@ pub struct LogDirectory {
     path: PathBuf,
     context: LogDirContext,
     health: Arc<DirectoryHealth>,
+    journal: Arc<Journal>,
     meta: Mutex<Option<MetaProperties>>,
     clean_broker_epoch: Option<i64>,
     last_command: Option<LastCommand>,
@@ -106,10 +108,17 @@ impl LogDirectory {
                 path.join(Checkpoint::LogStartOffset.file_name()).display()
             );
         }
+        let journal = Journal::new(Arc::clone(&disk), path);
+        health.listen(Arc::<Journal>::downgrade(&journal));
         Ok(Arc::new(Self {
             path: path.to_owned(),
-            context: LogDirContext { checkpoints, ..LogDirContext::new(disk) },
+            context: LogDirContext {
+                checkpoints,
+                journal: Some(Arc::clone(&journal)),
+                ..LogDirContext::new(disk)
+            },
             health,
+            journal,
             meta: Mutex::new(meta),
             clean_broker_epoch: clean.map(|bytes| parse_clean_shutdown(&bytes)),
             last_command,
@@ -132,6 +141,10 @@ impl LogDirectory {
         &self.health
     }
 
+    pub fn journal(&self) -> &Arc<Journal> {
+        &self.journal
+    }
+
     /// `None` until the directory is formatted.
     pub fn meta(&self) -> Option<MetaProperties> {
         self.meta.lock().clone()
@@ -141,8 +154,8 @@ impl LogDirectory {
         self.meta.lock().as_ref().and_then(|meta| meta.directory_id)
     }
 
-    /// Durably removes the clean shutdown file; call it before any other write. Also preallocates reserved space or, on
-    /// a full disk, frees what it can.
+    /// Writes back the journal of a crash, and durably removes the clean shutdown file; call it before any other write. Also
+    /// preallocates reserved space or, on a full disk, frees what it can.
     pub fn remove_clean_shutdown_file(&self) -> Result<(), StorageError> {
         if !self.preallocate()? {
             self.remove_leftovers()?;
@@ -150,6 +163,9 @@ impl LogDirectory {
         }
         self.lock.claim();
         let disk = &self.context.disk;
+        for damage in write_back(disk, &self.path)? {
+            tracing::error!("{damage}");
+        }
         let [last_command, mark] = [LAST_COMMAND_FILE, CLEAN_SHUTDOWN_FILE].map(|name| self.path.join(name));
         let has_last_command = disk.stat(&last_command).map_err(StorageError::io("stat", &last_command))?;
         if self.clean_broker_epoch.is_none() && has_last_command.is_none() {
@@ -366,10 +382,13 @@ impl LogDirectory {
         }
     }
 
-    /// Writes the clean shutdown file, after the logs are closed and the checkpoints written. Returns `false` without
+    /// Removes the journal and writes the clean shutdown file, after the logs are closed and the checkpoints written. Returns `false` without
     /// writing it if a log was never opened (KAFKA-15375) or a write has failed.
     pub fn mark_clean(&self, broker_epoch: i64, command: Option<&LastCommand>) -> Result<bool, StorageError> {
         if self.health.check_segments().is_err() || self.unopened.load(Ordering::Relaxed) > 0 {
+            return Ok(false);
+        }
+        if !self.journal.remove_files()? {
             return Ok(false);
         }
         self.note_recovery();

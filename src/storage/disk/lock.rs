@@ -356,6 +356,15 @@ fn conflicting_pid(file: &fs::File, requested: libc::flock) -> io::Result<Option
     Ok((conflicting.l_type != libc::F_UNLCK as libc::c_short).then_some(conflicting.l_pid))
 }
 
+/// Nothing depends on this lock but the speed of readers, so errors are ignored.
+pub(super) fn hold(file: &fs::File) {
+    let _ = fcntl(file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_WRLCK)));
+}
+
+pub(super) fn is_held(file: &fs::File) -> bool {
+    conflicting_pid(file, whole_file(libc::F_RDLCK)).is_ok_and(|holder| holder.is_some())
+}
+
 const fn whole_file(kind: libc::c_int) -> libc::flock {
     libc::flock {
         l_type: kind as libc::c_short,

@@ -257,6 +257,16 @@ pub trait DiskFile: ReadFile {
     fn take_permissions(&self, _original: &Permissions) -> io::Result<()> {
         Ok(())
     }
+    /// Takes away the permissions that `mode` lacks.
+    fn limit_mode(&self, _mode: u32) -> io::Result<()> {
+        Ok(())
+    }
+    /// Takes a lock until the file is closed, if the file system has locks.
+    fn hold(&self) {}
+    /// Whether another open file has the lock of [`DiskFile::hold`].
+    fn is_held(&self) -> bool {
+        false
+    }
     /// Maps the first `len` bytes read-only. The file must not be truncated while the map exists.
     fn map(&self, len: usize) -> io::Result<Mapped>;
     /// A range of the file that stays readable after the file is renamed, removed or closed here.
@@ -587,6 +597,18 @@ impl DiskFile for RealFile {
 
     fn take_permissions(&self, original: &Permissions) -> io::Result<()> {
         copy_permissions(original, &self.file)
+    }
+
+    fn limit_mode(&self, mode: u32) -> io::Result<()> {
+        owner::limit_mode(&self.file, mode)
+    }
+
+    fn hold(&self) {
+        lock::hold(&self.file);
+    }
+
+    fn is_held(&self) -> bool {
+        lock::is_held(&self.file)
     }
 
     fn map(&self, len: usize) -> io::Result<Mapped> {

@@ -69,6 +69,14 @@ pub fn copy_permissions(original: &fs::Metadata, file: &fs::File) -> io::Result<
     Ok(())
 }
 
+pub(super) fn limit_mode(file: &fs::File, mode_max: u32) -> io::Result<()> {
+    let mode = file.metadata()?.mode() & 0o777;
+    if mode & !mode_max == 0 {
+        return Ok(());
+    }
+    file.set_permissions(fs::Permissions::from_mode(mode & mode_max))
+}
+
 /// Copies a POSIX ACL, if there is one. Without it, the mode would give its mask to the group, and nothing to its named users.
 pub fn copy_acl(original: &fs::File, file: &fs::File) {
     const NAME: &str = "system.posix_acl_access";

@@ -8,6 +8,7 @@
 //! A write that is refused for lack of space has not failed yet: it is repeated once with the reserved space. Nor has a
 //! refused removal of files that are already renamed as deleted.
 
+mod changes;
 mod garbage;
 mod segments;
 
@@ -15,8 +16,9 @@ use std::io;
 use std::io::IoSlice;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
+pub(crate) use changes::{Change, ChangeListener};
 pub use garbage::is_refusal;
 pub(crate) use garbage::rename;
 use klamm_workers::{Operand, checked_sync, disk_operation};
@@ -25,7 +27,7 @@ use segments::{WatchedSegment, WatchedSegments};
 
 use super::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
-    ReadFile, Region,
+    Permissions, ReadFile, Region,
 };
 use super::error::DirectoryOffline;
 use super::reserved_space::SpaceBudget;
@@ -38,6 +40,7 @@ pub struct DirectoryHealth {
     /// Not guarded.
     disk: Arc<dyn Disk>,
     segments: WatchedSegments,
+    listener: OnceLock<Weak<dyn ChangeListener>>,
     pub(super) budget: SpaceBudget,
 }
 
@@ -48,6 +51,7 @@ impl DirectoryHealth {
             failure: OnceLock::new(),
             disk,
             segments: WatchedSegments::default(),
+            listener: OnceLock::new(),
             budget: SpaceBudget::default(),
         })
     }
@@ -193,6 +197,7 @@ impl Disk for GuardedDisk {
         };
         let segments = &self.health.segments;
         if access == Access::Replace {
+            self.health.announce(path, Change::Other)?;
             segments.forget(path);
         }
         let inner = match access {
@@ -221,17 +226,21 @@ impl Disk for GuardedDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.health.announce(from, if garbage::is_garbage(to) { Change::Deletion } else { Change::Other })?;
+        self.health.announce(to, Change::Other)?;
         self.health.segments.forget(from);
         self.health.segments.forget(to);
         self.health.allocating_op("rename", from, || rename(&*self.inner, from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.health.announce(path, Change::Deletion)?;
         self.health.segments.forget(path);
         self.health.removing_op(path, || self.inner.remove_file(path))
     }
 
     fn remove_dir(&self, path: &Path) -> io::Result<()> {
+        self.health.announce(path, Change::Deletion)?;
         self.health.segments.forget(path);
         self.health.removing_op(path, || self.inner.remove_dir(path))
     }
@@ -310,6 +319,7 @@ impl DiskFile for GuardedFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        self.health.announce(&self.path, Change::Truncation { len })?;
         self.change("truncate", |_| self.inner.set_len(len).map(|()| len))
     }
 
@@ -326,6 +336,22 @@ impl DiskFile for GuardedFile {
 
     fn set_modified_ms(&self, modified_ms: i64) -> io::Result<()> {
         self.health.read_op("set mtime of", &self.path, || self.inner.set_modified_ms(modified_ms))
+    }
+
+    fn permissions(&self) -> io::Result<Option<Permissions>> {
+        self.health.read_op("stat", &self.path, || self.inner.permissions())
+    }
+
+    fn take_permissions(&self, original: &Permissions) -> io::Result<()> {
+        self.health.read_op("set the mode of", &self.path, || self.inner.take_permissions(original))
+    }
+
+    fn limit_mode(&self, mode: u32) -> io::Result<()> {
+        self.health.read_op("set the mode of", &self.path, || self.inner.limit_mode(mode))
+    }
+
+    fn hold(&self) {
+        self.inner.hold();
     }
 
     fn map(&self, len: usize) -> io::Result<Mapped> {

@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use crate::checkpoint::JOURNAL_FILES;
 use crate::disk::{Access, Disk, DiskFile};
 use crate::log_files::{Suffix, parse_file_name};
 
@@ -28,15 +29,17 @@ struct Expected {
 }
 
 impl WatchedSegments {
-    /// `None` for other files, and on a disk that no other program uses.
+    /// A journal file counts as a segment. `None` for other files, and on a disk that no other program uses.
     pub(super) fn watch(
         &self,
         path: &Path,
         access: Access,
         file: &dyn DiskFile,
     ) -> io::Result<Option<Arc<WatchedSegment>>> {
-        let name = path.file_name().and_then(|name| parse_file_name(name.to_str()?));
-        if access == Access::Read || !matches!(name, Some((_, Suffix::Log))) {
+        let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
+        let has_records =
+            matches!(parse_file_name(name), Some((_, Suffix::Log))) || JOURNAL_FILES.contains(&name);
+        if access == Access::Read || !has_records {
             return Ok(None);
         }
         let Some(found) = file.presence()? else { return Ok(None) };

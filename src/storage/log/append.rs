@@ -10,9 +10,10 @@ use std::io::IoSlice;
 use klamm_record::{BatchError, BatchHeader, BatchRef, TimestampType, advance_sequence, first_replicated};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 
-use super::{FlushKind, Log};
+use super::{FlushKind, LastBatch, Log};
 use crate::copy_space::{Demand, Reserve};
 use crate::error::{AppendError, StorageError};
+use crate::journal::BatchId;
 use crate::producer_state::{AppendOrigin, Marker};
 use crate::segment::{BatchIndexInfo, RollParams};
 
@@ -351,6 +352,9 @@ impl Log {
             many = incoming.iter().map(PendingBatch::mark).collect();
             &many[..]
         };
+        if incoming.iter().any(|batch| batch.header.is_transactional()) {
+            self.promise_synced_markers()?;
+        }
         let size_before = self.segments[slot].size;
         self.segments[slot].append(&self.location, pieces, marks, now_ms)?;
         self.is_modified = true;
@@ -358,6 +362,12 @@ impl Log {
         self.assign_epochs(incoming);
         self.has_unstored_epochs |= std::mem::take(&mut self.has_unwritten_epoch);
         self.log_end_offset = last.header.next_offset();
+        self.last_batch = Some(LastBatch {
+            id: BatchId::of(&last.header),
+            next_offset: self.log_end_offset,
+            segment_base: self.segments[slot].base,
+            end_position: self.segments[slot].size,
+        });
         for PendingBatch { header, marker, .. } in incoming {
             if let Some(aborted) = self.producers.update(header, marker.as_ref()) {
                 self.segments[slot].append_aborted_transaction(&self.location, aborted)?;

@@ -9,8 +9,9 @@ use std::sync::Arc;
 
 use klamm_types::Offset;
 
+use super::names::UnsyncedNames;
 use super::recovery_snapshots::PendingSnapshot;
-use super::{FlushKind, Log};
+use super::{FlushKind, LastBatch, Log};
 use crate::checkpoint::PARTITION_METADATA_FILE;
 use crate::disk::{Access, DiskFile};
 use crate::error::StorageError;
@@ -27,6 +28,7 @@ pub(super) const TICKET_SEGMENTS_MAX: usize = 4;
 #[derive(Debug)]
 pub struct FlushTicket {
     up_to: Offset,
+    last_batch: Option<LastBatch>,
     /// The base offset of the first segment that is left to the next ticket.
     rest: Option<Offset>,
     generation: Generation,
@@ -39,14 +41,7 @@ pub struct FlushTicket {
     /// Written before the flush completes, because recovery does not scan below the recovery point.
     epochs: Option<LeaderEpochs>,
     recovery_snapshot: Option<PendingSnapshot>,
-    dir_changes: u64,
-    active_base: Offset,
-    /// The partition's directory has new entries.
-    needs_dir_sync: bool,
-    /// The partition's directory itself is new.
-    needs_parent_sync: bool,
-    /// `partition.metadata` is among the files.
-    has_topic_id: bool,
+    names: UnsyncedNames,
     location: LogLocation,
 }
 
@@ -92,13 +87,15 @@ impl FlushTicket {
         if !self.sync_files(&self.files, is_needed)? {
             return Ok(false);
         }
-        if let Some(directory) = dir.parent().filter(|_| self.needs_parent_sync) {
+        if self.names.needs_parent_sync
+            && let Some(directory) = dir.parent()
+        {
             self.location.disk.sync_dir(directory).map_err(StorageError::io("sync", directory))?;
         }
         if let Some(epochs) = &self.epochs {
             // This also syncs the directory.
             epochs.store(&self.location)?;
-        } else if self.needs_dir_sync {
+        } else if self.names.needs_dir_sync {
             self.location.disk.sync_dir(dir).map_err(StorageError::io("sync", dir))?;
         }
         if let Some(snapshot) = &self.recovery_snapshot {
@@ -117,10 +114,10 @@ impl Log {
             return Ok(None);
         }
         let (mut segments, mut files) = (Vec::with_capacity(1), Vec::new());
-        let is_durable = self.durable_offset >= self.log_end_offset;
-        let first_unsynced = self.segment_slot(self.durable_offset);
+        let is_synced = self.synced_offset >= self.log_end_offset;
+        let first_unsynced = self.segment_slot(self.synced_offset);
         let mut unsynced = self.segments.iter().enumerate().filter(|(slot, segment)| {
-            (!is_durable && *slot >= first_unsynced) || self.unsynced_indexes.contains(&segment.base)
+            (!is_synced && *slot >= first_unsynced) || self.unsynced_indexes.contains(&segment.base)
         });
         for (_, segment) in unsynced.by_ref().take(TICKET_SEGMENTS_MAX) {
             let Some(log) = segment.log_to_sync(&self.location)? else { continue };
@@ -141,16 +138,18 @@ impl Log {
         if self.has_unsynced_topic_id {
             files.extend(self.topic_id_files()?);
         }
+        let mut names = self.unsynced_names();
+        // An empty log is simply recreated if its directory is lost.
+        names.needs_parent_sync &= !is_flushed;
         Ok(Some(FlushTicket {
             up_to: self.log_end_offset.min(limit),
+            last_batch: self.last_batch,
             rest,
             segments,
             files,
             snapshots,
             indexes: self.unsynced_indexes.iter().copied().filter(|base| *base < limit).collect(),
-            // An empty log is simply recreated if its directory is lost.
-            needs_parent_sync: !self.is_dir_synced && !is_flushed,
-            has_topic_id: self.has_unsynced_topic_id,
+            names,
             epochs: self.has_unstored_epochs.then(|| self.epochs.clone()),
             recovery_snapshot,
             ..self.entries_ticket()
@@ -186,7 +185,7 @@ impl Log {
         let mut ticket = self.entries_ticket();
         if self.must_sync_topic_id() {
             ticket.files = self.topic_id_files()?;
-            ticket.has_topic_id = true;
+            ticket.names.has_topic_id = true;
         }
         Ok(ticket)
     }
@@ -207,8 +206,12 @@ impl Log {
     }
 
     fn entries_ticket(&self) -> FlushTicket {
+        let mut names = self.unsynced_names();
+        names.needs_parent_sync = false;
+        names.has_topic_id = false;
         FlushTicket {
             up_to: self.flushed_offset,
+            last_batch: None,
             rest: None,
             generation: self.generation.clone(),
             segments: Vec::new(),
@@ -217,11 +220,7 @@ impl Log {
             indexes: Vec::new(),
             epochs: None,
             recovery_snapshot: None,
-            dir_changes: self.dir_changes,
-            active_base: self.active_segment_base_offset(),
-            needs_dir_sync: self.has_unsynced_dir_changes(),
-            needs_parent_sync: false,
-            has_topic_id: false,
+            names,
             location: self.location.clone(),
         }
     }
@@ -248,10 +247,7 @@ impl Log {
         if ticket.epochs.as_ref() == Some(&self.epochs) {
             self.has_unstored_epochs = false;
         }
-        self.has_unsynced_topic_id &= !ticket.has_topic_id;
-        self.is_dir_synced |= ticket.needs_parent_sync;
-        self.dir_changes_synced = self.dir_changes_synced.max(ticket.dir_changes);
-        self.synced_base = self.synced_base.max(ticket.active_base);
+        self.mark_names_synced(&ticket.names);
         self.unsynced_snapshots.retain(|offset| !ticket.snapshots.contains(offset));
         for synced in &ticket.indexes {
             // A segment that was sealed during the flush is listed a second time.
@@ -260,7 +256,7 @@ impl Log {
             }
         }
         self.flushed_offset = self.flushed_offset.max(ticket.up_to);
-        self.advance_durable_offset(ticket.up_to);
+        self.advance_synced_offset(ticket.up_to, ticket.last_batch);
         self.assert_offsets();
     }
 
@@ -275,7 +271,8 @@ impl Log {
         self.flush_request = self.flush_request.max(Some(kind));
     }
 
-    pub(super) fn is_flush_due_by_count(&self) -> bool {
+    /// Whether `flush.messages` offsets are not durable.
+    pub fn is_flush_due_by_count(&self) -> bool {
         self.log_end_offset - self.durable_offset >= self.options.flush_messages
     }
 

@@ -19,7 +19,7 @@ impl Log {
                 self.partition
             );
         }
-        let synced = [self.flushed_offset, self.durable_offset, self.log_end_offset];
+        let synced = [self.flushed_offset, self.synced_offset, self.durable_offset, self.log_end_offset];
         assert!(synced.is_sorted(), "{}: the synced offsets are out of order: {synced:?}", self.partition);
         assert!(self.dir_changes_synced <= self.dir_changes, "{}: synced a change too many", self.partition);
         assert!(!self.segments.is_empty(), "{}: the log has no active segment", self.partition);

@@ -17,6 +17,7 @@ use crate::damage::{Damage, DamageKind};
 use crate::deletions::DeletionQueue;
 use crate::disk::{Access, Disk, create_dir_durably};
 use crate::error::StorageError;
+use crate::journal::Journal;
 use crate::kept;
 use crate::leader_epochs::LeaderEpochs;
 use crate::log_files::LogLocation;
@@ -35,12 +36,19 @@ pub struct LogDirContext {
     pub deletions: Arc<DeletionQueue>,
     pub bursts: Arc<Bursts>,
     pub checkpoints: Arc<OffsetCheckpoints>,
+    pub journal: Option<Arc<Journal>>,
 }
 
 impl LogDirContext {
     /// A context outside any log directory, with its own deletion queue and no checkpoints.
     pub fn new(disk: Arc<dyn Disk>) -> Self {
-        Self { disk, deletions: Arc::default(), bursts: Arc::default(), checkpoints: Arc::default() }
+        Self {
+            disk,
+            deletions: Arc::default(),
+            bursts: Arc::default(),
+            checkpoints: Arc::default(),
+            journal: None,
+        }
     }
 }
 
@@ -94,7 +102,11 @@ impl Log {
             high_watermark: Offset::ZERO,
             log_end_offset: Offset::ZERO,
             durable_offset: Offset::ZERO,
+            synced_offset: Offset::ZERO,
             flushed_offset: Offset::ZERO,
+            last_batch: None,
+            durable_batch: None,
+            journal: context.journal.clone(),
             producers: ProducerStateManager::default(),
             epochs: LeaderEpochs::default(),
             has_unstored_epochs: false,
@@ -110,6 +122,7 @@ impl Log {
             unsynced_snapshots: Vec::new(),
             unsynced_indexes: Vec::new(),
             has_unsynced_topic_id: false,
+            has_synced_markers: false,
             recovery_snapshot: None,
             unflushed_since_ms: None,
             flush_request: None,
@@ -165,9 +178,7 @@ impl Log {
     ) -> Result<(Self, Recovered), StorageError> {
         let location = LogLocation::new(Arc::clone(&context.disk), dir, &options);
         let loaded = recovery::load(&location, &context.deletions, &options, &hints, unsynced_from, now_ms)?;
-        // Segments that were sealed but not synced before the last shutdown.
-        let needs_flush =
-            loaded.segments.iter().rev().skip(1).any(|it| loaded.unsynced_indexes.contains(&it.base));
+        let needs_flush = loaded.has_unsynced_sealed_segment();
         let local_start =
             loaded.segments.first().map_or(Offset::ZERO, |it| it.base).max(loaded.log_start_offset);
         let has_unsynced_entries = !hints.clean || loaded.may_have_new_files();
@@ -183,7 +194,11 @@ impl Log {
             high_watermark: local_start,
             log_end_offset: loaded.log_end_offset,
             durable_offset: loaded.flushed_offset,
+            synced_offset: loaded.flushed_offset,
             flushed_offset: loaded.flushed_offset,
+            last_batch: None,
+            durable_batch: None,
+            journal: context.journal.clone(),
             producers: loaded.producers,
             epochs: loaded.epochs,
             has_unstored_epochs: false,
@@ -200,6 +215,7 @@ impl Log {
             unsynced_indexes: loaded.unsynced_indexes,
             // Any earlier flush has synced it.
             has_unsynced_topic_id: loaded.topic_id.is_some() && hints.recovery_point == Offset::ZERO,
+            has_synced_markers: false,
             recovery_snapshot: loaded.recovery_snapshot.map(SnapshotState::at),
             unflushed_since_ms: (loaded.flushed_offset < loaded.log_end_offset).then_some(now_ms),
             flush_request: needs_flush.then_some(FlushKind::Background),
@@ -242,9 +258,9 @@ impl Log {
             self.sync_dir_up_to(self.dir_changes)?;
         }
         self.advance_high_watermark(hints.high_watermark.unwrap_or(self.log_start_offset));
-        if self.options.flush_messages <= 1 {
+        if self.visible_end_offset() < self.log_end_offset {
             // Records that a killed process left in the page cache must be durable before they become visible.
-            self.flush()?;
+            self.sync_records()?;
         }
         self.assert_invariants();
         // Startup may open thousands of logs, and most are not needed soon.
@@ -305,6 +321,7 @@ impl Log {
         self.abort_cleaning();
         self.complete_swap()?;
         self.remove_obsolete_orphans()?;
+        self.withdraw_synced_markers()?;
         if self.is_modified {
             self.check_no_later_segment()?;
             self.write_time_ranges(false);

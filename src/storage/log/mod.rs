@@ -3,7 +3,7 @@
 //! ```text
 //! log_start <= last_stable     <= high_watermark <= log_end
 //! log_start <= local_log_start <= high_watermark
-//!                                        flushed <= log_end
+//!              flushed <= synced <= durable <= log_end
 //! ```
 //! A [`Log`] has no lock; its owner holds one. Read results stay valid without the lock. Calls block for at most a page
 //! cache write, except opening, truncation and [`FlushTicket::sync`], which wait for the disk. So does a roll, unless
@@ -20,9 +20,11 @@ mod flush;
 mod for_readers;
 mod gap_checkpoint;
 mod invariants;
+mod journaling;
 mod lifecycle;
 mod losses;
 mod mirror;
+mod names;
 mod producer_history;
 mod producers;
 mod read;
@@ -32,6 +34,7 @@ mod relocate;
 mod retention;
 mod roll;
 mod swap;
+mod synced_markers;
 mod tier;
 mod truncate;
 mod verification;
@@ -44,6 +47,8 @@ pub use append::Appended;
 pub use clean::Dirtiness;
 pub(super) use clean::{LastRecord, SourceSegment};
 pub use flush::FlushTicket;
+pub use journaling::JournalTicket;
+use journaling::LastBatch;
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 pub use lifecycle::{LogDirContext, dir_name_for_delete, dir_name_for_stray};
 pub use mirror::{CopyMode, PROMOTION_EPOCH_STEP};
@@ -57,6 +62,7 @@ use super::bursts::Bursts;
 use super::deletions::DeletionQueue;
 use super::disk::Disk;
 use super::error::StorageError;
+use super::journal::Journal;
 use super::leader_epochs::{EpochEnd, LeaderEpochs};
 use super::log_files::LogLocation;
 use super::mirror_checkpoint::MirrorCheckpoint;
@@ -93,7 +99,13 @@ pub struct Log {
     high_watermark: Offset,
     log_end_offset: Offset,
     durable_offset: Offset,
+    /// Below this offset, the segments themselves are synced. The journal has the other durable batches.
+    synced_offset: Offset,
     flushed_offset: Offset,
+    last_batch: Option<LastBatch>,
+    /// What an entry of the journal follows.
+    durable_batch: Option<LastBatch>,
+    journal: Option<Arc<Journal>>,
     producers: ProducerStateManager,
     epochs: LeaderEpochs,
     /// The next flush writes the leader epoch checkpoint. Until then, recovery can rebuild the entries from the batches
@@ -117,6 +129,8 @@ pub struct Log {
     /// Base offsets of sealed or recovered segments, whose indexes the next flush also syncs.
     unsynced_indexes: Vec<Offset>,
     has_unsynced_topic_id: bool,
+    /// Its folder has [`crate::log_files::SYNCED_MARKERS_FILE`].
+    has_synced_markers: bool,
     recovery_snapshot: Option<Box<recovery_snapshots::SnapshotState>>,
     /// When the oldest unflushed batch was appended.
     unflushed_since_ms: Option<i64>,
@@ -184,6 +198,10 @@ impl Log {
             self.abort_cleaning();
         } else if self.log_start_offset < self.local_log_start_offset {
             self.advance_log_start(self.local_log_start_offset);
+        }
+        if options.flush_messages > 1 || options.is_replicated {
+            // A failure has taken the directory offline.
+            let _ = self.withdraw_synced_markers();
         }
         if self.is_flush_due_by_count() {
             self.request_flush(FlushKind::Records);

@@ -10,7 +10,8 @@ use std::thread;
 use klamm_types::Offset;
 
 use super::flush::TICKET_SEGMENTS_MAX;
-use super::{FlushKind, Log};
+use super::names::UnsyncedNames;
+use super::{FlushKind, LastBatch, Log};
 use crate::disk::DiskFile;
 use crate::error::StorageError;
 use crate::log_files::LogLocation;
@@ -23,15 +24,12 @@ const THREAD_STACK_BYTES: usize = 256 << 10;
 #[derive(Debug)]
 pub struct RecordsTicket {
     up_to: Offset,
+    last_batch: Option<LastBatch>,
     /// Whether the log has nothing else to sync below `up_to`, so that this is a whole flush.
     is_whole: bool,
     generation: Generation,
     files: Vec<Arc<dyn DiskFile>>,
-    dir_changes: u64,
-    active_base: Offset,
-    needs_dir_sync: bool,
-    needs_parent_sync: bool,
-    has_topic_id: bool,
+    names: UnsyncedNames,
     location: LogLocation,
 }
 
@@ -47,10 +45,10 @@ impl RecordsTicket {
     pub fn sync(&self, is_needed: &dyn Fn() -> bool) -> Result<bool, StorageError> {
         let dir = &self.location.dir;
         let mut parts: Vec<Part<'_>> = self.files.iter().map(|file| Part::File(&**file)).collect();
-        if self.needs_dir_sync {
+        if self.names.needs_dir_sync {
             parts.push(Part::Directory(dir));
         }
-        if self.needs_parent_sync {
+        if self.names.needs_parent_sync {
             parts.extend(dir.parent().map(Part::Directory));
         }
         if self.location.disk.overlaps_syncs() {
@@ -101,7 +99,7 @@ impl Log {
             return Ok(None);
         }
         // If a sealed segment got its preallocated zeros back, recovery would end the log there.
-        let first = self.segment_slot(self.durable_offset.previous());
+        let first = self.segment_slot(self.synced_offset.previous());
         let mut unsynced = self.segments[first..].iter();
         let mut files = Vec::with_capacity(1);
         for segment in unsynced.by_ref().take(TICKET_SEGMENTS_MAX) {
@@ -112,14 +110,11 @@ impl Log {
         }
         Ok(Some(RecordsTicket {
             up_to: unsynced.next().map_or(self.log_end_offset, |rest| rest.base),
+            last_batch: self.last_batch,
             is_whole: !self.has_unsynced_metadata(),
             generation: self.generation.clone(),
             files,
-            dir_changes: self.dir_changes,
-            active_base: self.active_segment_base_offset(),
-            needs_dir_sync: self.has_unsynced_dir_changes(),
-            needs_parent_sync: !self.is_dir_synced,
-            has_topic_id: self.has_unsynced_topic_id,
+            names: self.unsynced_names(),
             location: self.location.clone(),
         }))
     }
@@ -129,11 +124,8 @@ impl Log {
         if ticket.generation.has_ended() {
             return;
         }
-        self.has_unsynced_topic_id &= !ticket.has_topic_id;
-        self.is_dir_synced |= ticket.needs_parent_sync;
-        self.dir_changes_synced = self.dir_changes_synced.max(ticket.dir_changes);
-        self.synced_base = self.synced_base.max(ticket.active_base);
-        self.advance_durable_offset(ticket.up_to);
+        self.mark_names_synced(&ticket.names);
+        self.advance_synced_offset(ticket.up_to, ticket.last_batch);
         if ticket.is_whole {
             self.flushed_offset = self.flushed_offset.max(ticket.up_to);
         }
@@ -141,16 +133,37 @@ impl Log {
         self.assert_offsets();
     }
 
-    pub(super) fn advance_durable_offset(&mut self, offset: Offset) {
+    /// Syncs them now. The rest is left to a flush.
+    pub(super) fn sync_records(&mut self) -> Result<(), StorageError> {
+        while let Some(ticket) = self.records_ticket()? {
+            ticket.sync(&|| true)?;
+            self.mark_durable(&ticket);
+        }
+        Ok(())
+    }
+
+    pub(super) fn advance_synced_offset(&mut self, offset: Offset, last_batch: Option<LastBatch>) {
+        self.synced_offset = self.synced_offset.max(offset);
+        if let Some(journal) = self.own_journal() {
+            journal.note_synced(&self.partition, offset);
+        }
+        self.advance_durable_offset(offset, last_batch);
+    }
+
+    /// `last_batch` was the last when the sync began.
+    pub(super) fn advance_durable_offset(&mut self, offset: Offset, last_batch: Option<LastBatch>) {
         self.durable_offset = self.durable_offset.max(offset);
+        if last_batch.is_some_and(|last| last.next_offset == self.durable_offset) {
+            self.durable_batch = last_batch;
+        }
         if self.durable_offset >= self.log_end_offset {
             self.unflushed_since_ms = None;
         }
     }
 
     /// The request for the records has replaced any request for a flush in the background.
-    fn request_rest(&mut self) {
-        if self.flushed_offset < self.durable_offset || self.has_files_to_flush() {
+    pub(super) fn request_rest(&mut self) {
+        if self.flushed_offset < self.synced_offset || self.has_files_to_flush() {
             self.request_flush(FlushKind::Background);
         }
     }

@@ -143,6 +143,8 @@ impl Log {
         self.local_log_start_offset = offset;
         self.high_watermark = offset;
         self.durable_offset = offset;
+        self.synced_offset = offset;
+        self.forget_last_batches();
         self.flushed_offset = offset;
         self.unflushed_since_ms = None;
         self.is_modified = true;
@@ -155,6 +157,8 @@ impl Log {
         self.log_end_offset = offset;
         self.high_watermark = self.high_watermark.min(offset);
         self.durable_offset = self.durable_offset.min(offset);
+        self.synced_offset = self.synced_offset.min(offset);
+        self.forget_last_batches();
         self.flushed_offset = self.flushed_offset.min(offset);
     }
 

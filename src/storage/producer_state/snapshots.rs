@@ -161,6 +161,11 @@ impl ProducerStateManager {
         self.write_snapshot(location)
     }
 
+    /// No snapshot, regular or interim, is at a higher offset.
+    pub(crate) fn newest_snapshot_offset(&self) -> Offset {
+        self.last_snapshot_offset.max(self.interim_snapshots.last().copied().unwrap_or_default())
+    }
+
     fn remove_interim_snapshots(&mut self, location: &LogLocation, kept: usize) -> Result<(), StorageError> {
         while self.interim_snapshots.len() > kept {
             let oldest = self.interim_snapshots.remove(0);

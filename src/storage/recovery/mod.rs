@@ -123,6 +123,41 @@ pub(super) struct LoadedLog {
 }
 
 impl LoadedLog {
+    /// A log of which no batch has been read yet, and which so far ends where it starts.
+    fn unread(
+        location: &LogLocation,
+        files: &Files,
+        segments: Vec<Segment>,
+        epochs: LeaderEpochs,
+        log_start_offset: Offset,
+    ) -> Result<Self, StorageError> {
+        Ok(Self {
+            topic_id: None,
+            segments,
+            log_start_offset,
+            log_end_offset: log_start_offset,
+            cut_offset: log_start_offset,
+            flushed_offset: log_start_offset,
+            producers: ProducerStateManager::new(files.snapshots.clone()),
+            epochs,
+            unsynced_snapshots: Vec::new(),
+            unsynced_indexes: Vec::new(),
+            recovery_snapshot: None,
+            recovered: Recovered::default(),
+            mirror: files.has_mirror.then(|| MirrorCheckpoint::load(location)).transpose()?,
+            losses: KnownLosses::default(),
+            gap_checkpoint: files.gap_checkpoint,
+            last_gap_end: Offset::ZERO,
+            lost_aborts: Vec::new(),
+            torn_end: None,
+        })
+    }
+
+    /// Whether a segment was sealed but not synced before the last shutdown.
+    pub(super) fn has_unsynced_sealed_segment(&self) -> bool {
+        self.segments.iter().rev().skip(1).any(|it| self.unsynced_indexes.contains(&it.base))
+    }
+
     /// Whether loading may have created a file that must be durable. An empty segment may be one.
     pub(super) fn may_have_new_files(&self) -> bool {
         self.recovered != Recovered::default()
@@ -157,26 +192,9 @@ pub(super) fn load(
     // After a clean shutdown, every log with a batch has a leader epoch.
     let are_lost = epochs.entries().is_empty() && hints.clean && hints.recovery_point > log_start_offset;
     let epochs_are_whole = is_readable && !are_lost;
-    let mut loaded = LoadedLog {
-        topic_id,
-        segments,
-        log_start_offset,
-        log_end_offset: log_start_offset,
-        cut_offset: log_start_offset,
-        flushed_offset: log_start_offset,
-        producers: ProducerStateManager::new(files.snapshots.clone()),
-        epochs: epochs.clone(),
-        unsynced_snapshots: Vec::new(),
-        unsynced_indexes: Vec::new(),
-        recovery_snapshot: None,
-        recovered: Recovered { had_no_segment, ..Recovered::default() },
-        mirror: files.has_mirror.then(|| MirrorCheckpoint::load(location)).transpose()?,
-        losses: KnownLosses::default(),
-        gap_checkpoint: files.gap_checkpoint,
-        last_gap_end: Offset::ZERO,
-        lost_aborts: Vec::new(),
-        torn_end: None,
-    };
+    let mut loaded = LoadedLog::unread(location, &files, segments, epochs.clone(), log_start_offset)?;
+    loaded.topic_id = topic_id;
+    loaded.recovered.had_no_segment = had_no_segment;
     loaded.producers.set_forget_offset(loaded.mirror.map_or(Offset::UNKNOWN, |it| it.producers_from));
     // Leader epochs and aborted transactions can be rebuilt from the batches.
     let without_aborts = files::first_without_aborts(location, &files, &loaded.segments)?;
@@ -187,8 +205,18 @@ pub(super) fn load(
     let unsynced_from = unsynced_from.max(synced_to);
     let outcomes = OnceCell::new();
     let reached = reached_offset(location, options, hints);
-    let loader =
-        LogLoader { location, deletions, options, hints, reached, unsynced_from, snapshot, now_ms, outcomes };
+    let loader = LogLoader {
+        location,
+        deletions,
+        options,
+        hints,
+        reached,
+        unsynced_from,
+        has_synced_markers: files.has_synced_markers,
+        snapshot,
+        now_ms,
+        outcomes,
+    };
     loader.load_segments(&mut loaded, &files, rebuild_from)?;
     loader.snapshot.report_lost_end(location, loaded.log_end_offset);
     losses::sort_out_orphans(&loader, &mut loaded, &files)?;
@@ -247,6 +275,8 @@ struct LogLoader<'a> {
     reached: Offset,
     /// The batches from this offset on may be only in the page cache.
     unsynced_from: Offset,
+    /// The process that crashed has ended a transaction only once its markers were synced.
+    has_synced_markers: bool,
     snapshot: FoundSnapshot,
     now_ms: i64,
     /// Read when a transaction is open at a loss.
@@ -602,10 +632,14 @@ impl LogLoader<'_> {
 fn read_topic_id(location: &LogLocation) -> Result<Option<Uuid>, StorageError> {
     let path = location.named(PARTITION_METADATA_FILE);
     let bytes = read_small(&*location.disk, &path).map_err(StorageError::io("read", &path))?;
-    match parse_partition_metadata(&bytes.unwrap_or_default()) {
+    let bytes = bytes.unwrap_or_default();
+    match parse_partition_metadata(&bytes) {
         Ok(topic_id) => Ok(Some(topic_id)),
         Err(error) => {
-            tracing::warn!(path = %path.display(), %error, "partition.metadata is malformed and ignored");
+            // A power failure leaves it empty in a log that has never had a record.
+            if !bytes.is_empty() {
+                tracing::warn!(path = %path.display(), %error, "partition.metadata is malformed and ignored");
+            }
             let removed = location.disk.remove_file(&path);
             removed.map_err(StorageError::io("remove", &path))?;
             Ok(None)

@@ -22,13 +22,14 @@ pub struct RecoveryPreview {
     pub cut_offset: Offset,
 }
 
-/// Runs the recovery of an only replica on the host's disk, without changing a file.
+/// Runs the recovery of an only replica on `host`, without changing a file.
 pub fn preview_recovery(
+    host: &Arc<dyn Disk>,
     dir: &Path,
     options: LogOptions,
     hints: OpenHints,
 ) -> Result<RecoveryPreview, StorageError> {
-    let disk: Arc<dyn Disk> = OverlayDisk::for_reader();
+    let disk: Arc<dyn Disk> = OverlayDisk::for_reader(Arc::clone(host));
     let options = LogOptions {
         owns_transactions: true,
         saves_cut_bytes: false,

@@ -157,8 +157,7 @@ pub(super) fn markers_after_truncation(
         return Ok(Vec::new());
     }
     let LostMarkers { proven: mut markers, unknown } = lost_markers(loader, loaded)?;
-    // With `flush.messages=1`, a transaction ends only once its marker is synced, so a crash cannot have lost that.
-    let may_have_lost_marker = loader.options.flush_messages > 1;
+    let may_have_lost_marker = !loader.has_synced_markers;
     let dir = &loader.location.dir;
     for transaction in unknown {
         if transaction.has_ended || (may_have_lost_marker && transaction.next_batch.is_some()) {

@@ -576,7 +576,7 @@ impl ReadFile for FaultyFile {
 
 impl DiskFile for FaultyFile {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
-        let bytes = pieces.iter().flat_map(|piece| piece.iter().copied()).collect::<Vec<u8>>();
+        let bytes = pieces.iter().map(|piece| &**piece).collect::<Vec<&[u8]>>().concat();
         let now_ms = self.now_ms.load(Ordering::Relaxed);
         self.state.lock().write(self, &bytes, position, now_ms)?;
         self.stats.of(self.kind).bytes_written.fetch_add(bytes.len() as u64, Ordering::Relaxed);

@@ -21,7 +21,7 @@ use super::{
 
 #[derive(Debug)]
 pub struct OverlayDisk {
-    host: Arc<RealDisk>,
+    host: Arc<dyn Disk>,
     entries: Mutex<Entries>,
     written: Arc<Written>,
     /// Whether a change fails where it would on the host.
@@ -83,21 +83,16 @@ pub fn check_write_access(path: &Path) -> io::Result<()> {
 
 impl OverlayDisk {
     pub fn new() -> Arc<Self> {
-        Self::checking_access(true)
+        Self::over(RealDisk::new(), true)
     }
 
     /// For a user who may only read the files.
-    pub(crate) fn for_reader() -> Arc<Self> {
-        Self::checking_access(false)
+    pub(crate) fn for_reader(host: Arc<dyn Disk>) -> Arc<Self> {
+        Self::over(host, false)
     }
 
-    fn checking_access(checks_access: bool) -> Arc<Self> {
-        Arc::new(Self {
-            host: RealDisk::new(),
-            entries: Mutex::default(),
-            written: Arc::default(),
-            checks_access,
-        })
+    fn over(host: Arc<dyn Disk>, checks_access: bool) -> Arc<Self> {
+        Arc::new(Self { host, entries: Mutex::default(), written: Arc::default(), checks_access })
     }
 
     /// Why its temporary file could not be written. The real directory would have had no such failure.

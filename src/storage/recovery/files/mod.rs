@@ -19,8 +19,8 @@ use crate::gaps::has_time_entries;
 use crate::guard::is_refusal;
 use crate::kept::rename_to_kept;
 use crate::log_files::{
-    DELETED_SUFFIX, LogLocation, RECOVERY_SNAPSHOT_FILE, Suffix, UNFINISHED_REPAIR_FILE, file_name,
-    gap_checkpoint_name, parse_file_name, parse_gap_checkpoint, parse_swap_name,
+    DELETED_SUFFIX, LogLocation, RECOVERY_SNAPSHOT_FILE, SYNCED_MARKERS_FILE, Suffix, UNFINISHED_REPAIR_FILE,
+    file_name, gap_checkpoint_name, parse_file_name, parse_gap_checkpoint, parse_swap_name,
 };
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, SCAN_WINDOW, Scanner};
@@ -48,6 +48,7 @@ pub(super) struct Files {
     pub(super) has_epochs: bool,
     pub(super) has_mirror: bool,
     pub(super) has_recovery_snapshot: bool,
+    pub(super) has_synced_markers: bool,
     has_unfinished_repair: bool,
 }
 
@@ -86,6 +87,7 @@ pub(super) fn list_files(location: &LogLocation) -> Result<(Files, Vec<Segment>)
                 Some((base, Suffix::TimeIndex)) => _ = deleted_indexes.insert(base),
                 _ => {}
             }
+            files.has_synced_markers |= name == SYNCED_MARKERS_FILE;
             temporary.push(name);
         } else if let Some((base, suffix)) = parse_swap_name(&name) {
             swaps.entry(base).or_default().insert(suffix);
