@@ -1,5 +1,5 @@
-//! Manages a broker's replica fetchers (Kafka's `ReplicaFetcherManager`): `num.replica.fetchers` per leader. Each
-//! followed partition belongs to one of its leader's fetchers.
+//! Manages a broker's replica fetchers (Kafka's `ReplicaFetcherManager`): each followed partition belongs to one of its
+//! leader's `num.replica.fetchers`. A fetcher pauses for its syncs, so partitions that need none have as many of their own.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -54,7 +54,8 @@ impl Fetchers {
             let following = partition.following().filter(|following| following.leader != BrokerId::NONE);
             inner.end(&key);
             if let Some(following) = following {
-                let slot = (following.leader.0, key.slot(fetchers));
+                let first = if partition.config().flush_messages > 1 { fetchers } else { 0 };
+                let slot = (following.leader.0, first + key.slot(fetchers));
                 inner.begin(slot, key, partition, self);
             }
         }

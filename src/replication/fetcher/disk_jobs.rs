@@ -1,16 +1,18 @@
-//! The work of a fetcher that syncs: flushes, truncations and second logs. It runs on blocking threads, and the fetcher
-//! leaves its partition out of the session meanwhile.
+//! The work of a fetcher that waits for the disk. Truncations and second logs run on blocking threads, and the sync of new
+//! batches needs none. The fetcher leaves the partition out of the session meanwhile.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use klamm_storage::disk::concurrent_syncs_max;
+use klamm_types::{LeaderEpoch, Offset};
 use tokio::sync::Semaphore;
 use tokio::task::{JoinSet, spawn_blocking};
 
 use crate::follower_session::Key;
-use crate::partition::PartitionError;
+use crate::partition::{Partition, PartitionError};
 use crate::refetch::Refetch;
+use crate::waiters::Waiter;
 
 const THREADS_MAX: usize = 64;
 
@@ -19,10 +21,19 @@ pub(super) type Outcome = Result<Next, PartitionError>;
 /// How a partition continues after a response.
 pub(super) enum Next {
     Fetch,
+    /// The new batches need a sync, and the leader had reached this high watermark.
+    Sync(Committed),
     /// Fetch into the second log.
     Refetch(Box<Refetch>),
     BackOff,
     DiskJob(Box<dyn FnOnce() -> Outcome + Send>),
+}
+
+/// Within its epoch, a leader's high watermark does not fall.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Committed {
+    pub(super) epoch: LeaderEpoch,
+    pub(super) high_watermark: Offset,
 }
 
 /// Limits the disk jobs of all fetchers.
@@ -67,6 +78,19 @@ impl DiskJobs {
                 job()
             });
             (key, outcome.await.unwrap_or(Ok(Next::BackOff)))
+        });
+    }
+
+    pub(super) fn wait_for_sync(&mut self, key: Key, partition: Arc<Partition>) {
+        self.keys.insert(key);
+        self.running.spawn(async move {
+            loop {
+                let waiter = Waiter::new(i64::MAX);
+                if !partition.wait_for_sync(&waiter) {
+                    return (key, Ok(Next::Fetch));
+                }
+                waiter.await;
+            }
         });
     }
 

@@ -9,6 +9,7 @@ mod disk_jobs;
 mod log_starts;
 mod responses;
 
+use std::cell::RefCell;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,8 +24,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::{info, warn};
 
-use self::disk_jobs::DiskJobs;
 pub(super) use self::disk_jobs::DiskThreads;
+use self::disk_jobs::{Committed, DiskJobs};
 use self::log_starts::LogStarts;
 use crate::follower_session::{Key, Session, SessionResponse, key_of};
 use crate::partition::{Partition, PartitionError};
@@ -128,6 +129,8 @@ pub(super) struct ReplicaFetcher {
     with_losses: HashSet<Key>,
     /// When the fetcher began to fill the logs that were empty.
     begun_ms: HashMap<Key, i64>,
+    /// From the last response whose batches needed a sync.
+    committed: HashMap<Key, Committed>,
     /// When the last fetch was sent. Its response may be as old, if the process was suspended since.
     requested_ms: i64,
     /// The leader is unreachable, and that has been logged.
@@ -160,6 +163,7 @@ impl ReplicaFetcher {
             short_of_space: HashSet::new(),
             with_losses: HashSet::new(),
             begun_ms: HashMap::new(),
+            committed: HashMap::new(),
             requested_ms: 0,
             is_disconnected: false,
             may_cancel_at: Duration::ZERO,
@@ -247,6 +251,7 @@ impl ReplicaFetcher {
                     self.short_of_space.remove(&key);
                     self.with_losses.remove(&key);
                     self.begun_ms.remove(&key);
+                    self.committed.remove(&key);
                     self.log_starts.forget(&key);
                     self.session.forget(key);
                     self.partitions.remove(&key);
@@ -342,14 +347,7 @@ impl ReplicaFetcher {
 
     /// `None` if no partition can be fetched now.
     fn next_request(&mut self, config: &BrokerConfig) -> Option<FetchRequest> {
-        let positions = |key: &Key| {
-            let partition = self.partitions.get(key).filter(|_| !self.disk_jobs.has(key))?;
-            let own = partition.position()?;
-            let again = self.refetches.get(key).and_then(|refetch| refetch.lock().position(own));
-            let lost = self.with_losses.get(key).and_then(|_| partition.position_of_loss(own));
-            Some((again.or(lost).unwrap_or(own), partition.id().clone()))
-        };
-        let mut request = self.session.request(self.leader, positions);
+        let mut request = self.request_positions();
         if self.session.is_empty() {
             self.session.reset();
             return None;
@@ -375,6 +373,28 @@ impl ReplicaFetcher {
             request.max_wait_ms = request.max_wait_ms.min(FETCH_WAIT_MS_BESIDE_DISK);
         }
         Some(request)
+    }
+
+    /// A log may need a sync without having got a response, as after it has led.
+    fn request_positions(&mut self) -> FetchRequest {
+        let unsynced = RefCell::new(Vec::new());
+        let mut session = std::mem::take(&mut self.session);
+        let request = session.request(self.leader, |key| {
+            let partition = self.partitions.get(key).filter(|_| !self.disk_jobs.has(key))?;
+            let own = partition.position()?;
+            if self.must_sync_before(&own, partition) {
+                unsynced.borrow_mut().push((*key, Arc::clone(partition)));
+                return None;
+            }
+            let again = self.refetches.get(key).and_then(|refetch| refetch.lock().position(own));
+            let lost = self.with_losses.get(key).and_then(|_| partition.position_of_loss(own));
+            Some((again.or(lost).unwrap_or(own), partition.id().clone()))
+        });
+        self.session = session;
+        for (key, partition) in unsynced.into_inner() {
+            self.disk_jobs.wait_for_sync(key, partition);
+        }
+        request
     }
 
     /// Resolves when the fetch in flight should be canceled for an urgent partition.

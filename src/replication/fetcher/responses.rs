@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use tracing::{debug, info, warn};
 
 use super::ReplicaFetcher;
-use super::disk_jobs::{Next, Outcome};
+use super::disk_jobs::{Committed, Next, Outcome};
 use crate::divergence::Resume;
 use crate::follower::{FetchPosition, FetchedData, FollowerAppend};
 use crate::follower_session::{Key, key_of};
@@ -93,6 +93,14 @@ impl ReplicaFetcher {
                 self.refetches.insert(key, Mutex::new(*refetch));
                 self.continue_with(key, Ok(Next::Fetch));
             }
+            Ok(Next::Sync(committed)) => {
+                self.committed.insert(key, committed);
+                if partition.position().is_some_and(|own| self.must_sync_before(&own, partition)) {
+                    self.disk_jobs.wait_for_sync(key, Arc::clone(partition));
+                } else {
+                    self.continue_with(key, Ok(Next::Fetch));
+                }
+            }
             Ok(Next::BackOff) => self.delay(key),
             Ok(Next::DiskJob(job)) => self.disk_jobs.start(key, job),
             // The directory has logged it.
@@ -112,6 +120,16 @@ impl ReplicaFetcher {
                 self.delay(key);
             }
         }
+    }
+
+    /// A fetch tells the leader that this replica has the records before its offset. One that stays below the high watermark
+    /// commits nothing and joins no ISR, so a replica that catches up need not wait for its disk.
+    pub(super) fn must_sync_before(&self, own: &FetchPosition, partition: &Partition) -> bool {
+        let committed = self.committed.get(&key_of(partition));
+        if committed.is_some_and(|it| it.epoch == own.leader_epoch && own.fetch_offset < it.high_watermark) {
+            return false;
+        }
+        partition.peek_log(Log::is_flush_due_by_count)
     }
 
     /// Applies a response without an error to the partition's own log.
@@ -135,7 +153,7 @@ impl ReplicaFetcher {
             let is_caught_up = requested.fetch_offset >= sent.high_watermark;
             return Ok(disk_job(move || {
                 if is_caught_up {
-                    return append(partition, &requested, &data, now_ms);
+                    return append(&partition, &requested, &data, now_ms);
                 }
                 // These records may need a second log, so they are fetched again when the lock is free.
                 drop(partition.lock());
@@ -151,9 +169,9 @@ impl ReplicaFetcher {
             return Ok(next);
         }
         if !sent.bytes.is_empty() && partition.may_sync_to_append() {
-            return Ok(disk_job(move || append(partition, &requested, &data, now_ms)));
+            return Ok(disk_job(move || append(&partition, &requested, &data, now_ms)));
         }
-        append(partition, &requested, &data, now_ms)
+        append(&partition, &requested, &data, now_ms)
     }
 
     /// Whether the response must not be appended to the partition's own log.
@@ -273,18 +291,12 @@ fn disk_job(job: impl FnOnce() -> Outcome + Send + 'static) -> Next {
     Next::DiskJob(Box::new(job))
 }
 
-fn append(
-    partition: Arc<Partition>,
-    requested: &FetchPosition,
-    data: &PartitionData,
-    now_ms: i64,
-) -> Outcome {
+fn append(partition: &Partition, requested: &FetchPosition, data: &PartitionData, now_ms: i64) -> Outcome {
     match partition.append_fetched(requested, &fetched_data(data), now_ms)? {
-        // Flush first, because the next fetch tells the leader that this replica has the records.
-        FollowerAppend::Done { must_flush: true, .. } => Ok(disk_job(move || {
-            partition.flush_as(klamm_storage::FlushKind::Records)?;
-            Ok(Next::Fetch)
-        })),
+        FollowerAppend::Done { must_flush: true, .. } => {
+            let high_watermark = Offset(data.high_watermark);
+            Ok(Next::Sync(Committed { epoch: requested.leader_epoch, high_watermark }))
+        }
         FollowerAppend::Done { .. } | FollowerAppend::Ignored => Ok(Next::Fetch),
     }
 }
