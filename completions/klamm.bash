@@ -4779,7 +4779,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__serve)
-            opts="-d -h --dir --listen --advertise --node --quorum --tls --user --audit-log --audit-allowed --tier --metrics --registry --topic --durable --environment --cluster-id --config --set --timeout --help"
+            opts="-d -h --dir --listen --advertise --node --quorum --tls --user --audit-log --audit-allowed --tier --metrics --registry --topic --no-sync --durable --environment --cluster-id --config --set --timeout --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0

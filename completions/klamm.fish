@@ -78,7 +78,8 @@ complete -c klamm -n "__fish_klamm_using_subcommand serve" -l config -d 'A serve
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l set -d 'Set a Kafka configuration key; overrides the file. klamm adds some of its own, such as klamm.memory.limit.bytes' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l timeout -d 'Time out if a command that holds the directory does not respond for this long' -r
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l audit-allowed -d 'Also write allowed requests to the audit log'
-complete -c klamm -n "__fish_klamm_using_subcommand serve" -l durable -d 'Acknowledge records only when they are flushed to disk, so that they survive a power failure; concurrent requests share one fsync'
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -l no-sync -d 'Acknowledge records before they are on the disk, as Apache Kafka does; a power failure can then take them'
+complete -c klamm -n "__fish_klamm_using_subcommand serve" -l durable -d 'Acknowledge records only when they are on the disk, as by default, even if --config says otherwise'
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -l environment -d 'Read settings from environment variables like Kafka\'s container images: KAFKA_NUM_PARTITIONS=3 is num.partitions=3'
 complete -c klamm -n "__fish_klamm_using_subcommand serve" -s h -l help -d 'Print help (see more with \'--help\')'
 complete -c klamm -n "__fish_klamm_using_subcommand produce" -s D -l delimiter -d 'The record delimiter. If it is empty, each file is one record. Escapes: \\n \\t \\r \\0 \\xNN' -r

@@ -8,6 +8,11 @@
 klamm=$1
 shift
 directory=$(mktemp -d) || exit
+# Nothing in that directory has to survive a power failure.
+case " $* " in
+  *" --durable "* | *" --no-sync "* | *log.flush.interval.messages*) ;;
+  *) set -- --no-sync "$@" ;;
+esac
 "$klamm" serve -d "$directory" --listen 127.0.0.1:0 "$@" < /dev/null &
 broker=$!
 # Whoever reads the line sees the end of the output, too, if the broker could not start.

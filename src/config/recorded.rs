@@ -264,9 +264,13 @@ mod tests {
                      log.message.timestamp.type=LogAppendTime log.cleaner.min.cleanable.ratio=0.25 \
                      offsets.retention.minutes=2 log.cleaner.threads=0 log.cleaner.enable=false";
         let command = command(&RecordedDefaults::parse(recorded(flags).render().as_bytes()).unwrap());
-        let flush_ms = command.topic_defaults.flush_ms;
+        let TopicConfig { flush_messages, flush_ms, .. } = command.topic_defaults;
+        assert_eq!((flush_messages, serve(flags).topic_defaults.flush_messages), (i64::MAX, 1));
         assert!(flush_ms < 1_000);
-        assert_eq!(command.topic_defaults, TopicConfig { flush_ms, ..serve(flags).topic_defaults });
+        assert_eq!(
+            command.topic_defaults,
+            TopicConfig { flush_messages, flush_ms, ..serve(flags).topic_defaults }
+        );
         assert_eq!(command.cleaner, serve(flags).cleaner);
         assert_eq!(command.groups.offsets_retention_ms, 120_000);
     }

@@ -168,7 +168,7 @@ impl TopicConfig {
             delays_delivery: view.value(DELAY_ENABLE) == Value::Boolean(true),
             delete_retention_ms: view.integer("delete.retention.ms"),
             file_delete_delay_ms: view.integer("file.delete.delay.ms"),
-            flush_messages: view.integer("flush.messages"),
+            flush_messages: view.flush_messages(),
             flush_ms: view.flush_ms(),
             follower_throttled: ThrottledReplicas::of(&view.list("follower.replication.throttled.replicas")),
             index_interval_bytes: view.size("index.interval.bytes"),
@@ -302,6 +302,14 @@ impl View<'_> {
 
     pub(super) fn cleanup_policy(&self) -> CleanupPolicy {
         CleanupPolicy::parse(&self.list(CLEANUP_POLICY).join(","))
+    }
+
+    /// A command does not wait for each batch, unless the user asks for that.
+    fn flush_messages(&self) -> i64 {
+        if self.layers.is_command && !self.is_set("flush.messages") {
+            return i64::MAX;
+        }
+        self.integer("flush.messages")
     }
 
     fn flush_ms(&self) -> i64 {

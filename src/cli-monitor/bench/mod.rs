@@ -123,7 +123,7 @@ impl CommonArgs {
 }
 
 pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
-    if !matches!(args.bench, Bench::Consume(_) | Bench::Connect(_)) {
+    if args.bench.writes() {
         for topic in &args.bench.shared().topics {
             whole_topic(topic, "this benchmark uses whole topics").map_err(usage)?;
         }
@@ -134,7 +134,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let shared = args.bench.shared();
     let json = shared.json;
     let report = match shared.connection().target()? {
-        Target::Cluster(_) => args.bench.run(output)?,
+        Target::Cluster(_) => args.bench.report(setup::Broker::Served, output)?,
         Target::Dir(dir) => {
             // Wrong properties must be reported before the directory is opened.
             shared.connection().client_config(&mut Output::discard())?;
@@ -142,7 +142,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
             let (embedded, address) = runtime.block_on(Embedded::listening(&dir, shared.timeout))?;
             shared.bootstrap = Some(address);
             shared.dir = None;
-            let report = args.bench.run(output);
+            let report = args.bench.report(setup::Broker::InProcess, output);
             runtime.block_on(embedded.stop_after(report.is_err()))?;
             report?
         }
@@ -164,6 +164,20 @@ impl Bench {
             Self::Share(args) => &mut args.shared,
             Self::Connect(args) => &mut args.shared,
         }
+    }
+
+    fn writes(&self) -> bool {
+        !matches!(self, Self::Consume(_) | Self::Connect(_))
+    }
+
+    fn report(&mut self, broker: setup::Broker, output: &mut Output) -> anyhow::Result<Report> {
+        let mut report = self.run(output)?;
+        if self.writes() {
+            let shared = self.shared();
+            let targets = setup::targets(&shared.connection(), &shared.topics[..1], &mut Output::discard())?;
+            report.flush_messages = setup::flush_messages(&targets[0], broker, shared.timeout)?;
+        }
+        Ok(report)
     }
 
     fn run(&self, output: &mut Output) -> anyhow::Result<Report> {

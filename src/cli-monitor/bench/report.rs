@@ -124,6 +124,9 @@ pub struct Report {
     /// From a record's due time to its delivery to a consumer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub end_to_end_us: Option<Latencies>,
+    /// Of the first topic, for a benchmark that writes. With 1, each acknowledgement has waited for the disk.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub flush_messages: Option<i64>,
     /// The processes of `--pid`.
     pub processes: Vec<ProcessUse>,
     pub generator: ProcessUse,
@@ -186,6 +189,11 @@ impl Report {
             if let Some(latencies) = latencies {
                 output.line(format_args!("{name:<12}{}", latencies.line()))?;
             }
+        }
+        if let Some(messages) = self.flush_messages {
+            let when = if messages == 1 { "before" } else { "not before" };
+            output
+                .line(format_args!("syncs       {when} each acknowledgement (flush.messages={messages})"))?;
         }
         for process in &self.processes {
             output.line(format_args!("{:<12}{}", "broker", process.line()))?;

@@ -107,6 +107,7 @@ pub fn drive(
     let bytes = meter.bytes.load(Ordering::Relaxed);
     let (processes, generator) = measured.watch.stop(bytes)?;
     Ok(Report {
+        flush_messages: None,
         bench,
         topics: shared.topics.clone(),
         connections,

@@ -11,6 +11,7 @@ use klamm_cli_base::partitions::partition_hint;
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::{Address, Bootstrap, BrokerError, tunnel_advice};
 use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::describe_configs_request::{DescribeConfigsRequest, DescribeConfigsResource};
 use klamm_protocol::messages::list_offsets_request::{
     ListOffsetsPartition, ListOffsetsRequest, ListOffsetsTopic,
 };
@@ -149,6 +150,38 @@ pub fn pause(time: Duration) {
     let milliseconds = PollTimeout::try_from(time).unwrap_or(PollTimeout::ZERO);
     // The only possible failure is an early wakeup.
     let _ = nix::poll::poll(&mut [], milliseconds);
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Broker {
+    Served,
+    /// That of a command, which describes the default of `serve`, but does not wait for the disk by default.
+    InProcess,
+}
+
+/// The topic's `flush.messages`; `None` if the broker does not tell this user.
+pub fn flush_messages(
+    target: &PartitionLeader,
+    broker: Broker,
+    timeout: Duration,
+) -> anyhow::Result<Option<i64>> {
+    const TOPIC: i8 = 2;
+    const DEFAULT_CONFIG: i8 = 5;
+    let resource = DescribeConfigsResource {
+        resource_type: TOPIC,
+        resource_name: target.topic.as_str().into(),
+        configuration_keys: Some(vec!["flush.messages".into()]),
+        ..Default::default()
+    };
+    let request = DescribeConfigsRequest { resources: vec![resource], ..Default::default() };
+    let response = target.connect(timeout)?.call(&request)?;
+    let Some(config) = response.results.first().and_then(|result| result.configs.first()) else {
+        return Ok(None);
+    };
+    if broker == Broker::InProcess && config.config_source == DEFAULT_CONFIG {
+        return Ok(Some(i64::MAX));
+    }
+    Ok(config.value.as_deref().and_then(|value| value.parse().ok()))
 }
 
 /// The partition's [`EARLIEST`] or [`LATEST`] offset.

@@ -98,6 +98,7 @@ pub(super) const FLAGS: &[(&str, &str)] = &[
     ("--advertised-listeners --advertised-host --advertise-kafka-addr", "--advertise"),
     ("--join --peers --voters --seeds --controllers", "--quorum"),
     ("--fsync --sync", "--durable"),
+    ("--no-fsync --nosync --unsafe-bypass-fsync", "--no-sync"),
 ];
 
 /// Rows of guessed subcommands, and those that may be meant, the likeliest first.

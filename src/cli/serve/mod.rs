@@ -68,7 +68,7 @@ use topics::TopicArgs;
 Examples:
   klamm serve -d data
   klamm serve -d data --listen 127.0.0.1:0 --listen unix:/run/klamm.sock
-  klamm serve -d data --topic orders:3 --topic events:6:1,cleanup.policy=compact --durable
+  klamm serve -d data --topic orders:3 --topic events:6:1,cleanup.policy=compact
   klamm serve -d /disk1 -d /disk2 --listen 0.0.0.0:9092 --advertise kafka.example.org:9092
   klamm serve -d n1 --node 1 --listen 127.0.0.1:9092 --quorum 1@127.0.0.1:9192,2@127.0.0.1:9193,3@127.0.0.1:9194
   klamm serve -d data --listen 0.0.0.0:9093 --advertise kafka.example.org:9093 --tls --user anna

@@ -1,4 +1,4 @@
-//! `--topic` and `--durable`: bootstrap topics, and flushing before acknowledging.
+//! `--topic`, `--no-sync` and `--durable`: bootstrap topics, and whether acknowledgements wait for the disk.
 
 use std::collections::BTreeMap;
 
@@ -21,24 +21,35 @@ pub(super) struct TopicArgs {
     #[arg(long = "topic", value_name = "NAME[:PARTITIONS[:REPLICAS]][,KEY=VALUE…]", value_parser = parse)]
     pub topics: Vec<BootstrapTopic>,
 
-    /// Acknowledge records only when they are flushed to disk, so that they survive a power failure; concurrent
-    /// requests share one fsync
+    /// Acknowledge records before they are on the disk, as Apache Kafka does; a power failure can then take them
     ///
-    /// Equivalent to --set log.flush.interval.messages=1, and applies to internal topics too. A topic's own
-    /// flush.messages overrides it.
-    #[arg(long)]
+    /// Equivalent to --set log.flush.interval.messages=9223372036854775807, and applies to internal topics too. A topic's
+    /// own flush.messages overrides it.
+    #[arg(long, conflicts_with = "durable")]
+    pub no_sync: bool,
+
+    /// Acknowledge records only when they are on the disk, as by default, even if --config says otherwise
+    ///
+    /// Equivalent to --set log.flush.interval.messages=1. A topic's own flush.messages overrides it.
+    #[arg(long, hide_short_help = true)]
     pub durable: bool,
 }
 
 impl TopicArgs {
     pub(super) fn add_to(&self, settings: &mut Vec<(String, String)>) -> anyhow::Result<()> {
-        if !self.durable {
+        let (flag, wanted) = if self.durable {
+            ("--durable", 1.to_string())
+        } else if self.no_sync {
+            ("--no-sync", i64::MAX.to_string())
+        } else {
             return Ok(());
+        };
+        if let Some((_, value)) =
+            settings.iter().find(|(name, value)| name == FLUSH && value.trim() != wanted)
+        {
+            return Err(usage(format!("'{flag}' and '--set {FLUSH}={value}' contradict each other")));
         }
-        if let Some((_, value)) = settings.iter().find(|(name, value)| name == FLUSH && value.trim() != "1") {
-            return Err(usage(format!("'--durable' and '--set {FLUSH}={value}' contradict each other")));
-        }
-        settings.push((FLUSH.to_owned(), "1".to_owned()));
+        settings.push((FLUSH.to_owned(), wanted));
         Ok(())
     }
 }

@@ -4,7 +4,8 @@ use super::binary;
 use super::shell::Shell;
 
 const SEGMENT: &str = "d/t-0/00000000000000000000.log";
-const CHECKPOINTS_AT_ONCE: &str = "--set replica.high.watermark.checkpoint.interval.ms=10";
+/// With syncs, a journal would mend the damage that these tests do.
+const CHECKPOINTS_AT_ONCE: &str = "--no-sync --set replica.high.watermark.checkpoint.interval.ms=10";
 
 struct Node(Shell);
 

@@ -34,7 +34,9 @@ impl User {
     }
 
     pub fn serve(&mut self) {
-        self.0.start_broker("broker", "d", ONE_PARTITION_EACH).unwrap_or_else(|it| panic!("{}", it.details));
+        // With syncs, timing would decide whether a journal mends the damage that follows.
+        let flags = format!("--no-sync {ONE_PARTITION_EACH}");
+        self.0.start_broker("broker", "d", &flags).unwrap_or_else(|it| panic!("{}", it.details));
         self.run(r#"at="-b $broker_address""#, 0);
     }
 }

@@ -49,7 +49,8 @@ async fn pipelined_batches_get_their_offsets_in_order() {
 
 #[tokio::test]
 async fn requests_that_are_read_together_each_get_the_response_that_they_would_get_alone() {
-    let broker = TestBroker::start().await;
+    // A fetch finds records of `acks=0` at once only if they need no sync.
+    let broker = TestBroker::with(1, &[("log.flush.interval.messages", "1000")]).await;
     let mut client = broker.connect();
     client.create_topic("t", 2, &[]).await;
     // Partition, sequence, and the offset that is answered: runs, a repeat, a gap, and a partition that there is not.

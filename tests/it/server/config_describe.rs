@@ -8,8 +8,10 @@ use klamm_config::{BrokerConfig, DescribedConfig, Layers, properties};
 
 /// Where our defaults differ on purpose, and with them what is said.
 const OURS: &[&str] = &[
+    "flush.messages",
     "group.initial.rebalance.delay.ms",
     "listeners",
+    "log.flush.interval.messages",
     "max.connections",
     "offsets.topic.replication.factor",
     "process.roles",

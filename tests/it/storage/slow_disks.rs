@@ -169,7 +169,7 @@ async fn rolls_wait_for_no_sync_and_delay_no_required_flush() {
     let pair = start().await;
     pair.create("durable", 1, BOTH, &[("flush.messages", "1")]).await;
     // More than there are threads for their flushes.
-    pair.create("slow", 17, BOTH, &[ROLLING]).await;
+    pair.create("slow", 17, BOTH, &[ROLLING, ("flush.messages", "1000")]).await;
     let append_to_all = async |second| {
         for partition in 0..17 {
             completes("a roll", produce(&pair, "slow", partition, second)).await;

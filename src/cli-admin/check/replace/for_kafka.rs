@@ -21,6 +21,9 @@ const REQUIRED: &[&[&str]] = &[
     &["controller.quorum.voters", "controller.quorum.bootstrap.servers"],
 ];
 
+/// Its default is 1 only in klamm.
+const FLUSH: &str = "log.flush.interval.messages";
+
 /// Kafka's releases, each with its highest `metadata.version`.
 const RELEASES: &[(i16, &str)] =
     &[(21, "3.9"), (25, "4.0"), (27, "4.1"), (29, "4.2"), (30, "4.3"), (33, "4.4")];
@@ -59,6 +62,15 @@ pub(super) fn of_file(review: &NodeReview) -> Vec<Finding> {
         if is_klamm_only(Scope::Broker, name, value) {
             findings.push(Finding::warning("settings", format!("Apache Kafka ignores {name}"), None));
         }
+    }
+    if review.setting(FLUSH).is_none() {
+        let found =
+            "Apache Kafka acknowledges records before they are on the disk, so a power failure can take them";
+        findings.push(Finding::warning(
+            "settings",
+            found,
+            Some(format!("to keep syncing, add {FLUSH}=1 to the file")),
+        ));
     }
     let listeners = review.config.iter().flat_map(|config| &config.listeners);
     for listener in listeners.filter(|it| matches!(it.address, klamm_config::ListenAddress::Unix(_))) {

@@ -123,7 +123,9 @@ impl Original {
 
 fn write_node(shell: &mut Shell, is_tiered: bool) -> Result<(), Violation> {
     let start = |shell: &mut Shell| {
-        shell.start_broker("broker", "d", &format!("{FLAGS} {}", if is_tiered { TIER_FLAGS } else { "" }))?;
+        // With syncs, timing would decide whether the killed broker leaves a journal.
+        let flags = format!("--no-sync {FLAGS} {}", if is_tiered { TIER_FLAGS } else { "" });
+        shell.start_broker("broker", "d", &flags)?;
         shell.must(r#"at="-b $broker_address""#)
     };
     start(shell)?;

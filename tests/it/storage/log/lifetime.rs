@@ -537,7 +537,7 @@ fn what_a_killed_process_left_unflushed_is_flushed_before_it_is_shown() {
     assert_eq!(log.visible_end_offset(), Offset(0));
     drop(log);
     let (log, _) = world.reopen_unclean(Offset(0));
-    assert_eq!((log.visible_end_offset(), log.flushed_offset()), (Offset(5), Offset(5)));
+    assert_eq!((log.visible_end_offset(), log.durable_offset()), (Offset(5), Offset(5)));
 }
 
 #[test]
