@@ -123,9 +123,16 @@ const LOSSES: [fn(&Path); 5] = [
     |segment| fs::remove_file(segment).unwrap(),
     |segment| fs::write(segment, "").unwrap(),
     |segment| fs::rename(segment, segment.with_extension("old")).unwrap(),
-    |segment| fs::remove_dir_all(segment.parent().unwrap()).unwrap(),
-    |segment| fs::remove_dir_all(segment.ancestors().nth(2).unwrap()).unwrap(),
+    |segment| remove_busy_directory(segment.parent().unwrap()),
+    |segment| remove_busy_directory(segment.ancestors().nth(2).unwrap()),
 ];
+
+/// Removes a directory in which a background flush may be creating files.
+fn remove_busy_directory(path: &Path) {
+    while let Err(error) = fs::remove_dir_all(path) {
+        assert_eq!(error.kind(), std::io::ErrorKind::DirectoryNotEmpty);
+    }
+}
 
 #[test]
 fn a_holder_fails_when_its_segment_is_lost() {
