@@ -3,6 +3,7 @@
 mod buckets;
 mod crash;
 mod ends;
+mod power;
 mod rescue;
 mod times;
 
