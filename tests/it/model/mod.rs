@@ -11,6 +11,7 @@ mod log_ends;
 mod log_files;
 mod overtaking;
 mod positions;
+mod power;
 mod programs;
 mod readers;
 mod repairs;
@@ -195,7 +196,7 @@ fn no_record_is_lost_or_hidden_in_a_long_run() {
 
 #[test]
 fn model_and_broker_agree_on_a_cleanup_policy_that_a_restart_omits() {
-    let serve = |settings| Step::Serve { settings, has_file: false, is_durable: false };
+    let serve = |settings| Step::Serve { settings, has_file: false, syncs: true };
     let steps = [
         serve(Settings::from([("cleanup.policy", "compact")])),
         Step::StopServing { signal: "TERM" },

@@ -106,10 +106,14 @@ pub enum Step {
     Serve {
         settings: Settings,
         has_file: bool,
-        is_durable: bool,
+        syncs: bool,
     },
     StopServing {
         signal: Name,
+    },
+    /// The broker gets a burst of records for the topic, and then loses its power.
+    FailPower {
+        topic: Name,
     },
     /// `location` selects the segment or the batch, among those to which the harm can be done.
     Damage {
@@ -279,6 +283,11 @@ const KINDS: &[Kind] = &[
         steps: serve,
     },
     Kind { name: "serve", weight: |plan| when(plan.is_serving, 10), steps: stop_serving },
+    Kind {
+        name: "power",
+        weight: |plan| when(plan.is_serving && plan.writers == 0, 5),
+        steps: || topic().prop_map(|topic| Step::FailPower { topic }).boxed(),
+    },
     Kind { name: "damage", weight: |plan| when(plan.is_idle() && plan.produced > 1, 7), steps: damage },
     Kind { name: "put-back", weight: |plan| when(plan.is_idle() && plan.is_damaged, 6), steps: put_back },
     Kind {
@@ -458,8 +467,8 @@ fn delete_topic() -> BoxedStrategy<Step> {
 }
 
 fn serve() -> BoxedStrategy<Step> {
-    (settings(), any::<bool>(), prop::bool::weighted(0.2))
-        .prop_map(|(settings, has_file, is_durable)| Step::Serve { settings, has_file, is_durable })
+    (settings(), any::<bool>(), prop::bool::weighted(0.8))
+        .prop_map(|(settings, has_file, syncs)| Step::Serve { settings, has_file, syncs })
         .boxed()
 }
 
@@ -550,7 +559,7 @@ impl ReferenceStateMachine for Plan {
             Step::EndWriter { .. } => plan.writers = plan.writers.saturating_sub(1),
             Step::Terminate { .. } => plan.has_transaction = false,
             Step::Serve { .. } => plan.is_serving = true,
-            Step::StopServing { .. } => plan.is_serving = false,
+            Step::StopServing { .. } | Step::FailPower { .. } => plan.is_serving = false,
             Step::Damage { .. } => plan.is_damaged = true,
             Step::PutBack | Step::Repair => plan.is_damaged = false,
             _ => {}

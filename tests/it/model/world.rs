@@ -97,7 +97,8 @@ impl World {
             Step::Trim { topic, partition, record, route } => self.trim(topic, *partition, *record, *route),
             Step::Erase { topic, partition, record, by } => self.erase(topic, *partition, *record, *by),
             Step::DeleteTopic { topic, route } => self.delete_topic(topic, *route),
-            Step::Serve { settings, has_file, is_durable } => self.serve(settings, *has_file, *is_durable),
+            Step::Serve { settings, has_file, syncs } => self.serve(settings, *has_file, *syncs),
+            Step::FailPower { topic } => self.fail_power(topic),
             Step::StopServing { signal } => self.stop_serving(signal),
             Step::Damage { topic, partition, harm, location } => {
                 self.damage(topic, *partition, *harm, *location)
@@ -293,7 +294,7 @@ impl World {
         self.end_writers_of_deleted(topic)
     }
 
-    fn serve(&mut self, settings: &Settings, has_file: bool, is_durable: bool) -> Result<(), Violation> {
+    fn serve(&mut self, settings: &Settings, has_file: bool, syncs: bool) -> Result<(), Violation> {
         if self.model.is_served {
             return Ok(());
         }
@@ -304,8 +305,8 @@ impl World {
             self.must(&format!("printf '%s\\n' {} > server.properties", pairs.join(" ")))?;
             flags = "--config server.properties".to_owned();
         }
-        if is_durable {
-            flags.push_str(" --durable");
+        if !syncs {
+            flags.push_str(" --no-sync");
         }
 
         self.model.is_created_by_serve |= !self.has_directory();
@@ -314,7 +315,7 @@ impl World {
         self.shell.start_broker("broker", &self.directory.clone(), &flags)
     }
 
-    fn stop_serving(&mut self, signal: Name) -> Result<(), Violation> {
+    pub fn stop_serving(&mut self, signal: Name) -> Result<(), Violation> {
         if !self.model.is_served {
             return Ok(());
         }

@@ -1,6 +1,7 @@
 //! Every place that writes to a file of a log directory either checks the space first, or says why it need not.
 //!
-//! A new copy of stored data uses `CopyFile`, which needs no row here.
+//! A new copy of stored data uses `CopyFile`, which needs no row here. And whoever changes a segment does so under the journal's
+//! rule, so that no entry brings removed records back.
 
 use std::collections::BTreeMap;
 
@@ -42,6 +43,16 @@ const WRITERS: &[(&str, usize, Space)] = &[
     ("storage/disk/rewrite.rs", 2, IN_PLACE),
     ("storage/guard/mod.rs", 1, NotNeeded("it passes the writes of the others on")),
     ("storage/index_file.rs", 1, SMALL),
+    (
+        "storage/journal/file.rs",
+        1,
+        NotNeeded("`journal/writer.rs` checks a `Demand` before a file begins, and when it grows"),
+    ),
+    (
+        "storage/journal/write_back.rs",
+        1,
+        NotNeeded("acknowledged records cannot be given up, and had their space before"),
+    ),
     ("storage/last_command.rs", 1, SMALL),
     ("storage/log/lifecycle.rs", 1, SMALL),
     ("storage/log/mirror.rs", 2, CheckedBy(".has_space(")),
@@ -82,5 +93,82 @@ fn every_writer_checks_the_space_or_has_a_reason_not_to() {
         }
     }
     findings.extend(rows.keys().map(|path| format!("src/{path} does not exist")));
+    report(&findings);
+}
+
+/// The calls after which a path may lead to other bytes, or to none.
+const CHANGES: [&str; 7] = [
+    ".rename(",
+    "fs::rename(",
+    ".set_len(",
+    ".remove_file(",
+    ".remove_dir(",
+    "Access::Replace",
+    ".write_at(",
+];
+
+enum Journal {
+    /// It gets the guarded disk of a log directory, which announces each change, and makes no disk of its own.
+    Guarded,
+    /// It runs after this file, which holds the lock, has written the journal back.
+    WrittenBackBy(&'static str),
+    Unaffected(&'static str),
+}
+
+use Journal::{Guarded, Unaffected, WrittenBackBy};
+
+const REPAIR: Journal = WrittenBackBy("cli-inspect/verify/repair_session.rs");
+const ERASURE: Journal = WrittenBackBy("directory/erase/node.rs");
+const NO_SEGMENT: Journal = Unaffected("it changes no segment of a partition");
+const A_DISK: Journal = Unaffected("it is a disk, and does what its caller asks");
+const NO_BROKER: Journal = Unaffected("it changes a backup or a copy on which no broker has run");
+
+/// The first row whose path begins that of a file counts.
+const CHANGERS: &[(&str, Journal)] = &[
+    ("bucket/", A_DISK),
+    ("cli-base/", NO_SEGMENT),
+    ("cli-copy/restore/", NO_BROKER),
+    ("cli-inspect/verify/", REPAIR),
+    ("cli-records/", NO_SEGMENT),
+    ("controller/", Unaffected("the metadata log syncs by itself")),
+    ("copier/", NO_BROKER),
+    ("directory/contents/", NO_SEGMENT),
+    ("directory/erase/", ERASURE),
+    ("directory/reader/stream.rs", NO_SEGMENT),
+    ("log-reader/verify/regular.rs", A_DISK),
+    ("log-reader/verify/repair/", REPAIR),
+    ("node/start/topic_defaults.rs", NO_SEGMENT),
+    ("server/access/audit_log.rs", NO_SEGMENT),
+    ("storage/directory/transfer.rs", WrittenBackBy("storage/directory/mod.rs")),
+    ("storage/disk/", A_DISK),
+    ("storage/erasure.rs", ERASURE),
+    ("storage/", Guarded),
+    ("test-support/", A_DISK),
+];
+
+#[test]
+fn every_change_of_a_segment_is_announced_to_the_journal_or_follows_its_removal() {
+    let sources = sources();
+    let has = |path: &str, words: &[&str]| {
+        let source = sources.iter().find(|source| source.path == path).unwrap();
+        source.code().iter().any(|(_, line)| words.iter().any(|word| line.contains(word)))
+    };
+    let mut findings = Vec::new();
+    for path in sources.iter().map(|source| &source.path).filter(|path| !path.ends_with("tests.rs")) {
+        if !has(path, &CHANGES) {
+            continue;
+        }
+        match CHANGERS.iter().find(|(start, _)| path.starts_with(start)) {
+            None => findings.push(format!("src/{path} changes files without a row for the journal")),
+            Some((_, Guarded)) if has(path, &["RealDisk", "std::fs"]) => {
+                findings.push(format!("src/{path} can change a segment behind the guarded disk"));
+            }
+            Some((_, WrittenBackBy(holder))) if !has(holder, &["write_back("]) => {
+                findings.push(format!("src/{path} needs src/{holder} to write the journal back"));
+            }
+            Some((_, Unaffected(why))) => assert!(!why.is_empty()),
+            Some(_) => {}
+        }
+    }
     report(&findings);
 }

@@ -6,6 +6,7 @@ mod damage;
 mod disks;
 mod failed_directories;
 mod follower_duties;
+mod journal;
 mod kafka_directories;
 mod log;
 pub mod moves;

@@ -9,12 +9,14 @@ use std::sync::Arc;
 use klamm_metadata::ElectionHistory;
 use klamm_record::{BatchBuilder, BatchHeader, Compression, assign_offsets, batches};
 use klamm_replication::truncation::truncate_to;
+use klamm_storage::checkpoint::JOURNAL_FILES;
 use klamm_storage::cleaner::{CleanError, Cleaning, CleaningLimits, CompactionRules, Progress};
 use klamm_storage::disk::read_small;
+use klamm_storage::journal::Retirement;
 use klamm_storage::{Checkpoint, Disk, Log, LogDirectory, LogOptions};
 use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_test_support::simulation::{count, count_if};
-use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition};
+use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
 use super::flaw::Flaw;
 use super::replica::Record;
@@ -73,7 +75,10 @@ impl Files {
 
     fn open(disk: Arc<FaultyDisk>, options: LogOptions, flaw: Option<Flaw>) -> Self {
         let shared: Arc<dyn Disk> = Arc::<FaultyDisk>::clone(&disk);
+        let has_file = |name: &&str| disk.stat(&Path::new(DIRECTORY).join(name)).unwrap().is_some();
         let directory = LogDirectory::open(&shared, Path::new(DIRECTORY)).unwrap();
+        count_if("journals that were written back", JOURNAL_FILES.iter().any(has_file));
+        directory.remove_clean_shutdown_file().unwrap();
         let mut log = match directory.plan(NOW_MS).unwrap().pop() {
             Some(planned) => {
                 let (log, recovered) = planned.open(options, NOW_MS).unwrap();
@@ -84,7 +89,7 @@ impl Files {
             }
             None => {
                 let partition = TopicPartition::new(TopicName::new(TOPIC).unwrap(), 0);
-                directory.create_log(partition, None, options, NOW_MS).unwrap()
+                directory.create_log(partition, Some(Uuid::ONE), options, NOW_MS).unwrap()
             }
         };
         log.rely_on_flusher();
@@ -148,8 +153,17 @@ impl Files {
     fn append(&mut self, bytes: &[u8], leader_epoch: i32) {
         self.log.append_as_follower(bytes, LeaderEpoch(leader_epoch), NOW_MS).unwrap();
         if self.log.options().flush_messages == 1 {
-            self.log.flush().unwrap();
+            self.make_durable();
         }
+    }
+
+    fn make_durable(&mut self) {
+        let journal = self.directory.journal();
+        let Some(ticket) = self.log.stage_in_journal(journal, NOW_MS).unwrap() else {
+            return self.log.flush().unwrap();
+        };
+        journal.commit().unwrap();
+        self.log.mark_journaled(&ticket);
     }
 
     pub fn truncate(&mut self, end: i64, records: &[Record], mut elections: ElectionHistory) {
@@ -199,6 +213,12 @@ impl Files {
     pub fn maintain(&mut self, random: &mut Random) {
         if random.one_in(4) {
             self.log.flush().unwrap();
+        }
+        if self.directory.journal().is_in_use() && random.one_in(8) {
+            let retirement = if random.one_in(2) { Retirement::Reuse } else { Retirement::Remove };
+            // A file whose log is not flushed yet stays for the next time.
+            self.directory.journal().close_file(retirement).unwrap();
+            self.directory.journal().retire(retirement).unwrap();
         }
         let kind = Checkpoint::ALL[random.below(Checkpoint::ALL.len())];
         self.directory.write_checkpoint(kind, &[self.log.checkpoint()]).unwrap();

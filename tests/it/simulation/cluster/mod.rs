@@ -132,6 +132,16 @@ fn a_durable_cluster_survives_the_loss_of_all_power_and_one_disk() {
     );
 }
 
+#[test]
+fn the_journals_of_a_durable_cluster_lose_nothing_and_bring_nothing_back() {
+    for scenario in [DURABLE, Scenario { is_durable: true, ..PLAIN.with(&[CutAnyPower, Kill, Stop]) }] {
+        run(
+            Simulation::with_seeds(2, 300).requiring(&["journals that were written back"]),
+            Scenario { has_files: true, ..scenario },
+        );
+    }
+}
+
 /// The tests above show something only if the network does what it is told.
 #[test]
 fn a_cut_link_carries_nothing_and_a_slow_node_is_late() {

@@ -191,6 +191,9 @@ impl Scenario {
             effects.push("corrupt fetches");
         }
         effects.extend(self.faults.iter().flat_map(|fault| fault.effects()));
+        if self.is_durable {
+            effects.retain(|effect| *effect != "losses of unsynced records");
+        }
         if self.is_pursued {
             effects.extend([
                 "swaps of leaders",

@@ -25,8 +25,8 @@ use super::{Count, panic_text, seeds, survivals};
 use crate::support::in_process::{Client, batch, idempotent, name_of};
 use crate::support::random::Random;
 
-/// Every batch of these is on the disk before it is acknowledged.
-const SYNCED: &[(&str, &str)] = &[("flush.messages", "1")];
+/// By default, every batch is on the disk before it is acknowledged.
+const SYNCED: &[(&str, &str)] = &[];
 
 /// What was answered.
 #[derive(Debug, Clone)]
@@ -136,7 +136,7 @@ async fn life(acknowledged: &mut Acknowledged) {
     let broker = start(&acknowledged.disk).await.unwrap();
     let mut client = connect(&broker);
     acknowledged.create(&mut client, "t", SYNCED).await;
-    acknowledged.create(&mut client, "unsynced", &[]).await;
+    acknowledged.create(&mut client, "unsynced", &[("flush.messages", "1000000")]).await;
     for index in 0..4 {
         acknowledged.produce(&mut client, ("t", index % 2), None).await;
         acknowledged.produce(&mut client, ("unsynced", 0), None).await;
@@ -162,6 +162,24 @@ async fn life(acknowledged: &mut Acknowledged) {
     let mut client = connect(&broker);
     acknowledged.produce(&mut client, ("u", 0), None).await;
     acknowledged.produce(&mut client, ("t", 0), Some(3)).await;
+}
+
+/// So many records that they go through the journal, also while topics are trimmed and deleted.
+async fn busy_life(acknowledged: &mut Acknowledged) {
+    let broker = start(&acknowledged.disk).await.unwrap();
+    let mut client = connect(&broker);
+    for topic in ["t", "gone"] {
+        acknowledged.create(&mut client, topic, SYNCED).await;
+    }
+    for index in 0..20 {
+        acknowledged.produce(&mut client, (["t", "gone"][index % 2], index as i32 / 2 % 2), None).await;
+    }
+    acknowledged.delete(&mut client, "gone").await;
+    acknowledged.trim(&mut client, "t", 0, 4).await;
+    for index in 0..4 {
+        acknowledged.produce(&mut client, ("t", index % 2), None).await;
+    }
+    broker.shutdown().await.unwrap();
 }
 
 pub async fn exists(client: &mut Client, topic: &str) -> bool {
@@ -269,4 +287,5 @@ fn a_first_start_survives_a_power_cut_at_every_call() {
 #[test]
 fn what_a_broker_has_acknowledged_is_there_after_a_power_cut() {
     cut("the life of a broker", &life, 5, 0);
+    cut("the life of a busy broker", &busy_life, 7, 0);
 }

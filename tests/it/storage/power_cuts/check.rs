@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use klamm_record::{BatchBuilder, BatchHeader, BatchRef, Compression, DecompressionLimits, Scratch, batches};
-use klamm_storage::{AbortedTransaction, AppendOrigin, Log, LogCheckpoint};
+use klamm_storage::disk::read_small;
+use klamm_storage::journal::{JournalView, check_journal};
+use klamm_storage::{AbortedTransaction, AppendOrigin, Disk, Log, LogCheckpoint};
 use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_types::{LeaderEpoch, Offset, ProducerId};
 
@@ -31,6 +33,7 @@ macro_rules! ensure {
 /// Opens what a cut has left, checks it, goes on working in it, and stops in both ways.
 pub fn check(disk: &Arc<FaultyDisk>, setup: Setup, expected: &Expected) -> Result<(), String> {
     let topic_id = |name: &str| expected.logs.get(name).map(|log| log.topic_id);
+    check_view(disk, setup, expected)?;
     let (directories, mut logs) = open(disk, setup, topic_id)?;
     let mut contents = BTreeMap::new();
     for (name, expected_log) in &expected.logs {
@@ -68,6 +71,32 @@ pub fn check(disk: &Arc<FaultyDisk>, setup: Setup, expected: &Expected) -> Resul
     drop((logs, directories));
     check_same(&disk.restart(Survival::Nothing), setup, topic_id, &contents, true)
         .map_err(|why| format!("clean stop: {why}"))
+}
+
+/// Before any recovery, a reader finds every acknowledged batch, and no damage in the journal.
+fn check_view(disk: &Arc<FaultyDisk>, setup: Setup, expected: &Expected) -> Result<(), String> {
+    let changes = disk.changes();
+    let host: Arc<dyn Disk> = disk.clone();
+    let view = JournalView::over(Arc::clone(&host), None);
+    for directory in setup.paths() {
+        let damage = check_journal(&host, &directory).map_err(|error| error.to_string())?;
+        ensure!(damage.is_empty(), "{damage:?}");
+    }
+    for (name, log) in &expected.logs {
+        let mut stored = Vec::new();
+        for directory in setup.paths() {
+            let mut paths = disk.files(&directory.join(name));
+            paths.retain(|path| path.extension().is_some_and(|it| it == "log"));
+            stored.extend(paths.iter().map(|path| read_small(&*view, path).unwrap().unwrap()));
+        }
+        let found: Vec<_> = stored.iter().flat_map(|bytes| batches(bytes).map_while(Result::ok)).collect();
+        for written in log.must.iter().map(|index| &log.may[*index]) {
+            let is_there = found.iter().any(|one| one.bytes[16..] == written.bytes[16..]);
+            ensure!(is_there, "{name}: a reader misses {} to {}", written.base, written.last);
+        }
+    }
+    ensure!(disk.changes() == changes, "a reader has changed a file");
+    Ok(())
 }
 
 fn check_same(

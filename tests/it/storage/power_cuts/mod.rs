@@ -11,6 +11,7 @@ mod commands;
 mod erase;
 mod faults;
 mod folders;
+mod journal;
 mod metadata;
 mod run;
 mod segments;
@@ -109,7 +110,7 @@ fn every_workload_keeps_its_promises_through_a_power_cut_at_every_call() {
         count.cut_everywhere(name, &run, &moments, seeds(0));
     }
     count.finish("named workloads");
-    assert!(run::RESUMED.get() > 100);
+    assert!(run::RESUMED.get() > 100 && run::JOURNALED.get() > 40);
 }
 
 #[test]

@@ -10,6 +10,7 @@ use klamm_config::TopicConfig;
 use klamm_metadata::PartitionRegistration;
 use klamm_record::{BatchBuilder, BatchHeader, Compression, ProducerState, assign_offsets};
 use klamm_replication::{FetchPosition, FetchedData, FollowerAppend, LogOffsets, Partition, ReplicaContext};
+use klamm_storage::journal::{Journal, Retirement};
 use klamm_storage::{
     AppendOrigin, Checkpoint, Disk, EpochEnd, FlushKind, FlushTicket, Log, LogCheckpoint, LogDirectories,
     LogOptions, StorageError,
@@ -30,6 +31,8 @@ const OTHER: i32 = 2;
 thread_local! {
     /// The recoveries that began at a recovery snapshot.
     pub static RESUMED: Cell<u64> = const { Cell::new(0) };
+    /// The entries of batches that were committed.
+    pub static JOURNALED: Cell<u64> = const { Cell::new(0) };
 }
 
 /// What a node is set up with.
@@ -236,6 +239,7 @@ impl Run {
             from,
             acknowledged: None,
             cut: None,
+            removed: None,
         });
     }
 
@@ -282,6 +286,45 @@ impl Run {
     pub fn sync_records(&mut self, name: &str) {
         self.partitions[name].flush_as(FlushKind::Records).unwrap();
         self.acknowledge(name);
+    }
+
+    fn journal_of(&self, name: &str) -> Arc<Journal> {
+        Arc::clone(self.directories().at(&self.partitions[name].directory()).unwrap().journal())
+    }
+
+    /// Has the records acknowledged as a busy broker does: through the journal, where they fit. `meanwhile` runs before its commit.
+    pub fn journal_while(&mut self, names: &[&str], meanwhile: impl FnOnce(&mut Self)) {
+        let mut staged = Vec::new();
+        for name in names {
+            let journal = self.journal_of(name);
+            match self.with_log(name, |log| log.stage_in_journal(&journal, self.now_ms).unwrap()) {
+                Some(ticket) => staged.push((name, journal, ticket)),
+                None => self.sync_records(name),
+            }
+        }
+        meanwhile(self);
+        for (name, journal, ticket) in staged {
+            JOURNALED.set(JOURNALED.get() + 1);
+            journal.commit().unwrap();
+            self.with_log(name, |log| log.mark_journaled(&ticket));
+            self.acknowledge(name);
+        }
+    }
+
+    pub fn journal(&mut self, names: &[&str]) {
+        self.journal_while(names, |_| ());
+    }
+
+    /// Retires a file of the journal that `name` uses. `meanwhile` runs before the flushes of its logs.
+    pub fn retire_while(&mut self, name: &str, retirement: Retirement, meanwhile: impl FnOnce(&mut Self)) {
+        let journal = self.journal_of(name);
+        let unsynced = journal.close_file(retirement).unwrap();
+        assert!(unsynced.is_empty() || !journal.retire(retirement).unwrap(), "{unsynced:?} are not synced");
+        meanwhile(self);
+        for partition in unsynced {
+            self.flush(&partition.to_string());
+        }
+        assert!(journal.retire(retirement).unwrap());
     }
 
     /// Flushes what has asked for it, as the broker's threads do.
@@ -366,6 +409,7 @@ impl Run {
         for one in &mut self.story.partitions.get_mut(name).unwrap().written {
             if one.last >= offset {
                 one.cut.get_or_insert(from);
+                one.removed.get_or_insert(self.disk.changes());
             }
         }
         // A producer whose batches are cut begins anew.

@@ -16,6 +16,8 @@ pub struct Written {
     pub from: u64,
     pub acknowledged: Option<u64>,
     pub cut: Option<u64>,
+    /// The change after which it must not be there.
+    pub removed: Option<u64>,
 }
 
 /// One partition's.
@@ -74,7 +76,8 @@ impl Story {
 
 impl Partition {
     fn at(&self, change: u64) -> ExpectedLog {
-        let may: Vec<Written> = self.written.iter().filter(|one| one.from < change).cloned().collect();
+        let may_be_there = |one: &&Written| one.from < change && one.removed.is_none_or(|at| at >= change);
+        let may: Vec<Written> = self.written.iter().filter(may_be_there).cloned().collect();
         let starts = self.starts.iter().filter(|(from, _)| *from < change).map(|(_, start)| *start);
         let start_max = starts.max().unwrap_or(0);
         let is_due = |one: &Written| {

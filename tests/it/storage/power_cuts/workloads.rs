@@ -1,7 +1,9 @@
 //! What is done before the power fails.
 
+use klamm_storage::journal::Retirement;
 use klamm_storage::{Checkpoint, LogOptions};
 
+use super::journal;
 use super::run::{Run, Setup};
 use crate::support::random::Random;
 
@@ -33,6 +35,12 @@ pub const ALL: &[(&str, Workload)] = &[
     ("topics that come and go", topics_that_come_and_go),
     ("several directories", several_directories),
     ("preallocated files", preallocated_files),
+    ("a journal's acknowledgements", journal::acknowledgements),
+    ("a journal's preallocated acknowledgements", journal::acknowledgements),
+    ("a journal's files", journal::files),
+    ("a journal and truncations", journal::truncations),
+    ("a journal and deletions", journal::deletions),
+    ("a journal and kills", journal::kills),
 ];
 
 /// Small enough that everything happens often.
@@ -55,13 +63,20 @@ fn small() -> Setup {
 /// What a named workload runs on.
 pub fn setup_of(name: &str) -> Setup {
     let mut setup = small();
+    if name.starts_with("a journal") {
+        setup.options.flush_messages = 1;
+        setup.options.segment_bytes = 2_000;
+        setup.options.recovery_step_bytes = 1_200;
+    }
     match name {
         "append, each flushed" => setup.options.flush_messages = 1,
         "a compacted replica's rolls that no flush follows" => {
             setup.options.compact = true;
             setup.options.is_replicated = true;
         }
-        "preallocated acknowledgements" => setup.options.preallocate = true,
+        "preallocated acknowledgements" | "a journal's preallocated acknowledgements" => {
+            setup.options.preallocate = true
+        }
         "several directories" => setup.directories = 3,
         "preallocated files" | "preallocated rolls at the recovery point" => setup.options.preallocate = true,
         _ => {}
@@ -482,7 +497,7 @@ pub fn random(run: &mut Run, random: &mut Random) {
     for _ in 0..60 {
         let name = NAMES[random.below(2)];
         let end = run.end_of(name);
-        match random.below(40) {
+        match random.below(52) {
             0..=11 => run.append(name, 1 + random.below(4)),
             12..=17 => run.append_of(name, 1 + random.below(2), 1 + random.below(3) as i64, false),
             18..=20 => run.append_of(name, 1, 7, true),
@@ -510,6 +525,14 @@ pub fn random(run: &mut Run, random: &mut Random) {
             38 => {
                 run.kill();
                 run.start();
+            }
+            39..=49 => {
+                run.append(name, 1);
+                run.journal(&NAMES);
+            }
+            50 => {
+                let retirement = if random.one_in(2) { Retirement::Reuse } else { Retirement::Remove };
+                run.retire_while(name, retirement, |run| run.journal(&NAMES));
             }
             _ => {
                 run.delete(name);
