@@ -75,7 +75,7 @@ pub fn setup_of(name: &str) -> Setup {
             setup.options.is_replicated = true;
         }
         "preallocated acknowledgements" | "a journal's preallocated acknowledgements" => {
-            setup.options.preallocate = true
+            setup.options.preallocate = true;
         }
         "several directories" => setup.directories = 3,
         "preallocated files" | "preallocated rolls at the recovery point" => setup.options.preallocate = true,
