@@ -207,7 +207,8 @@ def locks_itself_up(stacks: list[str]) -> bool:
         return True
     # Its #5476: the main thread has a partition's lock and waits for the client's, a broker's thread the other way round.
     waits = any("rwlock_wrlock" in stack and "rd_kafka_toppar_handle_OffsetForLeaderEpoch" in stack for stack in stacks)
-    holds = any("mutex_lock" in stack and "rd_kafka_toppar_forget_leader" in stack for stack in stacks)
+    callers = ("rd_kafka_toppar_forget_leader", "rd_kafka_toppar_undelegate")
+    holds = any("mutex_lock" in stack and caller in stack for stack in stacks for caller in callers)
     return waits and holds
 
 
