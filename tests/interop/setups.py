@@ -91,7 +91,9 @@ class Setup:
         """The figures that must level off."""
         sizes: Counter[str] = Counter()
         for meta in self.host.folder.glob("*/meta.properties"):
-            for folder, _, names in os.walk(meta.parent):
+            for folder, _, found in os.walk(meta.parent):
+                # A journal lasts for 30 real seconds, whatever the calendar does meanwhile.
+                names = [name for name in found if not name.endswith(".journal")]
                 place = str(Path(folder).relative_to(self.host.folder)).rsplit("-", 1)[0]
                 sizes[f"files in {place}"] += len(names)
                 sizes[f"bytes in {place}"] += sum(size_of(Path(folder, name)) for name in names)
