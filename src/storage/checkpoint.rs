@@ -30,6 +30,8 @@ pub const CLEAN_SHUTDOWN_FILE: &str = ".kafka_cleanshutdown";
 pub const LOCK_FILE: &str = ".lock";
 /// Per log directory: the two files of the [journal](crate::journal), which take turns. Kafka has neither.
 pub const JOURNAL_FILES: [&str; 2] = ["klamm-0.journal", "klamm-1.journal"];
+/// Per log directory: the flags that have secured its node, one in a line. Kafka has no such file.
+pub const SECURED_BY_FILE: &str = "secured-by";
 /// The socket on which the lock holder serves other klamm commands. Kafka has no such file.
 pub const SOCKET_FILE: &str = ".klamm.sock";
 

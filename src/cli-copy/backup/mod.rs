@@ -158,7 +158,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if is_bucket(&args.backup) {
         return copying::block_on(into_bucket(args, &settings, output));
     }
-    let target = DirectoryTarget::new(privacy::disk_for(&args.backup), &args.backup, settings, warn_directly)
+    let target = DirectoryTarget::new(privacy::disk(), &args.backup, settings, warn_directly)
         .map_err(|error| explain_refusal(error, args))?;
     copying::block_on(back_up(args, target, None, output))
 }

@@ -1,4 +1,4 @@
-//! Keeps a backup or a restored directory from other users, because it has every record of the cluster in plain form.
+//! The access to a backup or a restored directory, where it differs from that of any new log directory.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
@@ -9,29 +9,26 @@ use anyhow::Context as _;
 use klamm_directory::paths::split;
 use klamm_directory::require_log_directory;
 use klamm_log_reader::{DirectoryReader, LogReader};
-use klamm_storage::backup::{MARKER_FILE, Marker};
-use klamm_storage::disk::{create_dir_durably, create_dir_like, descriptor_budget, make_dir_private};
+use klamm_storage::backup::Marker;
+use klamm_storage::disk::{
+    create_dir_durably, create_dir_like, denied_classes, descriptor_budget, make_dir_private,
+};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::{Disk as _, RealDisk};
 use klamm_types::METADATA_TOPIC;
 
-const GROUP: u32 = 0o070;
-const OTHERS: u32 = 0o007;
 /// All users can write some mounts, whatever their owner wants. A restore does not pass that on.
 const RESTORED_MODE_MAX: u32 = 0o3775;
 /// An open log has three files, and its indexes cache up to 20 KiB.
 const OPEN_FILES_MAX: usize = 600;
 
-/// The disk on which a backup is written. A new one is readable by its owner only. In an existing one, new files are readable by
-/// whoever may read its marker, so that a `chmod -R` lasts. The process's umask would also apply to the source of `backup -d`.
-pub(crate) fn disk_for(dir: &Path) -> Arc<RealDisk> {
-    let mode = fs::metadata(dir.join(MARKER_FILE)).map_or(0, |marker| marker.permissions().mode());
-    let umask = [GROUP, OTHERS].into_iter().filter(|class| mode & class == 0).sum();
+/// The disk on which a backup is written.
+pub(crate) fn disk() -> Arc<RealDisk> {
     // The other files are sockets, and those that a sync opens.
-    RealDisk::with_umask(OPEN_FILES_MAX.min(descriptor_budget().limit / 4), umask)
+    RealDisk::with_files_max(OPEN_FILES_MAX.min(descriptor_budget().limit / 4))
 }
 
-/// Makes the directory of a new backup private, if it exists already.
+/// Makes the directory of a new backup private if it exists already, even if it was prepared for a group.
 pub(crate) fn protect(dir: &Path) {
     if !Marker::exists(&*RealDisk::new(), dir) {
         // It may be another user's mount point. Its files are private in any case.
@@ -85,5 +82,5 @@ fn denied_records(dir: &Path) -> anyhow::Result<u32> {
 /// The mode bits of the classes of users that have no permission on `path`. A file that was just deleted denies nothing.
 fn denied(path: &Path) -> u32 {
     let Ok(found) = fs::metadata(path) else { return 0 };
-    [GROUP, OTHERS].into_iter().filter(|class| found.permissions().mode() & class == 0).sum()
+    denied_classes(found.permissions().mode())
 }

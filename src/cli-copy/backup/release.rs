@@ -63,7 +63,7 @@ fn warn_unless_renewed(renewed: anyhow::Result<()>, output: &mut Output) {
 
 /// Gives consumers the whole retention of their offsets to arrive, however old the backup is.
 fn renew_offsets(dir: &Path, marker: &Marker) -> anyhow::Result<()> {
-    let disk: Arc<dyn Disk> = privacy::disk_for(dir);
+    let disk: Arc<dyn Disk> = privacy::disk();
     let Some(backup) = Backup::open(Arc::clone(&disk), dir)? else { return Ok(()) };
     if marker.is_released || backup.last_run()?.is_none_or(|run| run.groups.is_empty()) {
         return Ok(());

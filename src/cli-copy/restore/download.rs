@@ -12,7 +12,7 @@ use klamm_cli_base::output::Output;
 use klamm_directory::{Directory, Finding, Severity, check_log_directory, require_log_directory};
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, is_entry_of_empty_directory};
-use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably};
+use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably, create_log_dir_durably};
 use klamm_storage::{CopyFile, Demand, Disk, PartitionDir, RealDisk, Reserve};
 use klamm_types::{ByteSize, Clock as _, SystemClock, plural};
 use serde_json::json;
@@ -159,9 +159,9 @@ fn copy_all(
     dir: &Path,
     bar: &ProgressBar,
 ) -> anyhow::Result<()> {
-    let disk = privacy::disk_for(dir);
+    let disk = privacy::disk();
     let cannot_write = || format!("cannot write to {}", dir.display());
-    create_dir_durably(&*disk, dir).with_context(cannot_write)?;
+    create_log_dir_durably(&*disk, dir).with_context(cannot_write)?;
     let _lock = disk.lock(&dir.join(LOCK_FILE))?;
     for leftover in leftovers_in(&*disk, dir, entries)? {
         let path = dir.join(&leftover.name);

@@ -40,7 +40,10 @@ pub(super) enum Target {
 impl Target {
     pub(super) fn of(disk: &dyn Disk, location: &Location) -> io::Result<Self> {
         let path = klamm_bucket::absolute(location.path())?;
-        if disk.list(&path).is_err() {
+        if let Err(error) = disk.list(&path) {
+            if error.kind() == io::ErrorKind::PermissionDenied && path.is_dir() {
+                return Err(error);
+            }
             disk.stat(&path)?.ok_or(io::ErrorKind::NotFound)?;
             let dir = path.parent().map(Path::to_owned).unwrap_or_default();
             return Ok(Self::File { dir, file: path });

@@ -22,7 +22,7 @@ use klamm_config::{
     BrokerConfig, CertificateFiles, ClientAuth, ListenAddress, ListenerTls, NODE_USER, Source,
 };
 use klamm_net::tls::{Authority, TlsError};
-use klamm_storage::disk::{create_dir_with_mode, create_secret_file, replace_with_mode};
+use klamm_storage::disk::{create_dir_with_mode, create_log_dir, create_secret_file, replace_with_mode};
 use klamm_types::{Clock as _, Order as _, SystemClock};
 use nix::errno::Errno;
 use nix::fcntl::{AT_FDCWD, AtFlags};
@@ -117,6 +117,12 @@ impl BootstrapCertificates {
 
     /// Creates the missing files, if a listener of `config` uses them.
     pub fn prepare(&self, config: &BrokerConfig) -> Result<(), BootstrapCertificatesError> {
+        // With these files in it, a log directory would no longer count as new.
+        for dir in config.all_dirs() {
+            if self.dir.starts_with(&dir) || self.certificates.node.starts_with(&dir) {
+                create_log_dir(&dir).map_err(at(&dir))?;
+            }
+        }
         if !has_key_file(config, &self.certificates.node) {
             return Ok(());
         }
@@ -138,9 +144,6 @@ impl BootstrapCertificates {
         let hosts = hosts(config, addresses_of_machine);
         let known = fs::read_to_string(node).unwrap_or_default();
         if !authority.still_holds(&known, &hosts, now_ms) {
-            if let Some(dir) = node.parent() {
-                create_dir_with_mode(dir, 0o777).map_err(at(dir))?;
-            }
             replace_with_mode(node, &authority.issue(NODE_USER, &hosts, now_ms)?, 0o600).map_err(at(node))?;
         }
         Ok(())

@@ -3,8 +3,12 @@
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 
-use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE};
+use klamm_storage::checkpoint::{
+    JOURNAL_FILES, LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE, SECURED_BY_FILE,
+    TOPIC_DEFAULTS_FILE,
+};
 use klamm_storage::disk::{OpenDirectory, is_shared_mode};
+use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{Disk as _, PartitionDir, RealDisk};
 use nix::errno::Errno;
 use nix::fcntl::AtFlags;
@@ -44,12 +48,16 @@ pub fn unwritable_partition(dir: &Path) -> Option<UnwritablePartition> {
 
 fn remedy(dir: &Path, mode: u32) -> String {
     const OTHERS_WRITE: u32 = 0o002;
+    let mut further = [META_PROPERTIES_FILE, TOPIC_DEFAULTS_FILE, SECURED_BY_FILE, TIER_FILE].to_vec();
+    further.extend(JOURNAL_FILES);
+    further.retain(|name| dir.join(name).exists());
     let dir = dir.display();
     if !is_shared_mode(mode) {
         return format!("'sudo chown -R --reference={dir} {dir}' gives all files to the directory's owner");
     }
     // The whole directory would include keys and passwords.
-    let logs = format!("{dir}/*/ {dir}/.[kl]* {dir}/*-checkpoint {dir}/{META_PROPERTIES_FILE}");
+    let further = Vec::from_iter(further.iter().map(|name| format!("{dir}/{name}"))).join(" ");
+    let logs = format!("{dir}/*/ {dir}/.[kl]* {dir}/*checkpoint {further}");
     if mode & OTHERS_WRITE != 0 {
         return format!("'sudo chmod -R a+rwX {logs}' shares the logs as the directory is shared");
     }

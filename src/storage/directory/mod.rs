@@ -20,7 +20,7 @@ use super::checkpoint::{
 };
 use super::deletions::DeletionQueue;
 use super::disk::{
-    Disk, DiskLock, DiskSpace, LockError, create_dir_durably, read_small, rename_into_place, replace_file,
+    Disk, DiskLock, DiskSpace, LockError, create_log_dir_durably, read_small, rename_into_place, replace_file,
 };
 use super::error::StorageError;
 use super::guard::{DirectoryHealth, GuardedDisk};
@@ -83,7 +83,7 @@ impl LogDirectory {
     /// the lock file.
     pub fn open(disk: &Arc<dyn Disk>, path: &Path) -> Result<Arc<Self>, DirectoryError> {
         // A path that is not a directory is a configuration error, not a disk failure.
-        create_dir_durably(&**disk, path).map_err(|error| match error.kind() {
+        create_log_dir_durably(&**disk, path).map_err(|error| match error.kind() {
             ErrorKind::AlreadyExists | ErrorKind::NotADirectory => {
                 StorageError::Rejected(format!("{} is not a directory", path.display()))
             }

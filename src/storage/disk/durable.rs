@@ -7,6 +7,15 @@ use super::{Access, Disk};
 
 /// Creates a directory and its parents, and syncs the new entries.
 pub fn create_dir_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    create_durably(disk, path, || disk.create_dir(path))
+}
+
+/// The same with [`Disk::create_log_dir`].
+pub fn create_log_dir_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
+    create_durably(disk, path, || disk.create_log_dir(path))
+}
+
+fn create_durably(disk: &dyn Disk, path: &Path, create: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     let mut made = Vec::new();
     for dir in path.ancestors().filter(|dir| !dir.as_os_str().is_empty()) {
         if disk.stat(dir)?.is_some() {
@@ -14,7 +23,7 @@ pub fn create_dir_durably(disk: &dyn Disk, path: &Path) -> io::Result<()> {
         }
         made.push(dir);
     }
-    disk.create_dir(path)?;
+    create()?;
     for above in made.iter().filter_map(|dir| dir.parent()) {
         disk.sync_dir(if above.as_os_str().is_empty() { Path::new(".") } else { above })?;
     }

@@ -20,6 +20,7 @@ use rustix::io::Errno;
 
 use super::links::{self, Entry, LastLink, Link, User};
 use super::owner::{NewEntry, Ownership, copy_acl, has_other_writers, is_shared_mode};
+use super::privacy;
 use super::read_only::check_write;
 use super::templates::{DRAFTS, TemplateNames, Templates, has_extension, identifying_file, is_file};
 
@@ -39,6 +40,8 @@ pub struct OpenDirectory {
     owner: Option<User>,
     /// The link by which a user has led root to a directory of somebody else.
     foreign_link: Option<Link>,
+    /// It is a log directory or a backup, and not just the parent of some file.
+    is_kept: bool,
     pub(super) template_names: Mutex<TemplateNames>,
 }
 
@@ -52,7 +55,7 @@ impl OpenDirectory {
         if let Some(directory) = find(&KEPT.read()) {
             return Ok(directory);
         }
-        let opened = Arc::new(Self::open(path)?.with_user_of_sticky_directory()?);
+        let opened = Arc::new(Self { is_kept: true, ..Self::open(path)?.with_user_of_sticky_directory()? });
         let mut kept = KEPT.write();
         kept.retain(|(_, directory)| directory.strong_count() > 0);
         Ok(find(&kept).unwrap_or_else(|| {
@@ -69,6 +72,7 @@ impl OpenDirectory {
                 descriptor,
                 owner: User::owning(&found).filter(|_| links::is_root()),
                 foreign_link: entry.link.filter(|link| link.user.uid != found.st_uid).cloned(),
+                is_kept: false,
                 template_names: Mutex::default(),
             })
         })
@@ -226,22 +230,20 @@ impl<'a> Location<'a> {
 
     /// Opens a file, and creates it if it is missing. With `OFlags::EXCL` it must be.
     pub(super) fn create(&self, flags: OFlags, entry: NewEntry) -> io::Result<fs::File> {
-        self.create_with_mode(flags, entry, entry.creation_mode())
-    }
-
-    pub(super) fn create_with_mode(&self, flags: OFlags, entry: NewEntry, mode: u32) -> io::Result<fs::File> {
         let is_new_draft = flags.contains(OFlags::TRUNC) && has_extension(self.path, &["tmp"]);
         if is_new_draft && self.stat_itself().is_some_and(|found| is_file(&found)) {
             // The draft of a killed process may have another owner and mode. If it stays, it is truncated.
             let _ = self.remove_file();
         }
+        let mode = entry.creation_mode();
         let template = self.templates().and_then(|templates| templates.for_new(entry, mode));
-        let mode = template.map_or(mode, Ownership::creation_mode);
+        let denied = self.denied()?;
+        let mode = template.map_or(mode & !denied, Ownership::creation_mode);
         self.resolve(LastLink::Target, |resolved| {
             match resolved.open(flags | OFlags::CREATE | OFlags::EXCL, mode) {
                 Ok(created) => {
                     let file = fs::File::from(created);
-                    self.inherit(&file, entry, template)?;
+                    self.inherit(&file, entry, template, denied)?;
                     if template.is_some() && has_extension(self.path, &DRAFTS) {
                         self.copy_acl_to_draft(&file);
                     }
@@ -264,11 +266,25 @@ impl<'a> Location<'a> {
         }
     }
 
-    fn inherit(&self, file: &fs::File, entry: NewEntry, template: Option<Ownership>) -> io::Result<()> {
+    /// The mode bits that a new entry without a template does not get.
+    fn denied(&self) -> io::Result<u32> {
+        match &self.directory {
+            Some(directory) if directory.is_kept => privacy::denied_in(directory.as_fd()),
+            _ => Ok(0),
+        }
+    }
+
+    fn inherit(
+        &self,
+        file: &fs::File,
+        entry: NewEntry,
+        template: Option<Ownership>,
+        denied: u32,
+    ) -> io::Result<()> {
         if let Some(template) = template {
             template.give_to(file);
         } else if let Some(directory) = &self.directory {
-            entry.inherit(file, &fstat(directory)?);
+            entry.inherit(file, &fstat(directory)?, denied);
         }
         Ok(())
     }
@@ -296,7 +312,8 @@ impl<'a> Location<'a> {
     /// Creates a directory with `mode`, and its parents with the usual one. Succeeds if it exists.
     pub(super) fn create_dir(&self, mode: u32) -> io::Result<()> {
         let template = self.templates().and_then(|templates| templates.for_new(NewEntry::Directory, mode));
-        let mode = template.map_or(mode, Ownership::creation_mode);
+        let denied = self.denied()?;
+        let mode = template.map_or(mode & !denied, Ownership::creation_mode);
         let create = || {
             self.resolve(LastLink::Itself, |entry| {
                 mkdirat(entry.parent, entry.name, Mode::from_raw_mode(mode))?;
@@ -304,7 +321,7 @@ impl<'a> Location<'a> {
                     return Ok(());
                 }
                 let created = entry.open(OFlags::DIRECTORY | OFlags::NOFOLLOW, 0)?;
-                self.inherit(&created.into(), NewEntry::Directory, template)
+                self.inherit(&created.into(), NewEntry::Directory, template, denied)
             })
         };
         let mut outcome = create();

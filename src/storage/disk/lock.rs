@@ -88,13 +88,12 @@ impl Locks {
         Self { held: HeldLocks::default(), on_claim: Some(on_claim) }
     }
 
-    pub(super) fn take(&self, path: &Path, umask: u32) -> Result<Box<dyn DiskLock>, LockError> {
+    pub(super) fn take(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
         let failed = |source| LockError::Io { path: path.to_owned(), source };
         let directory = path.parent().unwrap_or(path);
         let kept = OpenDirectory::keep(directory).map_err(failed)?;
-        let mode = NewEntry::File.creation_mode() & !umask;
-        let file = Location::to_write(path)
-            .and_then(|location| location.create_with_mode(OFlags::RDWR, NewEntry::File, mode));
+        let file =
+            Location::to_write(path).and_then(|location| location.create(OFlags::RDWR, NewEntry::File));
         let file = Arc::new(file.map_err(failed)?);
         match fcntl(&file, FcntlArg::F_OFD_SETLK(&whole_file(libc::F_WRLCK))) {
             Ok(_) if Mark::exists(directory, Mark::HELD) => {

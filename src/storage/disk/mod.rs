@@ -20,6 +20,8 @@ mod lock;
 mod open_files;
 mod overlay;
 mod owner;
+mod privacy;
+mod private_dirs;
 mod read_only;
 mod region;
 mod rewrite;
@@ -43,7 +45,7 @@ use std::sync::atomic::Ordering;
 use std::time::UNIX_EPOCH;
 
 pub(crate) use durable::rename_into_place;
-pub use durable::{create_dir_durably, read_small, replace_file};
+pub use durable::{create_dir_durably, create_log_dir_durably, read_small, replace_file};
 pub use failures::{FailureWatch, is_failure_list};
 pub use inodes::lacks_inodes;
 pub use job_control::StopRequests;
@@ -62,6 +64,8 @@ pub use open_files::{
 pub use overlay::{OverlayDisk, check_write_access};
 use owner::NewEntry;
 pub use owner::{copy_acl, copy_permissions, is_shared_mode};
+pub use privacy::denied_classes;
+pub use private_dirs::{OthersAccess, close_to_others, create_log_dir, make_dir_private};
 pub use read_only::{are_writes_forbidden, forbid_writes};
 pub use region::Region;
 pub(crate) use rewrite::Rewriter;
@@ -69,8 +73,8 @@ use rustix::fs::{Advice, AtFlags, FileType, OFlags, StatxFlags, fadvise, statx};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 pub use stats::{DiskStats, FileKind, KindStats};
 pub use whole_file::{
-    create_dir_like, create_dir_with_mode, create_private_file, create_secret_file, make_dir_private,
-    open_or_create, open_private_log, replace_with_mode,
+    create_dir_like, create_dir_with_mode, create_private_file, create_secret_file, open_or_create,
+    open_private_log, replace_with_mode,
 };
 
 /// How a file is opened. Every mode allows reading.
@@ -131,6 +135,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn stat(&self, path: &Path) -> io::Result<Option<FileStat>>;
     /// Also creates the parents. Succeeds if the directory exists.
     fn create_dir(&self, path: &Path) -> io::Result<()>;
+    /// The same for a log directory or a backup. See [`create_log_dir`].
+    fn create_log_dir(&self, path: &Path) -> io::Result<()> {
+        self.create_dir(path)
+    }
     /// Replaces `to` if it exists.
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()>;
     /// Succeeds if the file is missing.
@@ -323,8 +331,6 @@ pub struct RealDisk {
     files_max: usize,
     locks: Locks,
     flushes_early: bool,
-    /// The permissions that new files do not get, besides those of the process's umask.
-    umask: u32,
 }
 
 impl RealDisk {
@@ -343,30 +349,10 @@ impl RealDisk {
         Arc::new(Self { files_max, ..Self::within_budget() })
     }
 
-    /// Like [`RealDisk::with_files_max`], with a umask that other disks of the process do not have.
-    pub fn with_umask(files_max: usize, umask: u32) -> Arc<Self> {
-        Arc::new(Self { files_max, umask, ..Self::within_budget() })
-    }
-
-    fn create(&self, path: &Path, flags: OFlags) -> io::Result<fs::File> {
-        Location::to_write(path)?.create_with_mode(
-            flags,
-            NewEntry::File,
-            NewEntry::File.creation_mode() & !self.umask,
-        )
-    }
-
     fn within_budget() -> Self {
         let budget = descriptor_budget();
         let files_max = budget.kept_files_max();
-        Self {
-            stats: Arc::default(),
-            budget,
-            files_max,
-            locks: Locks::default(),
-            flushes_early: false,
-            umask: 0,
-        }
+        Self { stats: Arc::default(), budget, files_max, locks: Locks::default(), flushes_early: false }
     }
 }
 
@@ -404,8 +390,8 @@ impl Disk for RealDisk {
         let file = Arc::new(match access {
             Access::Read => Location::to_read(path).open(OFlags::RDONLY),
             Access::Write => Location::to_write(path)?.open(OFlags::RDWR),
-            Access::Create => self.create(path, OFlags::RDWR),
-            Access::Replace => self.create(path, OFlags::RDWR | OFlags::TRUNC),
+            Access::Create => Location::to_write(path)?.create(OFlags::RDWR, NewEntry::File),
+            Access::Replace => Location::to_write(path)?.create(OFlags::RDWR | OFlags::TRUNC, NewEntry::File),
         }?);
         let kind = FileKind::of(path);
         self.stats.of(kind).opens.fetch_add(1, Ordering::Relaxed);
@@ -431,7 +417,11 @@ impl Disk for RealDisk {
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        create_dir_with_mode(path, NewEntry::Directory.creation_mode() & !self.umask)
+        create_dir_with_mode(path, NewEntry::Directory.creation_mode())
+    }
+
+    fn create_log_dir(&self, path: &Path) -> io::Result<()> {
+        create_log_dir(path)
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
@@ -452,7 +442,7 @@ impl Disk for RealDisk {
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
-        self.locks.take(path, self.umask)
+        self.locks.take(path)
     }
 
     fn is_locked(&self, path: &Path) -> io::Result<bool> {

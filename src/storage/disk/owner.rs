@@ -12,8 +12,11 @@ use super::links::is_root;
 
 const GROUP_WRITE: u32 = 0o020;
 pub(super) const OTHERS_WRITE: u32 = 0o002;
-const GROUP: u32 = 0o070;
+pub(super) const GROUP: u32 = 0o070;
+pub(super) const OTHERS: u32 = 0o007;
 const STICKY: u32 = 0o1000;
+pub(super) const SET_GROUP_ID: u32 = 0o2000;
+pub(super) const ACL_ATTRIBUTE: &str = "system.posix_acl_access";
 
 /// Whether a directory of this mode lets users other than its owner replace its files.
 pub fn is_shared_mode(mode: u32) -> bool {
@@ -79,10 +82,9 @@ pub(super) fn limit_mode(file: &fs::File, mode_max: u32) -> io::Result<()> {
 
 /// Copies a POSIX ACL, if there is one. Without it, the mode would give its mask to the group, and nothing to its named users.
 pub fn copy_acl(original: &fs::File, file: &fs::File) {
-    const NAME: &str = "system.posix_acl_access";
     let mut acl = [0_u8; 4096];
-    if let Ok(length) = fgetxattr(original, NAME, &mut acl[..]) {
-        let _ = fsetxattr(file, NAME, &acl[..length], XattrFlags::empty());
+    if let Ok(length) = fgetxattr(original, ACL_ATTRIBUTE, &mut acl[..]) {
+        let _ = fsetxattr(file, ACL_ATTRIBUTE, &acl[..length], XattrFlags::empty());
     }
 }
 
@@ -108,8 +110,9 @@ impl NewEntry {
         }
     }
 
-    /// Errors are ignored: some file systems have no owners or modes, and some do not let root change them.
-    pub(super) fn inherit(self, file: &fs::File, directory: &Stat) {
+    /// It gets none of the mode bits `denied`. Errors are ignored: some file systems have no owners or modes, and some do not let
+    /// root change them.
+    pub(super) fn inherit(self, file: &fs::File, directory: &Stat, denied: u32) {
         let inherited_bits = match self {
             Self::File => Some(0o666),
             Self::Directory => Some(0o2777),
@@ -124,7 +127,7 @@ impl NewEntry {
         let has_group = fchown(file, None, Some(directory.st_gid)).is_ok();
         // The permissions of the directory's group must not go to another group.
         if let Some(bits) = shared_bits.filter(|_| has_group || directory.st_mode & OTHERS_WRITE != 0) {
-            let _ = file.set_permissions(fs::Permissions::from_mode(directory.st_mode & bits));
+            let _ = file.set_permissions(fs::Permissions::from_mode(directory.st_mode & bits & !denied));
         }
         if is_for_another {
             let _ = fchown(file, Some(directory.st_uid), None);

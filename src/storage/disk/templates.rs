@@ -13,13 +13,12 @@ use rustix::fs::{FileType, Stat, fstat};
 
 use super::links::is_root;
 use super::location::{Location, OpenDirectory, is_directory};
-use super::owner::{NewEntry, OTHERS_WRITE, Ownership, has_other_writers, is_shared_mode};
+use super::owner::{NewEntry, OTHERS_WRITE, Ownership, SET_GROUP_ID, has_other_writers, is_shared_mode};
 use crate::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, PARTITION_METADATA_FILE};
 
 /// The extensions of files that are renamed when they are complete.
 pub(super) const DRAFTS: [&str; 3] = ["tmp", "cleaned", "part"];
 const SEGMENT_KIND: &str = ".log";
-const SET_GROUP_ID: u32 = 0o2000;
 /// Bounds what is remembered of deleted partitions.
 const FOLDERS_MAX: usize = 10_000;
 

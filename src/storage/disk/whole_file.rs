@@ -116,8 +116,3 @@ pub fn open_or_create(path: &Path) -> io::Result<fs::File> {
 pub fn create_private_file(path: &Path) -> io::Result<fs::File> {
     Location::to_write(path)?.create(OFlags::RDWR | OFlags::EXCL, NewEntry::Own)
 }
-
-/// Lets only its owner use an existing directory.
-pub fn make_dir_private(path: &Path) -> io::Result<()> {
-    Location::to_create(path)?.set_dir_mode(0o700)
-}

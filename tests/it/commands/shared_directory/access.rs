@@ -86,6 +86,7 @@ pub(super) fn of_service() -> Option<(Dir, impl Fn(&Dir, u32, &str) -> Command)>
 fn what_root_writes_stays_the_owners_and_other_users_can_only_read() {
     let Some((dir, as_user)) = of_service() else { return };
     let mut root = dir.writer("produce a");
+    run(Command::new("chmod").args(["-R", "go+rX"]).arg(&dir.path)).succeeded();
     dir.output_of("consume a -g g -e", "");
     run_with_input(&mut as_user(&dir, SERVICE, "produce a"), "owner\n").succeeded();
     assert!(

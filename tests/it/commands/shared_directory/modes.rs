@@ -7,10 +7,14 @@ use klamm_storage::disk::{Access, Disk as _, RealDisk, replace_file, replace_wit
 use super::access::{SERVICE, STRANGER, of_service};
 use super::teams::{TEAM, of_member, with_umask};
 use super::*;
-use crate::support::KLAMM;
+use crate::support::{KLAMM, run};
 
 fn set_mode(path: &Path, mode: u32) {
     fs::set_permissions(path, fs::Permissions::from_mode(mode)).unwrap();
+}
+
+fn open_to_all(dir: &Dir) {
+    run(Command::new("chmod").args(["-R", "go+rX"]).arg(&dir.path)).succeeded();
 }
 
 fn access_of(path: &Path) -> (u32, u32, u32) {
@@ -28,7 +32,7 @@ fn assert_as_by_service(directory: &Path, mask: u32, case: &str) {
 
 #[test]
 fn roots_commands_leave_the_files_as_the_service_would() {
-    for (is_sticky, mask, mask_of_root) in [(false, 0o077, "000"), (true, 0o022, "077")] {
+    for (is_sticky, mask, mask_of_root) in [(false, 0o077, "000"), (true, 0o027, "077")] {
         let Some((dir, _)) = of_service() else { return };
         if is_sticky {
             chown(&dir.path, Some(0), Some(TEAM)).unwrap();
@@ -106,8 +110,11 @@ fn root_takes_the_newest_file_of_the_kind_or_else_meta_properties() {
 #[test]
 fn a_partition_that_root_adds_is_as_private_as_its_topic() {
     let Some((dir, _)) = of_service() else { return };
-    for (mask, line) in [("077", "produce secret"), ("022", "produce public")] {
+    for (mask, line) in [("022", "produce first"), ("077", "produce secret"), ("022", "produce public")] {
         run_with_input(&mut of_member(&dir, SERVICE, mask, line), "x\n").succeeded();
+        if line == "produce first" {
+            open_to_all(&dir);
+        }
     }
     dir.output_of("topics alter secret -p 2", "");
     assert_eq!(access_of(&dir.path.join("secret-1")).2, 0o700);
@@ -161,6 +168,7 @@ fn the_draft_of_another_container_with_the_same_process_id_is_left_alone() {
 fn an_unreadable_index_stops_no_reader() {
     let Some((dir, as_user)) = of_service() else { return };
     run_with_input(&mut of_member(&dir, SERVICE, "022", "produce a"), "x\ny\n").succeeded();
+    open_to_all(&dir);
     for extension in ["index", "timeindex"] {
         set_mode(&dir.path.join("a-0").join(FIRST_SEGMENT).with_extension(extension), 0o600);
     }
@@ -175,11 +183,15 @@ fn an_unreadable_index_stops_no_reader() {
 fn a_restored_directory_has_the_owner_of_its_source_and_is_as_private() {
     let Some((dir, as_user)) = of_service() else { return };
     run_with_input(&mut of_member(&dir, SERVICE, "022", "produce t"), "secret\n").succeeded();
+    open_to_all(&dir);
     let segment = dir.path.join("t-0").join(FIRST_SEGMENT);
     let restore = format!("restore {} --execute --partial", dir.path.display());
-    for (owner, mode, mode_of_segment, expected) in
-        [(SERVICE, 0o700, 0o644, 0o700), (SERVICE, 0o555, 0o640, 0o750), (0, 0o1777, 0o600, 0o1700)]
-    {
+    for (owner, mode, mode_of_segment, expected) in [
+        (SERVICE, 0o700, 0o644, 0o700),
+        (SERVICE, 0o555, 0o644, 0o700),
+        (SERVICE, 0o575, 0o640, 0o770),
+        (0, 0o1777, 0o600, 0o1700),
+    ] {
         chown(&dir.path, Some(owner), Some(TEAM)).unwrap();
         set_mode(&dir.path, mode);
         set_mode(&segment, mode_of_segment);

@@ -31,7 +31,7 @@ fn share(dir: &Dir) {
 #[test]
 fn new_files_take_the_mode_of_a_shared_directory_and_otherwise_the_umask() {
     for (mode, of_files, of_directories) in
-        [(0o2770, 0o660, 0o2770), (0o775, 0o664, 0o775), (0o755, 0o600, 0o700), (0o1777, 0o600, 0o700)]
+        [(0o2770, 0o660, 0o2770), (0o775, 0o660, 0o770), (0o755, 0o600, 0o700), (0o1777, 0o600, 0o700)]
     {
         let dir = Dir::new();
         fs::create_dir(&dir.path).unwrap();

@@ -104,6 +104,8 @@ async fn nobody_reads_a_record_in_the_journal_who_cannot_read_its_segment() {
     for (private, mode) in [("secret-0", 0o700), ("secret-0/00000000000000000000.log", 0o600)] {
         let dir = tempfile::tempdir().unwrap();
         let mut node = Node::on(RealDisk::new(), dir.path()).await;
+        // All other files are then readable by everybody.
+        fs::set_permissions(dir.path().join("meta.properties"), fs::Permissions::from_mode(0o644)).unwrap();
         node.fill().await;
         node.client.create_topic("secret", 1, &[]).await;
         node.send("secret", 0, "first").await;
