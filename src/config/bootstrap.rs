@@ -9,8 +9,9 @@ use super::broker::BrokerConfig;
 use super::classes::STANDARD_AUTHORIZER;
 use super::error::ConfigError;
 use super::layers::{default_text, of_listener};
-use super::listeners::{SecurityProtocol, parse_protocol_map};
+use super::listeners::{Listener, SecurityProtocol, parse_protocol_map};
 use super::sasl::INTER_BROKER_MECHANISM;
+use super::tls::ClientAuth;
 
 /// The common name of node certificates and the inter-broker user name. All nodes share it, so that it can be
 /// authorized once.
@@ -82,6 +83,23 @@ pub(super) fn add_users(
 }
 
 impl BrokerConfig {
+    /// Whether `authorizer.class.name` is set, which may turn the authorizer off.
+    pub fn decides_authorizer(&self) -> bool {
+        self.layers().fixed.contains_key(CLASS)
+    }
+
+    /// This configuration with the standard authorizer, whatever its settings say.
+    #[must_use]
+    pub fn with_standard_authorizer(self) -> Self {
+        self.with_static([(CLASS.to_owned(), STANDARD_AUTHORIZER.to_owned())].into())
+    }
+
+    /// Whether a listener admits only clients that have a login or a certificate.
+    pub fn authenticates(&self, listener: &Listener) -> bool {
+        let tls = self.tls.get(&listener.name);
+        listener.protocol.has_sasl() || tls.is_some_and(|tls| tls.client_auth == ClientAuth::Required)
+    }
+
     /// Whether the inter-broker listener requires SASL and no credentials are configured.
     pub fn lacks_inter_broker_credentials(&self) -> bool {
         self.inter_broker_credentials().is_some_and(|(_, has_line)| !has_line)
@@ -116,7 +134,6 @@ impl BrokerConfig {
 #[cfg(test)]
 mod tests {
     use super::super::load::Layers;
-    use super::super::tls::ClientAuth;
     use super::*;
 
     fn own() -> CertificateFiles {

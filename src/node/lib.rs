@@ -28,4 +28,4 @@ pub use error::{StartError, StopError};
 pub use klamm_controller::supported_features;
 pub use klamm_server::{AuditFile, AuditLog, AuditTarget, NamedSchema, SchemaValidator};
 pub use running::{Ready, RunningNode};
-pub use start::{NodeOptions, StartReview};
+pub use start::{ListenerSource, NodeOptions, SecurityFlag, SecurityFlags, StartReview, WeakerStart};

@@ -211,7 +211,7 @@ class Node:
             log.flush()
             self.process = subprocess.Popen(
                 [*cluster.network.inside(self.number), cluster.binary or klamm(), "serve", "-d", self.directory, "--node", str(self.number),
-                 "--listen", cluster.network.listener(self.number), "--quorum", cluster.quorum, *settings],
+                 "--quorum", cluster.quorum, *settings, "--set", f"listeners=PLAINTEXT://{cluster.network.listener(self.number)}"],
                 stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=log, start_new_session=True, text=True,
                 env={**(cluster.env or os.environ), **self.klamm_env})
         self.ready = threading.Event()

@@ -16,6 +16,7 @@ use klamm_cli_base::output::Output;
 use klamm_config::{Layers, ListenAddress, properties};
 use klamm_security::jaas;
 
+use super::unprotected::Request;
 use super::{BootstrapTopic, Ready, topics};
 
 const DATA: &str = "/var/lib/kafka/data";
@@ -94,9 +95,13 @@ enum Listeners {
 pub(super) fn add_to(
     layers: &mut Layers,
     topics: &mut Vec<BootstrapTopic>,
+    request: &mut Request,
     is_secured: bool,
 ) -> anyhow::Result<bool> {
     let environment = read(std::env::vars_os(), &layers.file)?;
+    if environment.listeners != Listeners::Default {
+        request.has_listeners_key = true;
+    }
     layers.file.extend(environment.settings);
     let has_defaults = environment.listeners != Listeners::Given
         && layers.listen.is_empty()

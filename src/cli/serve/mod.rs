@@ -47,9 +47,9 @@ use klamm_node::embedded::{LockHolder, unwritable_partition};
 use klamm_node::registry::{RegistryConfig, SupervisedRegistry};
 use klamm_node::{
     AuditFile, AuditLog, AuditTarget, BootstrapCertificates, BootstrapTopic, BootstrapUser, BootstrapUsers,
-    NodeOptions, PasswordSecrets, Ready, RunningNode, StopError,
+    NodeOptions, PasswordSecrets, Ready, RunningNode, SecurityFlags, StopError,
 };
-use klamm_storage::disk::{create_dir_with_mode, replace_with_mode};
+use klamm_storage::disk::replace_with_mode;
 use klamm_types::{TopicName, suggest};
 pub(crate) use review::review;
 use topics::TopicArgs;
@@ -57,6 +57,7 @@ use topics::TopicArgs;
 /// Run a broker until SIGTERM or SIGINT
 ///
 /// Serves Apache Kafka clients from a log directory in Kafka's format, and creates the directory if it is missing.
+/// A new directory is private to its owner.
 /// Prints `ready node=… listener=…` on stdout once it accepts requests, and notifies systemd (Type=notify). Logs go to
 /// stderr; KLAMM_LOG sets their level (error, warn, info, debug).
 ///
@@ -69,7 +70,8 @@ Examples:
   klamm serve -d data
   klamm serve -d data --listen 127.0.0.1:0 --listen unix:/run/klamm.sock
   klamm serve -d data --topic orders:3 --topic events:6:1,cleanup.policy=compact
-  klamm serve -d /disk1 -d /disk2 --listen 0.0.0.0:9092 --advertise kafka.example.org:9092
+  klamm serve -d /disk1 -d /disk2 --listen 127.0.0.1:9094
+  klamm serve -d data --set listeners=PLAINTEXT://0.0.0.0:9092 --advertise kafka.example.org:9092
   klamm serve -d n1 --node 1 --listen 127.0.0.1:9092 --quorum 1@127.0.0.1:9192,2@127.0.0.1:9193,3@127.0.0.1:9194
   klamm serve -d data --listen 0.0.0.0:9093 --advertise kafka.example.org:9093 --tls --user anna
   klamm serve -d data --tier s3://kafka/prod --topic events,remote.storage.enable=true
@@ -83,6 +85,9 @@ pub struct Args {
     dirs: Vec<PathBuf>,
 
     /// Address to listen on, or unix:PATH; port 0 chooses a free port [default: 127.0.0.1:9092]
+    ///
+    /// An address beyond the loopback needs authentication, such as --user. For a listener that admits everybody, use
+    /// '--set listeners=PLAINTEXT://HOST:PORT' instead.
     #[arg(long, value_name = "HOST:PORT")]
     listen: Vec<String>,
 
@@ -109,7 +114,8 @@ pub struct Args {
     ///
     /// The credentials are written to client.properties and librdkafka.properties, in the directory of --tls or the
     /// first log directory. Other clients need credentials ('klamm users add') and ACLs ('klamm acls allow'). In a
-    /// cluster, give every node the same --user flags and --tls=DIR.
+    /// cluster, give every node the same --user flags and --tls=DIR. A directory that has been served with --user or --tls
+    /// refuses to start with less.
     #[arg(long = "user", value_name = "NAME[=SOURCE]")]
     users: Vec<String>,
 
@@ -170,6 +176,7 @@ struct Startup {
     listeners: BTreeMap<String, ListenerTls>,
     topics: Vec<BootstrapTopic>,
     registry: Option<RegistryConfig>,
+    security_flags: SecurityFlags,
     /// Whether it replaces one of Kafka's container images.
     is_for_image: bool,
     /// How long to wait for an unresponsive command that holds a log directory.
@@ -191,8 +198,10 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 
     // The layers of settings: the file, the environment, the flags, and what those imply.
     let mut layers = args.layers(|name| std::env::var_os(name).filter(|value| !value.is_empty()))?;
+    let mut request = unprotected::Request::of(&layers);
     let is_secured = tls.is_some() || !users.is_empty();
-    let has_default_listeners = is_for_image && environment::add_to(&mut layers, &mut topics, is_secured)?;
+    let has_default_listeners =
+        is_for_image && environment::add_to(&mut layers, &mut topics, &mut request, is_secured)?;
     references::resolve(&mut layers)?.iter().for_each(|warning| tracing::warn!("{warning}"));
     reject_buckets(&layers)?;
     metadata_dir::reconcile(&mut layers);
@@ -213,11 +222,12 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     memory_limit::report(config.memory, system_memory);
     heap::fit_into(config.memory);
     topics::check(&topics, &config)?;
+    let security_flags = request.check(&config, tls.as_ref(), &users)?;
     check_config(&config, SecurityProtocol::with(tls.is_some(), !users.is_empty()))?;
 
     // From here on, files are written.
     let (config, startup) = prepare(config, tls, users)?;
-    let mut startup = Startup { topics, registry, is_for_image, timeout, ..startup };
+    let mut startup = Startup { topics, registry, security_flags, is_for_image, timeout, ..startup };
     let audit = audit.map(|target| open_audit(&target, audit_allowed, &config)).transpose()?;
     let processors = available_parallelism().map_or(2, usize::from);
     let runtime = klamm_workers::serving_runtime(processors, config.memory.threads_max())?;
@@ -306,9 +316,6 @@ fn prepare(
             ));
         }
     }
-    if tls.is_some() || !users.is_empty() {
-        make_private(config.log_dirs.iter().chain([&config.metadata_log_dir]));
-    }
     if let Some(tls) = &tls {
         tls.prepare(&config)?;
     }
@@ -321,16 +328,6 @@ fn prepare(
     let users = BootstrapUsers::new(users, given_dir, &dir, &secrets.unwrap_or_else(PasswordSecrets::random));
     let config = config.with_inter_broker_password(users.inter_broker_password().reveal());
     Ok((config, Startup { tls, users: Some(users), dir, listeners, ..Startup::default() }))
-}
-
-/// Creates log directories that only their owner can read, because the metadata log holds the users' credentials.
-fn make_private<'a>(dirs: impl Iterator<Item = &'a PathBuf>) {
-    for dir in dirs.filter(|dir| !dir.exists()) {
-        if let Err(error) = create_dir_with_mode(dir, 0o700) {
-            // Opening the directory reports the error.
-            tracing::debug!("cannot create {}: {error}", dir.display());
-        }
-    }
 }
 
 async fn serve(
@@ -412,7 +409,8 @@ async fn stop(broker: RunningNode, audit: Option<AuditFile>) -> Result<(), StopE
 /// Starts the broker. The bootstrap users and topics exist when this returns.
 async fn start(config: BrokerConfig, startup: &mut Startup) -> anyhow::Result<(RunningNode, LockHolder)> {
     let awaits_schemas = startup.registry.is_some();
-    let options = || NodeOptions { awaits_schemas, ..NodeOptions::new(config.clone()) };
+    let security_flags = startup.security_flags;
+    let options = || NodeOptions { awaits_schemas, security_flags, ..NodeOptions::new(config.clone()) };
     let (mut broker, holder) = LockHolder::take_over(options, startup.timeout).await?;
     match complete(&mut broker, startup).await {
         Ok(()) => Ok((broker, holder)),

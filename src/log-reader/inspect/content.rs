@@ -85,6 +85,7 @@ impl Content {
     pub fn is_for_next_start(name: &str) -> bool {
         [
             klamm_storage::checkpoint::TOPIC_DEFAULTS_FILE,
+            klamm_storage::checkpoint::SECURED_BY_FILE,
             LAST_COMMAND_FILE,
             RECOVERY_SNAPSHOT_FILE,
             SYNCED_MARKERS_FILE,

@@ -1,7 +1,7 @@
 //! Decides whether a node that is alone may open its controller listeners. They serve administrative requests, so they
 //! must not be a way around the restrictions of the client listeners.
 
-use klamm_config::{BrokerConfig, ClientAuth, ListenAddress, Listener};
+use klamm_config::{BrokerConfig, ListenAddress, Listener};
 
 /// On the only voter this key has no other effect, in klamm or in Apache Kafka.
 const OPEN_KEY: &str = "controller.quorum.auto.join.enable";
@@ -12,10 +12,7 @@ pub(super) fn reason_to_close(config: &BrokerConfig) -> Option<String> {
     if config.quorum.as_ref().is_none_or(|quorum| quorum.joins) {
         return None;
     }
-    let authenticates = |listener: &Listener| {
-        let tls = config.tls.get(&listener.name);
-        listener.protocol.has_sasl() || tls.is_some_and(|tls| tls.client_auth == ClientAuth::Required)
-    };
+    let authenticates = |listener: &Listener| config.authenticates(listener);
     config.controller_listeners().find_map(|controller| {
         let reaching: Vec<&Listener> =
             config.client_listeners().filter(|client| covers(&client.address, &controller.address)).collect();

@@ -14,6 +14,7 @@ mod metadata;
 mod quorum;
 mod review;
 mod scan;
+mod secured_by;
 mod tier;
 mod topic_defaults;
 
@@ -29,6 +30,7 @@ use klamm_storage::{Disk, LogDirectories, RealDisk};
 use klamm_types::{Boxed, Clock, SystemClock};
 pub(crate) use listeners::{endpoint_address, host_name};
 pub use review::StartReview;
+pub use secured_by::{ListenerSource, SecurityFlag, SecurityFlags, WeakerStart};
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
@@ -48,6 +50,8 @@ pub struct NodeOptions {
     pub listens: bool,
     /// Whether [`RunningNode::set_schema_validator`] follows the start.
     pub awaits_schemas: bool,
+    /// Those of `klamm serve`. A command has none, and leaves the directory's record of them alone.
+    pub security_flags: SecurityFlags,
 }
 
 impl NodeOptions {
@@ -59,6 +63,7 @@ impl NodeOptions {
             disk: RealDisk::new(),
             listens: true,
             awaits_schemas: false,
+            security_flags: SecurityFlags::default(),
         }
     }
 }
@@ -85,7 +90,7 @@ impl RunningNode {
     }
 
     async fn open(options: NodeOptions) -> Result<Self, StartError> {
-        let NodeOptions { config, clock, disk, listens, awaits_schemas } = options;
+        let NodeOptions { config, clock, disk, listens, awaits_schemas, security_flags } = options;
         let (config, metrics_listener) = if listens {
             MetricsListener::open(config, &clock).map_err(StartError::Metrics)?
         } else {
@@ -129,14 +134,14 @@ impl RunningNode {
             ready.controllers.clear();
         }
         if !is_broker && listens {
-            let controller = start_controller(discovery, metrics_listener).await?;
+            let controller = start_controller(discovery, security_flags, metrics_listener).await?;
             return Ok(Self {
                 part: NodeRole::Controller(Box::new(controller)),
                 ready,
                 metrics_listener: None,
             });
         }
-        let (opened, controller_listener) = open_metadata(discovery).await?;
+        let (opened, controller_listener) = open_metadata(discovery, security_flags).await?;
         let parts = broker::Parts { listeners, connection_limits, awaits_schemas };
         let directories = Arc::clone(&opened.directories);
         let (broker, registration) = broker::start(opened, parts).await?;
@@ -161,9 +166,17 @@ async fn blocking<T: Send + 'static>(
 /// before this node can register.
 async fn open_metadata(
     discovery: ClusterIdDiscovery,
+    security_flags: SecurityFlags,
 ) -> Result<(Opened, Option<ControllerListener>), StartError> {
-    let (prepared, controllers, cluster_id) = discovery.finish().await?;
-    let opened = blocking(move || metadata::open(prepared, cluster_id)).await?;
+    let (mut prepared, controllers, cluster_id) = discovery.finish().await?;
+    let opened = blocking(move || {
+        let security_flags = security_flags.unless_replaced(&prepared.validated);
+        prepared.config = security_flags.keep_authorizer(prepared.config, &prepared.validated);
+        let opened = metadata::open(prepared, cluster_id)?;
+        security_flags.record(&opened.directories, &opened.config)?;
+        Ok(opened)
+    })
+    .await?;
     let Opened { controller, cluster_id, node_id, config, authenticator, clock, .. } = &opened;
     let listener = controllers.map(|mut listeners| {
         let service = ControllerService::new(controller, cluster_id, *node_id, config, authenticator);
@@ -176,24 +189,26 @@ async fn open_metadata(
 /// after that.
 async fn start_controller(
     discovery: ClusterIdDiscovery,
+    security_flags: SecurityFlags,
     metrics_listener: Option<MetricsListener>,
 ) -> Result<ControllerOnlyNode, StartError> {
     let Prepared { certificates, directories, clock, .. } = discovery.prepared();
     let mut controller =
         ControllerOnlyNode::new(Arc::clone(directories), Arc::clone(clock), Arc::clone(certificates));
     if discovery.waits_for_voters() {
-        controller.run_later(Box::pin(run_controller(discovery, metrics_listener)));
+        controller.run_later(Box::pin(run_controller(discovery, security_flags, metrics_listener)));
     } else {
-        controller.run(run_controller(discovery, metrics_listener).await?);
+        controller.run(run_controller(discovery, security_flags, metrics_listener).await?);
     }
     Ok(controller)
 }
 
 async fn run_controller(
     discovery: ClusterIdDiscovery,
+    security_flags: SecurityFlags,
     metrics_listener: Option<MetricsListener>,
 ) -> Result<RunningController, StartError> {
-    let (opened, listener) = open_metadata(discovery).await?;
+    let (opened, listener) = open_metadata(discovery, security_flags).await?;
     let listener =
         listener.ok_or_else(|| StartError::Internal("the controller has no listener".to_owned()))?;
     opened.directories.note_recovery();

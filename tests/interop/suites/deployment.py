@@ -130,7 +130,8 @@ def survives_a_reload_and_returns_after_a_signal(machine: Machine) -> None:
 
 
 def waits_for_a_late_address(machine: Machine) -> None:
-    machine.write("/etc/default/klamm", 'ARGUMENTS="--listen 127.0.0.1:9092 --listen 192.0.2.9:9094"\n')
+    machine.write("/etc/default/klamm", 'ARGUMENTS="--set listeners=PLAINTEXT://127.0.0.1:9092,LATE://192.0.2.9:9094 '
+                  '--set listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LATE:PLAINTEXT"\n')
     machine.run("! systemctl restart klamm")
     machine.until("[ $(systemctl show -P NRestarts klamm) -gt 5 ]")
     machine.run("ip address add 192.0.2.9/32 dev lo")
@@ -144,7 +145,7 @@ def accepts_other_machines(machine: Machine) -> None:
         machine.run("systemctl restart klamm")
         expect_numbers(machine, "nginx", "-b 192.0.2.9:9092 -F /var/lib/klamm/client.properties", 200)
     finally:
-        machine.run("echo ARGUMENTS= > /etc/default/klamm; systemctl restart klamm")
+        machine.run("echo ARGUMENTS= > /etc/default/klamm; : > /var/lib/klamm/secured-by; systemctl restart klamm")
 
 
 def started_app(machine: Machine, after: str = "none") -> str:

@@ -13,6 +13,7 @@ mod losses;
 mod lost_markers;
 mod missing_partitions;
 mod modes;
+mod privacy;
 mod renames;
 mod running_writers;
 mod stress;

@@ -42,9 +42,11 @@ fn a_file_has_a_line_for_each_request_that_was_denied() {
     assert_eq!((&entry["principal"], &entry["host"]), (&"User:carl".into(), &"127.0.0.1".into()));
     assert_eq!((&entry["operation"], &entry["rule"]), (&"CREATE".into(), &"DefaultDeny".into()));
     let rejected =
-        run(klamm().args(["serve", "--audit-log", "/nowhere/audit.json", "-d"]).arg(&dir)).failed(1);
+        run(klamm().args(["serve", "--audit-log", "/nowhere/audit.json", "-d"]).arg(&dir).args(USERS))
+            .failed(1);
     assert!(rejected.contains("/nowhere/audit.json"), "{rejected}");
-    let rejected = run(klamm().args(["serve", "--audit-log", "topic:a b", "-d"]).arg(&dir)).failed(2);
+    let rejected =
+        run(klamm().args(["serve", "--audit-log", "topic:a b", "-d"]).arg(&dir).args(USERS)).failed(2);
     assert!(rejected.contains("a b"), "{rejected}");
 }
 

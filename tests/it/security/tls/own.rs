@@ -150,9 +150,9 @@ fn nodes_with_authorities_of_their_own_report_that_and_do_not_fill_the_log() {
 #[test]
 fn a_public_listener_without_tls_or_authentication_is_reported_at_the_start() {
     let dir = tempfile::tempdir().unwrap();
-    let tls = serve_tls(&dir.path().join("tls"), &["--listen", "0.0.0.0:0"]).stop();
+    let tls = serve_tls(&dir.path().join("tls"), &["--set", "listeners=SSL://0.0.0.0:0"]).stop();
     assert!(!tls.contains("neither TLS nor authentication"), "{tls}");
-    let log = Server::at(&dir.path().join("plain"), &["--listen", "0.0.0.0:0"]).stop();
+    let log = Server::at(&dir.path().join("plain"), &["--set", "listeners=PLAINTEXT://0.0.0.0:0"]).stop();
     assert!(log.contains("listener PLAINTEXT (0.0.0.0:0) has neither TLS nor authentication"), "{log}");
 }
 
