@@ -3,7 +3,10 @@
 use super::Group;
 use super::offsets::Offsets;
 
-const GROUP_BYTES: usize = 1_000;
+/// With its entries in the hash tables of groups and offsets, which are under half full after they have grown.
+const GROUP_BYTES: usize = 1_700;
+/// The first nodes of the maps of a group of the newer protocols. They stay when its last member has left.
+const EMPTY_MAPS_BYTES: usize = 1_800;
 /// With its timers, its assignment and the nodes of the maps that it begins.
 const MEMBER_BYTES: usize = 3_000;
 /// Of a KIP-848 or share group's member, with that topic's part of the assignment.
@@ -31,6 +34,9 @@ impl Group {
             Self::Share(group) => (group.member_count(), group.assignment_bytes()),
             Self::Streams(group) => (group.member_count(), group.assignment_bytes()),
         };
+        if members == 0 && !matches!(self, Self::Classic(_)) {
+            return GROUP_BYTES + EMPTY_MAPS_BYTES + assignment_bytes;
+        }
         GROUP_BYTES + members * MEMBER_BYTES + assignment_bytes
     }
 }

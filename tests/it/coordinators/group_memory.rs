@@ -1,4 +1,4 @@
-//! What an idle member costs its coordinator.
+//! What an idle member and an empty group cost their coordinator.
 
 use std::sync::Arc;
 
@@ -8,6 +8,9 @@ use klamm_metadata::Image;
 use klamm_protocol::Str;
 use klamm_protocol::messages::consumer_group_heartbeat_request::ConsumerGroupHeartbeatRequest;
 use klamm_protocol::messages::join_group_request::{JoinGroupRequest, JoinGroupRequestProtocol};
+use klamm_protocol::messages::offset_commit_request::{
+    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::sync_group_request::{SyncGroupRequest, SyncGroupRequestAssignment};
 use klamm_protocol::messages::topic_record::TopicRecord;
@@ -89,6 +92,19 @@ impl Coordinator {
             generate_id: &mut generate_id,
         };
         act(&mut self.shard, around)
+    }
+
+    fn commit(&mut self, group: &str) {
+        let partitions = vec![OffsetCommitRequestPartition::default()];
+        let topic = OffsetCommitRequestTopic { name: "topic".into(), partitions, ..Default::default() };
+        let request =
+            OffsetCommitRequest { group_id: group.into(), topics: vec![topic], ..Default::default() };
+        match self.request(8, Request::OffsetCommit(request)) {
+            Some(Response::OffsetCommit(response)) => {
+                assert_eq!(response.topics[0].partitions[0].error_code, 0)
+            }
+            other => panic!("{other:?}"),
+        }
     }
 
     /// Joins a classic group alone and is given an assignment.
@@ -184,4 +200,31 @@ fn an_idle_member_alone_in_its_group_costs_less_than_4_kib_with_the_group() {
     lone("consumer", |coordinator, group| {
         coordinator.heartbeat(group, 0, 0);
     });
+}
+
+/// The table of groups is at its emptiest just after it has doubled, which it does at 897 of them.
+#[test]
+fn the_groups_that_console_consumers_leave_take_no_more_than_is_accounted() {
+    const GROUPS: usize = 900;
+    for protocol in ["classic", "consumer"] {
+        let mut coordinator = Coordinator::new(1);
+        let ((), kept) = kept_by(|| {
+            for number in 0..GROUPS {
+                let group = format!("console-consumer-{number:05}");
+                if protocol == "classic" {
+                    coordinator.join_alone(&group);
+                } else {
+                    coordinator.heartbeat(&group, 0, 0);
+                }
+                // The session ends.
+                coordinator.now_ms += 600_000;
+                while coordinator.call(Shard::tick).is_some() {}
+                coordinator.commit(&group);
+            }
+        });
+        let accounted = coordinator.shard.memory_bytes();
+        assert!(kept <= accounted, "{protocol}: {kept} bytes are kept, and {accounted} accounted");
+        // A limit of 1 GiB leaves 632 MiB to the stored state.
+        assert!(accounted / GROUPS * 100_000 < 632 << 20, "{protocol}: {accounted} bytes are accounted");
+    }
 }
