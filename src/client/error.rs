@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use klamm_net::outgoing::ConnectionError;
 use klamm_protocol::ErrorCode;
-use klamm_types::{BrokerId, TopicPartition, print_duration};
+use klamm_protocol::phrases::DISK_FULL;
+use klamm_types::{BrokerId, TopicPartition, print_duration, suggest};
 use thiserror::Error;
 
 /// Why a call to a cluster failed. Cheap to clone: one broken connection fails every call on it.
@@ -65,8 +66,29 @@ impl fmt::Display for BrokerError {
         if !self.about.is_empty() {
             write!(f, "{}: ", self.about)?;
         }
-        write!(f, "{} ({})", words.unwrap_or(self.code.message()), self.code.name())
+        write!(f, "{} ({})", words.unwrap_or(self.code.message()), self.code.name())?;
+        match (self.code, words) {
+            (ErrorCode::KafkaStorageError, Some(words)) if words.contains(DISK_FULL) => {
+                write!(f, "; {}", retention_advice())
+            }
+            // JoinGroup and OffsetCommit have no message that could tell the two causes apart.
+            (ErrorCode::CoordinatorLoadInProgress, None) if self.about.starts_with("group ") => write!(
+                f,
+                "; if that lasts, its log may say that it has no memory for new groups: then delete unused ones with {}, \
+                 set offsets.retention.minutes, or raise klamm.memory.limit.bytes",
+                suggest!("groups delete GROUP --execute")
+            ),
+            _ => Ok(()),
+        }
     }
+}
+
+/// The end of a message about a full disk. A broker cannot name the command, because it does not know the client's flags.
+pub fn retention_advice() -> String {
+    format!(
+        "{} deletes the records that are older than seven days",
+        suggest!("configs set broker log.retention.ms=7d --execute")
+    )
 }
 
 impl BrokerError {

@@ -15,11 +15,13 @@ use klamm_config::MEMORY_LIMIT;
 use klamm_replication::Partition;
 use klamm_replication::state_limits::PRODUCER_BYTES;
 use klamm_storage::Log;
+use klamm_types::TargetFlags;
 use tokio::task::spawn_blocking;
 use tracing::{error, info, warn};
 
 use crate::broker::Broker;
 use crate::core::Core;
+use crate::groups::remedy_for_groups;
 
 /// The memory of a replica and each of its segments.
 const REPLICA_BYTES: usize = 2_700;
@@ -47,7 +49,7 @@ pub(crate) struct StateKind {
     pub label: &'static str,
     pub bytes: usize,
     name: &'static str,
-    remedy: &'static str,
+    remedy: String,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -85,25 +87,25 @@ impl StateSizes {
                 label: "partitions",
                 bytes: self.partitions,
                 name: "partitions",
-                remedy: "Delete topics, or move partitions to other brokers",
+                remedy: "Delete topics, or move partitions to other brokers".to_owned(),
             },
             StateKind {
                 label: "producer_ids",
                 bytes: self.producer_ids,
                 name: "producer IDs",
-                remedy: "Reuse producers, or lower producer.id.expiration.ms",
+                remedy: "Reuse producers, or lower producer.id.expiration.ms".to_owned(),
             },
             StateKind {
                 label: "groups",
                 bytes: self.groups,
                 name: "groups and their offsets",
-                remedy: "Delete unused groups, or lower offsets.retention.minutes",
+                remedy: remedy_for_groups(&TargetFlags::of_process()),
             },
             StateKind {
                 label: "transactional_ids",
                 bytes: self.transactional_ids,
                 name: "transactional IDs",
-                remedy: "Reuse them, or lower transactional.id.expiration.ms",
+                remedy: "Reuse them, or lower transactional.id.expiration.ms".to_owned(),
             },
         ]
     }

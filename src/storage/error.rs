@@ -175,7 +175,9 @@ pub enum AppendError {
         expected: Offset,
     },
     /// Only the space reserved for the node's own files is left.
-    #[error("the disk is full: records are rejected until space is freed; delete topics or trim records")]
+    #[error(
+        "the disk is full: records are rejected until space is freed; delete topics, trim records or set a retention"
+    )]
     DiskFull,
     #[error(transparent)]
     Storage(#[from] StorageError),

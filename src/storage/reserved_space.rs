@@ -181,8 +181,9 @@ impl SpaceBudget {
                     target: LOG_TARGET,
                     usable_bytes,
                     "the disk is full: records are rejected until space is freed; delete topics (klamm topics delete), \
-                     trim records (klamm offsets trim), enlarge the disk or, in a cluster, move partitions to other brokers \
-                     (klamm reassign); 'df -i' shows whether it lacks inodes"
+                     trim records (klamm offsets trim), set a retention ({}), enlarge the disk or, in a cluster, move \
+                     partitions to other brokers (klamm reassign); 'df -i' shows whether it lacks inodes",
+                    klamm_types::suggest!("configs set broker log.retention.ms=7d --execute")
                 );
             } else {
                 tracing::info!(target: LOG_TARGET, usable_bytes, "the disk has free space again: records are accepted");

@@ -13,7 +13,7 @@ use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::admin::LogDir;
-use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster};
+use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster, retention_advice};
 use klamm_protocol::ErrorCode;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::{Disk as _, DiskSpace, RealDisk, lacks_inodes};
@@ -43,7 +43,8 @@ impl<'a> Session<'a> {
     /// The error to report while the disk of a log directory is full.
     pub(super) fn lack_of_space(&self) -> Option<std::io::Error> {
         let Bootstrap::Dial(dial) = self.cluster.bootstrap() else { return None };
-        dial.check_room().err()
+        let error = dial.check_room().err()?;
+        Some(std::io::Error::other(format!("{error}; {}", retention_advice())))
     }
 
     pub(super) fn is_disk_full(&self) -> bool {
@@ -174,7 +175,7 @@ fn check_space(dir: &Path) -> anyhow::Result<()> {
     let space = std::path::absolute(dir)?.ancestors().find_map(|path| RealDisk::new().space(path).ok());
     ensure!(
         !space.is_some_and(DiskSpace::is_full),
-        Unavailable(format!("{}: the disk is full", dir.display()))
+        Unavailable(format!("{}: the disk is full; {}", dir.display(), retention_advice()))
     );
     Ok(())
 }

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 
 use super::{Attempts, Channel, Cluster, Destination};
 use crate::address::Bootstrap;
-use crate::error::{BrokerError, ClientError};
+use crate::error::{BrokerError, ClientError, retention_advice};
 use crate::metadata::Topics;
 
 /// The first FindCoordinator version that takes a list of keys.
@@ -127,8 +127,9 @@ impl Coordinator {
     async fn find(&self) -> Result<BrokerId, ClientError> {
         if let Bootstrap::Dial(dial) = self.cluster.bootstrap() {
             // A coordinator that cannot write only returns NOT_COORDINATOR, which would be retried until the timeout.
-            dial.check_room()
-                .map_err(|error| ConnectionError::Directory { why: error.to_string().into() })?;
+            dial.check_room().map_err(|error| ConnectionError::Directory {
+                why: format!("{error}; {}", retention_advice()).into(),
+            })?;
         }
         let cluster = self.cluster.once();
         let connection = cluster.any_connection().await?;

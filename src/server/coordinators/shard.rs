@@ -50,6 +50,11 @@ pub trait Shard: Default + Send + Sized + 'static {
     /// Whether `request` may add one, and so is refused while the node has no memory for more.
     fn would_add(&self, request: &Self::Request) -> bool;
 
+    /// The response that says why `request` is refused then, if its API has a message.
+    fn refusal(_request: &Self::Request) -> Option<Self::Response> {
+        None
+    }
+
     /// The interval between [`Step::Expire`] steps.
     fn expiry_interval_ms(config: &BrokerConfig) -> i64;
 

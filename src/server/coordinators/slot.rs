@@ -170,7 +170,8 @@ impl<S: Shard> Slot<S> {
             State::Active(active)
                 if self.is_full.load(Ordering::Relaxed) && active.shard.would_add(&request.request) =>
             {
-                return PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress));
+                let refusal = S::refusal(&request.request);
+                return PendingOutcome::Now(refusal.ok_or(ErrorCode::CoordinatorLoadInProgress));
             }
             State::Active(_) => {}
             State::Loading => return PendingOutcome::Now(Err(ErrorCode::CoordinatorLoadInProgress)),

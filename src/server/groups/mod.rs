@@ -8,6 +8,7 @@ mod transactional_offsets;
 
 pub use internal_topics::InternalTopics;
 pub use shard::GroupCoordinator;
+pub(crate) use shard::remedy_for_groups;
 pub use transactional_offsets::EndOfTransaction;
 
 use crate::coordinators::Shard;

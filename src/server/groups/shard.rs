@@ -3,17 +3,30 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_config::BrokerConfig;
+use klamm_config::{BrokerConfig, MEMORY_LIMIT};
 use klamm_coordinator::{LogError, Request, Response, StateReport, StateTask, StepContext, replay};
 use klamm_metadata::authorization::named;
+use klamm_protocol::ErrorCode;
+use klamm_protocol::messages::alter_share_group_offsets_response::AlterShareGroupOffsetsResponse;
+use klamm_protocol::messages::consumer_group_heartbeat_response::ConsumerGroupHeartbeatResponse;
+use klamm_protocol::messages::share_group_heartbeat_response::ShareGroupHeartbeatResponse;
+use klamm_protocol::messages::streams_group_heartbeat_response::StreamsGroupHeartbeatResponse;
 use klamm_record::BatchHeader;
-use klamm_types::{OFFSETS_TOPIC, Offset, random, task};
+use klamm_types::{OFFSETS_TOPIC, Offset, TargetFlags, random, suggest, task};
 
 use super::share_state_changes;
 use crate::coordinators::{Coordinators, Effects, Shard, ShardContext, ShardRequest, Slot, Step, codec_of};
 use crate::share::Persister;
 
 pub type GroupCoordinator = Coordinators<klamm_coordinator::Shard>;
+
+/// What lowers the memory of the groups.
+pub(crate) fn remedy_for_groups(target: &TargetFlags) -> String {
+    format!(
+        "Delete unused groups with {}, set or lower offsets.retention.minutes",
+        suggest!("groups delete GROUP --execute").at(target)
+    )
+}
 
 impl Shard for klamm_coordinator::Shard {
     const TOPIC: &'static str = OFFSETS_TOPIC;
@@ -74,6 +87,43 @@ impl Shard for klamm_coordinator::Shard {
 
     fn would_add(&self, request: &Request) -> bool {
         self.would_add_state(request)
+    }
+
+    fn refusal(request: &Request) -> Option<Response> {
+        let error_code = ErrorCode::CoordinatorLoadInProgress.code();
+        let remedy = remedy_for_groups(&TargetFlags::default());
+        let message = format!(
+            "the broker has no memory for another group. {remedy}, or give the node more memory ({MEMORY_LIMIT})"
+        );
+        let error_message = Some(message.into());
+        match request {
+            Request::ConsumerGroupHeartbeat(_) => {
+                Some(Response::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatResponse {
+                    error_code,
+                    error_message,
+                    ..Default::default()
+                }))
+            }
+            Request::ShareGroupHeartbeat(_) => {
+                Some(Response::ShareGroupHeartbeat(ShareGroupHeartbeatResponse {
+                    error_code,
+                    error_message,
+                    ..Default::default()
+                }))
+            }
+            Request::StreamsGroupHeartbeat(_) => Some(Response::StreamsGroupHeartbeat {
+                response: StreamsGroupHeartbeatResponse { error_code, error_message, ..Default::default() },
+                missing_topics: Vec::new(),
+            }),
+            Request::AlterShareGroupOffsets(_) => {
+                Some(Response::AlterShareGroupOffsets(AlterShareGroupOffsetsResponse {
+                    error_code,
+                    error_message,
+                    ..Default::default()
+                }))
+            }
+            _ => None,
+        }
     }
 
     fn expiry_interval_ms(config: &BrokerConfig) -> i64 {

@@ -139,7 +139,8 @@ impl<'a> Shipper<'a> {
             };
             // A coordinator cannot say that its disk is full, and fails the transaction with another error.
             if self.options.waits && !self.sender.is_over() && self.session.is_disk_full() {
-                self.session.wait_for_space("the disk is full", None, || self.sender.is_over());
+                let why = format!("the disk is full; {}", klamm_client::retention_advice());
+                self.session.wait_for_space(&why, None, || self.sender.is_over());
                 if self.sender.is_over() {
                     return Ok(());
                 }

@@ -55,6 +55,7 @@ async fn the_one_error_names_the_line_up_to_which_nothing_is_missing() {
         let (message, written) = fill(partitions, limit).await;
         let complete = (1..=5_000).take_while(|number| written.contains(number)).count();
         assert!(message.contains("the disk is full") && message.matches("error").count() == 1, "{message}");
+        assert!(message.contains("'klamm configs set broker log.retention.ms=7d --execute -b "), "{message}");
         assert!(
             message.contains(&format!("written up to line {complete} of stdin\n")),
             "{complete}: {message}"

@@ -117,6 +117,17 @@ async fn groups_beyond_the_memory_limit_wait_and_the_stored_ones_go_on() {
             expected
         );
     }
+    let remedy = "'klamm groups delete GROUP --execute";
+    assert!(broker.serving.log().contains(remedy));
+    let join = ConsumerGroupHeartbeatRequest {
+        group_id: "new".into(),
+        member_id: "member".into(),
+        rebalance_timeout_ms: 60_000,
+        subscribed_topic_names: Some(vec![Str::from("t")]),
+        topic_partitions: Some(Vec::new()),
+        ..Default::default()
+    };
+    assert!(client.call(1, &join).await.error_message.unwrap().contains(remedy));
     let produce = produce_request("t", 0, -1, idempotent((7, 0), 0, &[b"a kind that is not the cause"]));
     assert_eq!(client.call(12, &produce).await.responses[0].partition_responses[0].error_code, 0);
 }
