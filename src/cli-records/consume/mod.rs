@@ -74,7 +74,8 @@ when its standard output is closed.
 
 --where and JSON fields accept values nested up to 5000 levels deep. A deeper record is reported and skipped.
 
-Exit codes: 0 success, 1 failure or a record was skipped, 3 damage was found, 130 interrupted.
+Exit codes: 0 success, 1 failure or a record was skipped, 3 damage was found or tombstones may have been missed, \
+130 interrupted.
 
 Examples:
   klamm consume orders -e -d data

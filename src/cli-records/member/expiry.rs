@@ -92,7 +92,7 @@ pub(crate) async fn first_times(
 }
 
 /// The time of the latest commit that can have expired. Kafka's default stands in for a retention that cannot be read.
-async fn expired_until_ms(group: &Group) -> i64 {
+pub(crate) async fn expired_until_ms(group: &Group) -> i64 {
     let cluster = group.cluster();
     let configured = async {
         let broker = group.coordinator().await?;

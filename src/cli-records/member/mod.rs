@@ -19,7 +19,7 @@ use klamm_client::{
 use klamm_directory::groups::report_unread_damage;
 use klamm_directory::require_log_directory;
 use klamm_protocol::ErrorCode;
-pub(crate) use subscription::{partitions_of, subscription};
+pub(crate) use subscription::{partitions_of, reset_command, subscription};
 
 /// Shorter than the default: heartbeats to a directory have no network delay, and after a member is killed the next run
 /// must wait for its session to time out.

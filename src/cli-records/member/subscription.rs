@@ -3,7 +3,7 @@
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::selector::TopicSelector;
 use klamm_client::{ClientError, Cluster, Subscription, Topics};
-use klamm_types::{TopicName, TopicPartition};
+use klamm_types::{Suggestion, TopicName, TopicPartition, suggest};
 use regex::Regex;
 
 /// An argument that begins with `^` is a pattern, as in librdkafka.
@@ -49,6 +49,22 @@ pub(crate) async fn partitions_of(
         }
     }
     Ok(partitions)
+}
+
+/// The command that resets the group's offsets in `partitions`, which are in order, to `position`.
+pub(crate) fn reset_command(group: &str, partitions: &[TopicPartition], position: &str) -> Suggestion {
+    let mut arguments = Vec::new();
+    for of_topic in partitions.chunk_by(|a, b| a.topic == b.topic) {
+        let mut ranges = Vec::new();
+        for run in of_topic.chunk_by(|a, b| a.partition + 1 == b.partition) {
+            ranges.push(match run {
+                [first, .., last] => format!("{}-{}", first.partition, last.partition),
+                _ => run[0].partition.to_string(),
+            });
+        }
+        arguments.push(format!("{}:{}", of_topic[0].topic, ranges.join(",")));
+    }
+    suggest!("groups reset {}", group).with_arguments(arguments).with_flags(["--to", position, "--execute"])
 }
 
 #[cfg(test)]

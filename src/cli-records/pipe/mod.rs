@@ -3,6 +3,7 @@
 
 mod partitions;
 mod processor;
+mod repetition;
 mod starts;
 
 use std::ffi::OsString;
@@ -57,10 +58,11 @@ use crate::read::notices::Notices;
 ///
 /// The command's environment contains KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET (of the first record) and
 /// KLAMM_RECORDS (the number of records). It must finish each batch within five minutes, or -X max.poll.interval.ms. A
-/// new group starts at the earliest offset.
+/// new group starts at the earliest offset. If the group's offsets may have expired after it wrote to the destination,
+/// pipe refuses to start until 'klamm groups reset' says where to begin.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Exit codes: 0 finished (-e) or stopped by SIGTERM, 1 the command or the cluster failed, 3 damage was found, \
+Exit codes: 0 finished (-e) or stopped by SIGTERM, 1 the command or the cluster failed, 3 damage was found or tombstones may have been missed, \
 130 interrupted. In every case, running the same command line again resumes from the last committed batch.
 
 Examples:
@@ -166,13 +168,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             require_fencing(&session.cluster).await?;
             let cluster = session.cluster.clone();
             let group = session.group.clone();
+            repetition::check(&group, &subscription, &args.destination, &config, output).await?;
             let (producer, destination) =
                 open_destination(&cluster, &config, &args.destination, output).await?;
-            if let Some(warning) =
-                starts::repetition_warning(&group, &subscription, &args.destination, &config.consumer).await
-            {
-                output.warn(warning);
-            }
             let rack = &config.consumer.rack;
             let membership = Membership::join(
                 &group,

@@ -194,7 +194,11 @@ impl Processor<'_> {
             }
             match self.next(wake_at).await {
                 Next::Event(event) => self.handle_rebalance(event).await?,
-                Next::Initialized(starts) => self.start_with(starts)?,
+                Next::Initialized(starts) => {
+                    self.start_with(starts)?;
+                    // After a kill, a partition without an offset beside the output of others would look expired.
+                    self.commit_positions(|_| true).await;
+                }
                 Next::ConsumerEvent(event) => self.take(event)?,
                 Next::Time if self.clock.elapsed() >= self.state.commit_at => {
                     self.commit_positions(|_| true).await;
@@ -629,7 +633,7 @@ impl Processor<'_> {
         }
         let (offset, leader_epoch) = batch.next;
         let committed = Committed { offset, leader_epoch, ..Default::default() };
-        let offsets = BTreeMap::from([(partition.clone(), committed)]);
+        let offsets = self.group.with_read_times(BTreeMap::from([(partition.clone(), committed)]));
         let topic_ids = self.state.assigned.topic_ids(&offsets);
         self.producer.commit_offsets(&self.group, &identity, &offsets, &topic_ids).await?;
         Ok(self.producer.commit().await?)

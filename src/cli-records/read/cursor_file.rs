@@ -2,6 +2,7 @@
 //!
 //! The file has one JSON object per line and partition. It is replaced as a whole, and locked while a command uses it.
 //! A position is saved only after the records before it are delivered, so a killed command repeats records but loses none.
+//! The file's modification time says when the cursor has last moved or had nothing to read, for the [`tombstones`] rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -9,7 +10,7 @@ use std::io::{self, Read as _, Write as _};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context as _;
 use bytes::Bytes;
@@ -20,7 +21,7 @@ use klamm_client::{Assignment, Fetched, Mark};
 use klamm_storage::disk::{
     Disk as _, RealDisk, copy_acl, copy_permissions, create_private_file, open_or_create,
 };
-use klamm_types::{TopicPartition, Uuid};
+use klamm_types::{Clock, SystemClock, TopicName, TopicPartition, Uuid, duration_of_ms};
 use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +29,7 @@ use super::held::{PartitionId, id_of};
 use super::notices::Notices;
 use super::source::marks::{CAUSES, Mismatch};
 use super::source::{Source, Span};
+use super::tombstones::{self, Pause};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Entry {
@@ -44,6 +46,10 @@ struct Entry {
 
 /// How often a cursor is saved.
 pub(crate) const SAVE_INTERVAL: Duration = Duration::from_secs(1);
+/// A running command that has not saved for this long was suspended, or has waited for stdout.
+const PAUSE_MS: i64 = 3_000;
+/// How often the file of a cursor that waits at the end gets a new modification time.
+const TOUCH_INTERVAL_MS: i64 = 60_000;
 /// The batches of so many partitions may be kept in memory for their marks.
 const UNMARKED_MAX: usize = 16;
 
@@ -63,6 +69,16 @@ pub(crate) struct CursorFile {
     /// Whether a run has looked for its partitions. If it found none, the file has an empty line.
     has_run: bool,
     undelivered: Undelivered<Entries>,
+    clock: Arc<dyn Clock>,
+    /// When the cursor has last moved or had nothing to read, and the same as the file has it.
+    read_ms: i64,
+    saved_read_ms: i64,
+    /// Whether this run has moved the cursor or has had nothing to read. Until then, the pause goes on.
+    is_reading: bool,
+    /// When this run has last made sure that it has missed no tombstones.
+    checked_ms: i64,
+    /// The partitions that this run reads.
+    begun: BTreeSet<PartitionId>,
 }
 
 /// `None` for a cluster whose topics have no ids.
@@ -87,6 +103,11 @@ impl CursorFile {
             entries.insert((entry.topic.as_str().into(), entry.partition), entry);
         }
         let has_run = !bytes.is_empty();
+        let clock = SystemClock::new();
+        let modified = file.metadata().with_context(|| name.to_string())?;
+        let modified_ms =
+            modified.mtime().saturating_mul(1_000).saturating_add(modified.mtime_nsec() / 1_000_000);
+        let read_ms = if entries.is_empty() { clock.now_ms() } else { modified_ms };
         let mut cursor = Self {
             path,
             file,
@@ -96,6 +117,12 @@ impl CursorFile {
             held: BTreeSet::new(),
             has_run,
             undelivered: Undelivered::default(),
+            read_ms,
+            saved_read_ms: read_ms,
+            is_reading: false,
+            checked_ms: clock.now_ms(),
+            begun: BTreeSet::new(),
+            clock,
         };
         // Whatever keeps it from being replaced shows before a record is printed.
         cursor.save(cursor.entries.clone())?;
@@ -134,7 +161,13 @@ impl CursorFile {
             notices.note_loss();
         }
         spans.retain(|span| !mismatches.contains_key(&span.partition));
+        let resumed = Vec::from_iter(spans.iter().filter_map(|span| self.entry_of(span)));
+        self.check_tombstones(source, self.pauses(resumed)).await?;
         spans.iter_mut().for_each(|span| self.move_start(span, is_first_run, notices, output));
+        if spans.iter().all(|span| span.start >= span.latest) {
+            self.is_reading = true;
+            self.read_ms = self.checked_ms;
+        }
         let is_unmarked = |span: &&Span| self.mark_of(span).is_none() && span.start > span.local_start;
         let unmarked =
             spans.iter().filter(is_unmarked).map(|span| (span.partition.clone(), span.start)).collect();
@@ -148,6 +181,40 @@ impl CursorFile {
             }
         }
         Ok(mismatches.into_keys().collect())
+    }
+
+    /// Fails if the command has stood still for so long that it may have missed tombstones. Call it before records are
+    /// printed, and at least every [`SAVE_INTERVAL`].
+    pub(super) async fn check_pause(&mut self, source: &Source) -> anyhow::Result<()> {
+        let now_ms = self.clock.now_ms();
+        if now_ms.saturating_sub(self.checked_ms) > PAUSE_MS {
+            let pauses = self.pauses(self.begun.iter().filter_map(|id| self.entries.get(id)));
+            self.check_tombstones(source, pauses).await?;
+        } else {
+            self.checked_ms = now_ms;
+        }
+        if self.is_reading {
+            self.read_ms = self.checked_ms;
+        }
+        Ok(())
+    }
+
+    fn pauses<'a>(&self, entries: impl IntoIterator<Item = &'a Entry>) -> Vec<Pause> {
+        let mut pauses = Vec::new();
+        for entry in entries {
+            if let Ok(topic) = TopicName::new(&entry.topic) {
+                let partition = TopicPartition::new(topic, entry.partition);
+                pauses.push(Pause { partition, position: entry.offset, since_ms: self.read_ms });
+            }
+        }
+        pauses
+    }
+
+    async fn check_tombstones(&mut self, source: &Source, pauses: Vec<Pause>) -> anyhow::Result<()> {
+        let name = self.path.display().to_string();
+        tombstones::check_cursor(source, &name, pauses, self.clock.now_ms()).await?;
+        self.checked_ms = self.clock.now_ms();
+        Ok(())
     }
 
     /// Keeps the positions whose topic has another ID, but the same last record. A restore into an empty topic leaves that.
@@ -238,6 +305,7 @@ impl CursorFile {
     /// Notes where a partition is read from.
     pub(super) fn begin(&mut self, Assignment { partition, topic_id, start, .. }: &Assignment) {
         self.take_marks();
+        self.begun.insert(id_of(partition));
         let topic_id = id_text(*topic_id);
         let earlier = self.entries.get(&id_of(partition));
         if self.held.contains(&id_of(partition)) && earlier.is_some() {
@@ -266,6 +334,8 @@ impl CursorFile {
             self.entries.get_mut(&partition_id).filter(|_| !self.held.contains(&partition_id))
         {
             entry.offset = offset;
+            self.is_reading = true;
+            self.read_ms = self.checked_ms;
             self.unmarked.insert(partition_id, fetched.batches.clone());
         }
         if self.unmarked.len() > UNMARKED_MAX {
@@ -303,8 +373,16 @@ impl CursorFile {
         let latest = self.undelivered.take(output.delivered_bytes()).next_back();
         if let Some(entries) = latest {
             self.save(entries)?;
+        } else if self.read_ms.saturating_sub(self.saved_read_ms) >= TOUCH_INTERVAL_MS {
+            self.save_read_time();
         }
         Ok(flushed?)
+    }
+
+    /// On a file system that refuses it, a pause counts from the last run.
+    pub(super) fn save_read_time(&mut self) {
+        let _ = self.file.set_modified(UNIX_EPOCH + duration_of_ms(self.read_ms));
+        self.saved_read_ms = self.read_ms;
     }
 
     fn save(&mut self, entries: Entries) -> anyhow::Result<()> {
@@ -331,6 +409,9 @@ impl CursorFile {
         copy_permissions(&self.file.metadata()?, &file)?;
         copy_acl(&self.file, &file);
         file.write_all(&text)?;
+        // As in `save_read_time`.
+        let _ = file.set_modified(UNIX_EPOCH + duration_of_ms(self.read_ms));
+        self.saved_read_ms = self.read_ms;
         file.sync_data()?;
         let renamed = disk.rename(&temporary, &self.path);
         self.file = file;

@@ -134,6 +134,12 @@ impl Follower<'_, '_> {
         let now = self.reader.clock.elapsed();
         if now >= self.report_at {
             self.reader.sink.report_early(self.reader.output);
+            // After a suspension, the broker may still be out of reach. The check is repeated before the next records.
+            if let Err(error) = self.check_pause()
+                && error.is::<Exit>()
+            {
+                return Err(error);
+            }
             if let Some(cursor) = &mut self.reader.sink.cursor {
                 cursor.save_delivered(self.reader.output)?;
             }
@@ -180,6 +186,7 @@ impl Follower<'_, '_> {
     fn handle(&mut self, event: ConsumerEvent) -> anyhow::Result<()> {
         match &event {
             ConsumerEvent::Data(fetched) => {
+                self.check_pause()?;
                 self.check_continuity(fetched)?;
                 self.take_around_gaps(fetched)?;
                 self.quiet_since = self.quiet_since.map(|_| self.reader.clock.elapsed());
@@ -214,6 +221,14 @@ impl Follower<'_, '_> {
         self.continuity.iter_mut().for_each(|continuity| continuity.note_event(&event));
         self.cursors.advance(event);
         Ok(())
+    }
+
+    fn check_pause(&mut self) -> anyhow::Result<()> {
+        let Reader { runtime, source, sink, .. } = &mut *self.reader;
+        match &mut sink.cursor {
+            Some(cursor) => runtime.block_on(cursor.check_pause(source)),
+            None => Ok(()),
+        }
     }
 
     /// Ends the command if `fetched` is from another log than the records before it.

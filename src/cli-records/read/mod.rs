@@ -43,6 +43,7 @@ pub(crate) mod search_flags;
 pub(crate) mod sink;
 pub(crate) mod source;
 pub(crate) mod times;
+pub(crate) mod tombstones;
 pub(crate) mod topics;
 pub(crate) mod writer;
 

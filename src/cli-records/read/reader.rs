@@ -125,6 +125,7 @@ impl Reader<'_> {
     /// Waits until everything is delivered: the reader of stdout may exit without taking it.
     fn save_last_cursor(&mut self) -> anyhow::Result<()> {
         let Some(cursor) = &mut self.sink.cursor else { return Ok(()) };
+        cursor.save_read_time();
         cursor.save_delivered(self.output)?;
         self.runtime.block_on(self.output.await_delivery(&*self.clock))?;
         cursor.save_delivered(self.output)

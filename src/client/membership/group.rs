@@ -44,6 +44,8 @@ pub(super) struct Commits {
     /// cannot overwrite one with the offset that it has fetched before.
     pub(super) changed: tokio::sync::Mutex<BTreeSet<TopicPartition>>,
     pub(super) last: parking_lot::Mutex<BTreeMap<TopicPartition, LastCommit>>,
+    /// See [`Group::store_read_times`].
+    pub(super) timed_topics: parking_lot::Mutex<BTreeSet<TopicName>>,
 }
 
 /// A commit that the coordinator has acknowledged.
@@ -207,6 +209,7 @@ impl Group {
         offsets: &BTreeMap<TopicPartition, Committed>,
         topic_ids_read: &BTreeMap<TopicName, Uuid>,
     ) -> Result<BTreeMap<TopicPartition, ErrorCode>, ClientError> {
+        let offsets = &self.with_read_times(offsets.clone());
         let _turn = self.begin_commit(offsets).await;
         // For an admin client, a rebalance may be the end of the last members.
         let mut retry = Retry::within(self.cluster().options(), REBALANCE_WAIT);

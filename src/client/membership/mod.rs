@@ -13,6 +13,7 @@ mod classic;
 mod driver;
 pub(crate) mod group;
 mod protocol;
+mod read_times;
 mod reconciling;
 mod renewal;
 mod subscription;

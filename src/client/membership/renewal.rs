@@ -83,6 +83,7 @@ impl Group {
                 offsets.insert(partition, committed);
             }
         }
+        self.renew_read_times(&mut offsets).await;
         let codes = self.send_commit(identity, &offsets, &topic_ids).await?;
         match codes.into_values().find(|code| *code != ErrorCode::None) {
             Some(code) => Err(BrokerError { code, about: self.about(), message: None }.into()),

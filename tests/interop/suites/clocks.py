@@ -71,6 +71,23 @@ def a_suspended_pipe_of_the_consumer_protocol_repeats_nothing(host: Host) -> Non
     a_suspended_pipe_repeats_nothing(host, "group.protocol=consumer")
 
 
+def a_pipe_whose_offsets_have_expired_refuses_to_begin_again(host: Host) -> None:
+    broker = host.serve("data", "--set", "offsets.retention.minutes=10080", "--set", "log.retention.ms=-1")
+    to = f"-b {broker.bootstrap}"
+    pipe = f"pipe in out -g g -e {to} -- cat"
+    host.run(f"produce in {to}", LINES)
+    host.run(f"produce shared {to}", ["of another writer"])
+    host.run(pipe)
+    host.let_state_expire(8, "in", to)
+    host.run(pipe, codes=(1,))
+    expect_in("the remedy", "klamm groups reset g in:0 --to earliest --execute", host.messages())
+    host.run(f"pipe in shared -g new -e {to} -- cat")
+    host.run(f"groups reset g in:0 --to latest --execute {to}")
+    host.run(f"produce in {to}", ["4"])
+    host.run(pipe)
+    expect("the topic", kcat(broker, "out"), [*LINES, "4"])
+
+
 def a_plain_produce_leaves_expired_ids_to_a_pipe_that_still_runs(host: Host) -> None:
     for day, has_pipe, ids in (0, True, 1), (5, True, 2), (9, False, 2), (10, True, 2), (19, False, 0):
         host.at(day)
@@ -180,6 +197,7 @@ CASES: list[Callable[[Host], None]] = [
     a_classic_group_that_reads_two_topics_repeats_nothing,
     a_suspended_pipe_repeats_nothing,
     a_suspended_pipe_of_the_consumer_protocol_repeats_nothing,
+    a_pipe_whose_offsets_have_expired_refuses_to_begin_again,
     a_plain_produce_leaves_expired_ids_to_a_pipe_that_still_runs,
     a_fenced_producer_stays_fenced_through_quiet_weeks,
     a_record_from_the_future_is_named,

@@ -404,7 +404,11 @@ fn a_run_without_records_renews_the_offsets_unless_it_never_commits() {
 #[test]
 fn a_partition_that_may_have_lost_its_offset_is_named() {
     for first_time in ["-30d", "2200-01-01"] {
-        let broker = serving();
+        let broker = Server::start(&[
+            "--set=group.initial.rebalance.delay.ms=0",
+            "--set=offsets.retention.minutes=10080",
+        ]);
+        broker.run(&["topics", "create", "t", "-p", "2"]).succeeded();
         broker
             .run(&["configs", "set", "topic:t", "message.timestamp.after.max.ms=9000000000000"])
             .succeeded();

@@ -331,6 +331,14 @@ impl World {
         let limit = count.map_or(String::new(), |count| format!(" -c {count}"));
         let mut reading =
             self.read(topic, &format!("consume {topic} {flag} {group} -e{limit} {}", self.target(route)))?;
+        let removes_tombstones = self.model.setting(topic, "delete.retention.ms").is_some();
+        if removes_tombstones
+            && reading.output.code == 3
+            && reading.output.stderr.contains("has paused for longer")
+        {
+            self.group = format!("g{}", self.take_numbers(1));
+            return Ok(());
+        }
         if reading.output.code == 0 && !has_cursor {
             self.note_messages();
         }

@@ -230,7 +230,7 @@ impl Model {
     }
 
     /// The value that the user chose, if any.
-    fn setting(&self, topic: &str, key: &str) -> Option<&'static str> {
+    pub fn setting(&self, topic: &str, key: &str) -> Option<&'static str> {
         let own = self.topics.get(topic).and_then(|topic| topic.settings.get(key));
         own.or(self.dynamic_defaults.get(key)).or(self.file_defaults.get(key)).copied()
     }

@@ -19,8 +19,8 @@ use klamm_cli_base::output::{Output, WhenClosed, hint};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::admin::EARLIEST;
 use klamm_client::{
-    ClientConfig, ClientError, Cluster, ConsumeError, Consumer, ConsumerEvent, ConsumerOptions, Fetched,
-    Group, Membership, MembershipEvent, Subscription, Topics,
+    ClientConfig, ClientError, Cluster, Committed, CommittedOffsets, ConsumeError, Consumer, ConsumerEvent,
+    ConsumerOptions, Fetched, Group, Membership, MembershipEvent, Subscription, Topics,
 };
 use klamm_protocol::ErrorCode;
 use klamm_types::{Clock, TopicName, TopicPartition, random};
@@ -33,6 +33,7 @@ use crate::read::interrupt::Interrupt;
 use crate::read::notices::Notices;
 use crate::read::progress::ReadProgress;
 use crate::read::sink::{Progress, Sink};
+use crate::read::tombstones;
 use crate::read::writer::Pause;
 
 /// The longest time spent writing records before handling rebalances, signals and commits.
@@ -396,6 +397,9 @@ impl Member<'_> {
         for (partition, last) in &recovered {
             starts.insert(partition.clone(), ((last.offset, last.leader_epoch), None));
         }
+        for partition in self.check_tombstones(partitions, &committed, &recovered)? {
+            starts.entry(partition).and_modify(|(_, committed)| *committed = None);
+        }
         // With `--commit before`, a partition that has not been read has no offset either.
         if self.commit == CommitWhen::After || (self.commit == CommitWhen::Before && committed.is_empty()) {
             self.runtime.block_on(expiry::warn_of_possible_expiry(&self.group, &fresh));
@@ -416,6 +420,23 @@ impl Member<'_> {
             self.commit_delivered(|partition| recovered.contains_key(partition));
         }
         Ok(())
+    }
+
+    /// See [`tombstones::check_group`].
+    fn check_tombstones(
+        &self,
+        partitions: &[TopicPartition],
+        committed: &CommittedOffsets,
+        recovered: &BTreeMap<TopicPartition, Committed>,
+    ) -> anyhow::Result<BTreeSet<TopicPartition>> {
+        let mut offsets = recovered.clone();
+        offsets.extend(committed.iter().filter_map(|(it, found)| Some((it.clone(), found.clone().ok()?))));
+        self.runtime.block_on(tombstones::check_group(
+            &self.group,
+            partitions,
+            &offsets,
+            &self.config.consumer,
+        ))
     }
 
     fn take(&mut self, event: ConsumerEvent, sink: &mut Sink) -> anyhow::Result<()> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -11,15 +11,18 @@ use klamm_client::{
     Assignment, Comparison, ConsumeError, Consumer, ConsumerEvent, ConsumerOptions, IsolationLevel, Mark,
     OffsetReset,
 };
-use klamm_directory::{Directory, PartitionReader};
+use klamm_directory::{Directory, Findings, PartitionReader};
 use klamm_record::BatchHeader;
-use klamm_types::{TopicPartition, Uuid};
+use klamm_types::{Offset, TopicPartition, Uuid};
 
 use super::Source;
 use crate::member::offsets::{self, Offsets};
 
 /// A broker returns at least one whole batch, and a larger limit would only add others.
 const FETCH_BYTES: i32 = 64 << 10;
+
+/// What a scan of a directory reads at a time.
+const SCAN_BYTES: usize = 1 << 20;
 
 /// The usual causes of a [`Mismatch`].
 pub(crate) const CAUSES: &str = "as after a restore, a failover or an unclean election";
@@ -147,6 +150,53 @@ impl Source {
         Ok(self.first_batches(vec![assignment(partition.clone(), offsets)]).await?.remove(partition))
     }
 
+    /// Gives `each` all batches at `offsets`, also those of aborted and open transactions, until it breaks. `None` if some
+    /// cannot be read, as for [`Self::batches_at`].
+    pub(crate) async fn scan<T>(
+        &self,
+        partition: &TopicPartition,
+        offsets: Range<i64>,
+        mut each: impl FnMut(&[u8]) -> ControlFlow<T>,
+    ) -> anyhow::Result<Option<ControlFlow<T>>> {
+        if offsets.is_empty() {
+            return Ok(Some(ControlFlow::Continue(())));
+        }
+        let start = offsets.start;
+        let assignment = assignment(partition.clone(), offsets);
+        let mut scan = match self {
+            Self::Cluster { cluster, options } => {
+                Scan::Cluster(Consumer::start(cluster, &probing(options), vec![assignment]))
+            }
+            Self::Directory { directory, .. } if directory.is_out_of_reach(partition, Offset(start))? => {
+                return Ok(None);
+            }
+            // A directory reports its damage only once, so this one must not use that up.
+            Self::Directory { directory, .. } => {
+                let quiet = Arc::new(Directory::open(directory.location(), &Findings::ignored())?);
+                Scan::Directory(Box::new(PartitionReader::open(&quiet, assignment, SCAN_BYTES)?))
+            }
+        };
+        loop {
+            let event = match &mut scan {
+                Scan::Cluster(consumer) => consumer.next().await,
+                Scan::Directory(reader) => reader.next(false),
+            };
+            match event {
+                Some(ConsumerEvent::Data(fetched)) => {
+                    if let ControlFlow::Break(found) = each(&fetched.batches) {
+                        return Ok(Some(ControlFlow::Break(found)));
+                    }
+                }
+                Some(ConsumerEvent::Ended(_)) => return Ok(Some(ControlFlow::Continue(()))),
+                Some(ConsumerEvent::Failed(_, ConsumeError::Client(error))) if !error.is_refusal() => {
+                    return Err(error.into());
+                }
+                Some(ConsumerEvent::Warning(..) | ConsumerEvent::Delayed(..)) => {}
+                _ => return Ok(None),
+            }
+        }
+    }
+
     async fn first_batches(
         &self,
         assignments: Vec<Assignment>,
@@ -158,14 +208,7 @@ impl Source {
                 return Ok(assignments.into_iter().filter_map(|it| read_directory(directory, it)).collect());
             }
         };
-        let options = ConsumerOptions {
-            isolation: IsolationLevel::ReadUncommitted,
-            offset_reset: OffsetReset::None,
-            partition_bytes_max: FETCH_BYTES,
-            retries_forever: false,
-            skips_corrupt: false,
-            ..options.clone()
-        };
+        let options = ConsumerOptions { partition_bytes_max: FETCH_BYTES, ..probing(options) };
         let mut awaited: Vec<TopicPartition> = assignments.iter().map(|it| it.partition.clone()).collect();
         let mut consumer = Consumer::start(cluster, &options, assignments);
         let mut found = BTreeMap::new();
@@ -186,6 +229,22 @@ impl Source {
             }
         }
         Ok(found)
+    }
+}
+
+enum Scan {
+    Cluster(Consumer),
+    Directory(Box<PartitionReader>),
+}
+
+/// For a read that gets the log as it is, or fails.
+fn probing(options: &ConsumerOptions) -> ConsumerOptions {
+    ConsumerOptions {
+        isolation: IsolationLevel::ReadUncommitted,
+        offset_reset: OffsetReset::None,
+        retries_forever: false,
+        skips_corrupt: false,
+        ..options.clone()
     }
 }
 
