@@ -178,6 +178,11 @@ pub trait Service: Send + Sync + 'static {
     /// The peer has closed its sending side. Pending responses are still sent.
     fn hang_up(&self, _: &mut Self::Session) {}
 
+    /// For how long nothing more is read after the request that was just called, although its response may have to wait.
+    fn take_pause(&self, _: &mut Self::Session) -> Option<Duration> {
+        None
+    }
+
     /// Whether [`Service::spent`] must be called.
     fn limits_time(&self, _: &Self::Session) -> bool {
         false

@@ -255,6 +255,10 @@ impl Service for Broker {
         session.shares = None;
     }
 
+    fn take_pause(&self, session: &mut Session) -> Option<Duration> {
+        session.account.as_mut()?.take_pause()
+    }
+
     fn limits_time(&self, session: &Session) -> bool {
         session.account.as_ref().is_some_and(Account::limits_time)
     }

@@ -153,6 +153,9 @@ impl<S: Service> Connection<S> {
     /// Calls the service. Postpones a repeatable request if there is no room for its response.
     fn call(&mut self, context: &mut Context<'_>, kind: RequestKind, frame: Bytes) {
         let reply = self.service.call(&mut self.session, frame.clone());
+        if let Some(pause) = self.service.take_pause(&mut self.session) {
+            self.throttle_for(pause);
+        }
         // It lasts until the response is charged.
         let mut _room = None;
         if let (RequestKind::Repeatable, Reply::Now(response)) = (kind, &reply)

@@ -1,7 +1,8 @@
 //! Client quotas, and the recent usage that is measured against them.
 //!
-//! A request is charged when its response is encoded. The response carries the throttle time, and the connection is not
-//! read for that long (KIP-219). Without any quotas nothing is measured.
+//! The response carries the throttle time, and the connection is not read for that long (KIP-219). Produced bytes are charged
+//! when they arrive, because thousands of further requests can be read while a response waits for the disk. Everything else is
+//! charged when the response is encoded. Without any quotas nothing is measured.
 
 use std::fmt;
 use std::sync::Arc;
@@ -112,17 +113,31 @@ pub struct Account {
     quotas: Arc<ClientQuotas>,
     /// The entity of the last request, cached because a connection rarely changes its client id.
     client: Option<Arc<Client>>,
+    /// The throttle time of the last Produce request, until the connection has taken it.
+    pause_ms: i64,
 }
 
 impl Account {
     pub fn new(quotas: &Arc<ClientQuotas>) -> Self {
-        Self { quotas: Arc::clone(quotas), client: None }
+        Self { quotas: Arc::clone(quotas), client: None, pause_ms: 0 }
     }
 
     /// The charge for one request of the client `id`.
-    pub fn charge(&mut self, principal: &Arc<Principal>, id: &str, request_bytes: usize) -> Charge {
+    pub fn charge(&mut self, principal: &Arc<Principal>, id: &str, produced_bytes: Option<usize>) -> Charge {
         let client = Arc::clone(self.client(principal, id));
-        Charge { quotas: Arc::clone(&self.quotas), client, request_bytes }
+        let mut produced_ms = 0;
+        if let (Some(bytes), Some(limits)) = (produced_bytes, &*self.quotas.limits.load()) {
+            produced_ms = self.quotas.charge(limits, &client, Quota::ProducerByteRate, bytes as f64);
+        }
+        self.pause_ms = produced_ms;
+        Charge { quotas: Arc::clone(&self.quotas), client, produced_ms }
+    }
+
+    pub(crate) fn take_pause(&mut self) -> Option<Duration> {
+        match std::mem::take(&mut self.pause_ms) {
+            ..=0 => None,
+            pause_ms => Some(Duration::from_millis(pause_ms.unsigned_abs())),
+        }
     }
 
     fn client(&mut self, principal: &Arc<Principal>, id: &str) -> &Arc<Client> {
@@ -169,17 +184,18 @@ impl Account {
 pub struct Charge {
     quotas: Arc<ClientQuotas>,
     client: Arc<Client>,
-    request_bytes: usize,
+    /// The throttle time for the bytes of a Produce request.
+    produced_ms: i64,
 }
 
 impl Charge {
-    /// Charges the request and its response, and returns the throttle time in milliseconds.
+    /// Charges the response, and returns the throttle time in milliseconds.
     pub fn settle(&self, key: ApiKey, response_bytes: usize) -> i32 {
         let limits = self.quotas.limits.load();
         let Some(limits) = &*limits else { return 0 };
         let charge = |quota, amount| self.quotas.charge(limits, &self.client, quota, amount);
         let bytes_ms = match key {
-            ApiKey::Produce => charge(Quota::ProducerByteRate, self.request_bytes as f64),
+            ApiKey::Produce => self.produced_ms,
             ApiKey::Fetch | ApiKey::ShareFetch => charge(Quota::ConsumerByteRate, response_bytes as f64),
             _ => 0,
         };
@@ -213,8 +229,7 @@ mod tests {
     }
 
     fn charge(quotas: &Arc<ClientQuotas>, id: &str, request_bytes: usize) -> Charge {
-        let client = Client { principal: Arc::new(Principal::anonymous()), id: id.into() };
-        Charge { quotas: Arc::clone(quotas), client: Arc::new(client), request_bytes }
+        Account::new(quotas).charge(&Arc::new(Principal::anonymous()), id, Some(request_bytes))
     }
 
     #[test]
@@ -239,7 +254,7 @@ mod tests {
             ClientQuotas::new(ManualClock::new(0), WINDOW, &settings(&[("request_percentage", 1.0)]));
         assert!(quotas.limits_time());
         let request = charge(&quotas, "app", 0);
-        let account = Account { quotas: Arc::clone(&quotas), client: Some(Arc::clone(&request.client)) };
+        let account = Account { client: Some(Arc::clone(&request.client)), ..Account::new(&quotas) };
         account.spend(Duration::from_millis(100));
         assert_eq!(request.settle(ApiKey::Metadata, 0), 0, "a tenth of a second in ten seconds");
         account.spend(Duration::from_millis(5));

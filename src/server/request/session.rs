@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use klamm_net::{Peer, Unauthenticated};
+use klamm_protocol::ApiKey;
 use tracing::debug;
 
 use super::call::Call;
@@ -76,8 +77,10 @@ impl Session {
     pub fn charge(&mut self, mut call: Call) -> Call {
         let account =
             self.account.as_mut().filter(|account| !account.is_free() && !call.key.api().cluster_action);
-        call.charge =
-            account.map(|account| account.charge(&call.peer.principal, &call.client_id(), call.frame.len()));
+        if let Some(account) = account {
+            let produced_bytes = if call.key == ApiKey::Produce { Some(call.frame.len()) } else { None };
+            call.charge = Some(account.charge(&call.peer.principal, &call.client_id(), produced_bytes));
+        }
         call
     }
 

@@ -153,6 +153,22 @@ async fn a_producer_over_its_rate_gets_its_throttle_time() {
 }
 
 #[tokio::test]
+async fn a_producer_is_throttled_while_its_responses_wait_for_the_disk() {
+    let fixture = Fixture::start().await;
+    let mut client = fixture.connect();
+    client.create_topic("t", 1, &[]).await;
+    set(&mut client, SELF, &[("producer_byte_rate", 100.0)]).await;
+    let value = vec![b'x'; 2_000];
+    for _ in 0..3 {
+        client.send(12, &produce_request("t", 0, -1, batch([&value[..]]))).await;
+    }
+    assert!(client.receive::<ProduceRequest>().await.throttle_time_ms > 0);
+    let fetched = fixture.connect().call(12, &fetch("t", 1 << 20)).await;
+    assert_eq!(fetched.responses[0].partitions[0].high_watermark, 1);
+    assert!(client.stream.try_read(&mut [0]).is_err());
+}
+
+#[tokio::test]
 async fn a_producer_with_acks_0_is_throttled_too() {
     let fixture = Fixture::start().await;
     let mut client = fixture.connect();
