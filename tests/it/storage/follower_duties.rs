@@ -4,7 +4,7 @@ use std::fs;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use klamm_config::TopicConfig;
 use klamm_metadata::PartitionRegistration;
@@ -17,11 +17,12 @@ use klamm_replication::{
     ReplicaContext,
 };
 use klamm_storage::checkpoint::parse_offsets;
-use klamm_storage::{Checkpoint, Disk as _, FileKind, FlushKind, Log, LogDirContext, LogOptions, RealDisk};
+use klamm_storage::{Checkpoint, FlushKind, Log, LogDirContext, LogOptions, RealDisk};
 use klamm_types::{BrokerId, ManualClock, Offset, TopicPartition, Uuid};
 
 use crate::support::eventually;
-use crate::support::in_process::{self, TestBroker, name_of};
+use crate::support::gated_pair::GatedPair;
+use crate::support::in_process::{self, name_of};
 use crate::support::nodes::Nodes;
 
 const NOW_MS: i64 = 1_800_000_000_000;
@@ -178,17 +179,24 @@ async fn records_deleted_from_many_partitions_cost_one_checkpoint() {
         ("log.flush.start.offset.checkpoint.interval.ms", "3600000"),
         ("log.flush.offset.checkpoint.interval.ms", "3600000"),
     ];
-    let broker = TestBroker::with(1, &intervals).await;
-    let mut client = broker.connect();
-    client.create_topic("t", 30, &[]).await;
+    let pair = GatedPair::start(&intervals);
+    pair.create("t", 30, &[1], &[]).await;
+    let mut client = pair.leader.connect();
     for partition in 0..30 {
         assert_eq!(client.produce("t", partition, in_process::batch([&b"a"[..], b"b"])).await.error_code, 0);
     }
-    let syncs = || broker.disk.stats().of(FileKind::Other).syncs.load(Ordering::Relaxed);
-    let before = syncs();
+    // The journal and the logs' own files may still be synced for the records.
+    let syncs = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&syncs);
+    let _observer = pair.leader.hold(move |operation, path| {
+        if operation == "sync" && path.contains("-offset-checkpoint") {
+            counted.fetch_add(1, Ordering::Relaxed);
+        }
+        false
+    });
     let response = client.call_latest(&delete_records("t", 0..30, 1)).await;
     assert!(response.topics[0].partitions.iter().all(|it| (it.error_code, it.low_watermark) == (0, 1)));
-    assert_eq!(syncs() - before, 1);
+    assert_eq!(syncs.load(Ordering::Relaxed), 1);
 }
 
 #[tokio::test]
