@@ -37,6 +37,10 @@ pub(super) struct Redo {
     pub(super) contents: Contents,
     /// The higher of the recovery point and the cleaner's checkpoint.
     synced_offsets: BTreeMap<TopicPartition, Offset>,
+    /// The partitions with a folder under another name than their current one, such as one that is being deleted.
+    renamed: BTreeSet<TopicPartition>,
+    /// A stop that has left the journal was another program's.
+    was_stopped_cleanly: bool,
 }
 
 /// The entries of one segment, by what becomes of them.
@@ -78,7 +82,23 @@ impl Redo {
                 *synced = offset.max(*synced);
             }
         }
-        Ok(Self { disk: Arc::clone(disk), directory: directory.to_owned(), contents, synced_offsets })
+        let entries = disk.list(directory)?;
+        let mut renamed = BTreeSet::new();
+        for entry in entries.iter().filter(|entry| entry.is_dir) {
+            if let Some(folder) = PartitionDir::parse(&directory.join(&entry.name))
+                && entry.name != folder.partition.to_string()
+            {
+                renamed.insert(folder.partition);
+            }
+        }
+        Ok(Self {
+            disk: Arc::clone(disk),
+            directory: directory.to_owned(),
+            contents,
+            synced_offsets,
+            renamed,
+            was_stopped_cleanly: entries.iter().any(|entry| entry.name == CLEAN_SHUTDOWN_FILE),
+        })
     }
 
     /// `None` if the segment needs no entry: it has none, was deleted, is another topic's, or was synced.
@@ -113,21 +133,13 @@ impl Redo {
 
     /// Whether a broker has removed a segment of `partition` that is not in `folder`. Otherwise it is lost, or was moved by hand.
     fn is_deleted(&self, partition: &TopicPartition, folder: &Path) -> io::Result<bool> {
-        for entry in self.disk.list(&self.directory)? {
-            let path = self.directory.join(&entry.name);
-            let is_trace = if path == folder {
-                self.disk.list(folder)?.iter().any(|file| file.name.contains(".log"))
-            } else {
-                // A stop that has left the journal was another program's.
-                entry.name == CLEAN_SHUTDOWN_FILE
-                    || (entry.is_dir
-                        && PartitionDir::parse(&path).is_some_and(|it| it.partition == *partition))
-            };
-            if is_trace {
-                return Ok(true);
-            }
+        if self.was_stopped_cleanly || self.renamed.contains(partition) {
+            return Ok(true);
         }
-        Ok(false)
+        match self.disk.list(folder) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+            files => Ok(files?.iter().any(|file| file.name.contains(".log"))),
+        }
     }
 
     fn boundaries_in(&self, folder: &Path) -> io::Result<BTreeSet<Offset>> {

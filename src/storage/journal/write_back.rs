@@ -69,7 +69,7 @@ fn write_segments(
     if let Some(first) = superseded.iter().min() {
         tracing::warn!(
             "another program has used {} since klamm crashed, so the journal is ignored for {}, such as {first}. If that was a \
-             power failure, they lack the last records that klamm had acknowledged, whose batches are saved in .kept files",
+             power failure, they lack the last records that klamm had acknowledged. Look for .kept files, which may have them",
             directory.display(),
             klamm_types::plural(superseded.len() as u64, "log"),
         );
