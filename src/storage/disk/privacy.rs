@@ -47,8 +47,8 @@ pub(super) fn denied_when_new(directory: BorrowedFd<'_>, mode: u32) -> u32 {
         return if is_shared_mode(mode) { 0 } else { GROUP | OTHERS };
     }
     // With an ACL, the bits of the group are the limit for all users that it names.
-    let is_for_group =
-        mode & GROUP != 0 && (has_other_writers(mode) || mode & SET_GROUP_ID != 0 || has_acl(directory));
+    let favours_group = mode & OTHERS == 0 || has_other_writers(mode) || mode & SET_GROUP_ID != 0;
+    let is_for_group = mode & GROUP != 0 && (favours_group || has_acl(directory));
     if is_for_group { OTHERS } else { GROUP | OTHERS }
 }
 

@@ -103,12 +103,14 @@ fn a_directory_with_other_files_keeps_its_mode_and_gets_private_logs() {
 }
 
 #[test]
-fn a_directory_with_the_setgid_bit_stays_readable_for_its_group() {
-    let dir = Dir::new();
-    fs::create_dir(&dir.path).unwrap();
-    chmod("2755", &dir.path);
-    run_with_input(&mut with_umask(Path::new(KLAMM), &dir, "022", "produce a"), "x\n").succeeded();
-    assert_eq!((mode_of(&dir.path), mode_of(&dir.path.join("a-0").join(FIRST_SEGMENT))), (0o2750, 0o640));
+fn a_directory_that_favours_its_group_stays_readable_for_it() {
+    for (prepared, kept) in [("2755", 0o2750), ("750", 0o750)] {
+        let dir = Dir::new();
+        fs::create_dir(&dir.path).unwrap();
+        chmod(prepared, &dir.path);
+        run_with_input(&mut with_umask(Path::new(KLAMM), &dir, "022", "produce a"), "x\n").succeeded();
+        assert_eq!((mode_of(&dir.path), mode_of(&dir.path.join("a-0").join(FIRST_SEGMENT))), (kept, 0o640));
+    }
 }
 
 #[test]
