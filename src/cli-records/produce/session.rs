@@ -17,12 +17,14 @@ use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster, retention_adv
 use klamm_protocol::ErrorCode;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::{Disk as _, DiskSpace, RealDisk, lacks_inodes};
-use klamm_types::{Clock, SystemClock, print_duration};
+use klamm_types::{BrokerId, Clock, SystemClock, print_duration};
 
 use super::interrupt::{Interrupt, SILENT_WAIT};
 use super::waker::Waker;
 
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
+/// A broker that hangs must not delay the report of an outage.
+const SEARCH_TIMEOUT: Duration = Duration::from_millis(500);
 /// A normal election takes less.
 pub(super) const REPORT_AFTER: Duration = Duration::from_secs(3);
 
@@ -50,8 +52,33 @@ impl<'a> Session<'a> {
     pub(super) fn is_disk_full(&self) -> bool {
         match self.cluster.bootstrap() {
             Bootstrap::Dial(_) => self.lack_of_space().is_some(),
-            Bootstrap::Addresses(_) => self.runtime.block_on(is_broker_full(&self.cluster)),
+            Bootstrap::Addresses(_) => {
+                let first = self.cluster.latest().brokers.keys().next().copied();
+                first.is_some_and(|broker| self.runtime.block_on(is_broker_full(&self.cluster, broker)))
+            }
         }
+    }
+
+    /// Names a broker of a cluster that has no space. A leader cannot say that it waits for a follower with a full disk.
+    pub(super) fn full_replica(&self) -> Option<String> {
+        let brokers = Vec::from_iter(self.cluster.latest().brokers.keys().copied());
+        if brokers.len() < 2 {
+            return None;
+        }
+        let search = async {
+            for broker in brokers {
+                if is_broker_full(&self.cluster, broker).await {
+                    return Some(format!("broker {broker}: the disk is full; {}", retention_advice()));
+                }
+            }
+            None
+        };
+        self.runtime.block_on(async {
+            tokio::select! {
+                found = search => found,
+                () = self.clock.wait(SEARCH_TIMEOUT) => None,
+            }
+        })
     }
 
     /// Resolves once the disk of a log directory is full. A coordinator that cannot write only returns NOT_COORDINATOR, which
@@ -157,15 +184,14 @@ pub(super) async fn connect_patiently(
     .await
 }
 
-/// Whether the first broker says that it has no space.
-async fn is_broker_full(cluster: &Cluster) -> bool {
+/// Whether `broker` says that it has no space.
+async fn is_broker_full(cluster: &Cluster, broker: BrokerId) -> bool {
     let is_full = |dir: &LogDir| match (dir.total_bytes, dir.usable_bytes) {
         (Some(total), Some(usable)) => {
             DiskSpace { total_bytes: total.unsigned_abs(), usable_bytes: usable.unsigned_abs() }.is_full()
         }
         _ => false,
     };
-    let Some(broker) = cluster.latest().brokers.keys().next().copied() else { return false };
     let dirs = cluster.briefly().log_dirs(broker, Some(&BTreeMap::new())).await.unwrap_or_default();
     !dirs.is_empty() && dirs.iter().all(is_full)
 }

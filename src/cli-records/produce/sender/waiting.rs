@@ -160,13 +160,20 @@ impl Sender<'_> {
         ));
     }
 
+    fn explain_silence(&self) -> String {
+        match self.session.full_replica() {
+            Some(full) => format!("no acknowledgement has come, perhaps for this reason: {full}"),
+            None => "no acknowledgement has come".to_owned(),
+        }
+    }
+
     fn report_wait(&mut self, cause: WaitCause) {
         self.waiting.is_in_outage = true;
         let (why, awaited) = match cause {
             // A coordinator on a full disk can only say that it is unavailable.
             WaitCause::Broker(why) => match self.session.lack_of_space() {
                 Some(why) => (why.to_string(), "space"),
-                None => (why.unwrap_or_else(|| "no acknowledgement has come".to_owned()), "the broker"),
+                None => (why.unwrap_or_else(|| self.explain_silence()), "the broker"),
             },
             WaitCause::Leader(error) => (error.to_string(), "a leader"),
             WaitCause::Space(why) => (why, "space"),
