@@ -5,7 +5,7 @@
 //! whose marker it is.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use anyhow::bail;
 use klamm_cli_base::output::Output;
@@ -29,6 +29,8 @@ enum Evidence {
     OwnOutput,
     /// Records that a pipe may have written so long ago that its offsets can have expired.
     OldOutput,
+    /// Records were deleted, and the pipe's markers may have been among them.
+    DeletedOutput,
     None,
 }
 
@@ -53,7 +55,9 @@ pub(super) async fn check(
     let named = Subscription { topics: [destination.into()].into(), ..Default::default() };
     let outputs = partitions_of(cluster, &named).await?;
     let first_times = expiry::first_times(cluster, &missing).await;
-    if !has_records(cluster, &outputs).await? || !has_records(cluster, &missing).await? {
+    let written = bounds(cluster, &outputs).await?;
+    let has_input = bounds(cluster, &missing).await?.iter().any(|offsets| !offsets.is_empty());
+    if !has_input || written.iter().all(|offsets| offsets.end == 0) {
         return Ok(());
     }
     let first_ms = first_times.values().min().copied().unwrap_or(0);
@@ -66,7 +70,11 @@ pub(super) async fn check(
         }
         place = format!(" in {}", expiry::names(first_times.keys()));
     }
-    let evidence = find_evidence(group, &outputs, first_ms, config).await?;
+    let mut evidence = find_evidence(group, &outputs, first_ms, config).await?;
+    let has_lost_output = written.iter().any(|offsets| offsets.start > 0);
+    if evidence == Evidence::None && has_lost_output && first_ms <= expiry::expired_until_ms(group).await {
+        evidence = Evidence::DeletedOutput;
+    }
     // Another instance may have started meanwhile, and have written what was found.
     let missing = without_offsets(group, &missing).await?;
     if missing.is_empty() {
@@ -76,6 +84,8 @@ pub(super) async fn check(
     let why = match evidence {
         Evidence::OwnOutput => "records that it has written, so its offsets have expired or were deleted",
         Evidence::OldOutput => "records that it may have written before its offsets expired",
+        Evidence::DeletedOutput => "had records that it may have written before its offsets expired",
+        Evidence::None if written.iter().all(Range::is_empty) => return Ok(()),
         Evidence::None => {
             output.warn(format_args!(
                 "group {id} has no offsets{place} and starts at the beginning, but topic {destination} has records; \
@@ -108,16 +118,23 @@ async fn without_offsets(
     Ok(missing)
 }
 
-async fn has_records(cluster: &Cluster, partitions: &[TopicPartition]) -> Result<bool, ClientError> {
+/// The offsets of those partitions that the client may describe.
+async fn bounds(cluster: &Cluster, partitions: &[TopicPartition]) -> Result<Vec<Range<i64>>, ClientError> {
+    let mut found = Vec::new();
     let mut failure = None;
     for bounds in cluster.bounds_of(partitions).await.into_values() {
         match optional(bounds) {
-            Ok(Some((start, end))) if end.offset > start.offset => return Ok(true),
-            Ok(_) => {}
+            Ok(Some((start, end))) => {
+                found.push(start.offset.unwrap_or_default().0..end.offset.unwrap_or_default().0);
+            }
+            Ok(None) => {}
             Err(error) => failure = Some(error),
         }
     }
-    failure.map_or(Ok(false), Err)
+    match failure {
+        Some(error) if found.iter().all(Range::is_empty) => Err(error),
+        _ => Ok(found),
+    }
 }
 
 /// `first_ms` is the time of the oldest record that would be processed.
