@@ -201,11 +201,14 @@ impl Layers {
             let set = synonyms.filter(|it| it.source == source.id());
             set.filter_map(|it| Some((it.name.as_str(), it.value.as_deref()?))).map(owned).collect()
         };
+        let mut fixed = layer(ConfigSource::StaticBrokerConfig);
+        // Only klamm has a default for this key, which takes the place of Kafka's seven days.
+        fixed.extend(layer(ConfigSource::DefaultConfig).remove_entry("log.retention.ms"));
         Self {
             topic: topic.values_from(ConfigSource::DynamicTopicConfig).map(owned).collect(),
             broker: layer(ConfigSource::DynamicBrokerConfig),
             cluster: layer(ConfigSource::DynamicDefaultBrokerConfig),
-            fixed: layer(ConfigSource::StaticBrokerConfig),
+            fixed,
         }
     }
 

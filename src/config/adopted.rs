@@ -2,12 +2,10 @@
 //! records may not have applied there, so they are disabled until the operator sets them: in a file, with a flag,
 //! dynamically, or per topic. The same holds for a directory that commands created, which apply no such default.
 
-use std::collections::BTreeMap;
-
 use super::authorizer::CLASS;
 use super::broker::BrokerConfig;
 use super::classes::STANDARD_AUTHORIZER;
-use super::layers::{BrokerLayers, ConfigSource};
+use super::layers::BrokerLayers;
 
 pub(super) const OFFSETS_RETENTION: &str = "offsets.retention.minutes";
 /// The key has no value for "forever".
@@ -37,6 +35,7 @@ impl BrokerLayers {
         for (key, off, same) in DELETING {
             if !same.iter().any(|name| self.fixed.contains_key(*name)) {
                 self.fixed.insert((*key).to_owned(), (*off).to_owned());
+                self.kept_by_default.insert(key);
                 changed.push(*key);
             }
         }
@@ -76,32 +75,6 @@ impl BrokerConfig {
         }
     }
 
-    /// Like [`Self::with_dynamic`]. With `keeps`, deletion by default is disabled, until a call without it.
-    #[must_use]
-    pub fn in_cluster(
-        &self,
-        keeps: bool,
-        cluster: &BTreeMap<String, String>,
-        broker: &BTreeMap<String, String>,
-    ) -> Self {
-        let mut layers = self.layers().clone();
-        for key in std::mem::take(&mut layers.kept_for_cluster) {
-            layers.fixed.remove(key);
-        }
-        if keeps {
-            layers.kept_for_cluster = layers.disable_builtin_retention();
-        }
-        self.with_dynamic_over(layers, cluster, broker)
-    }
-
-    /// The keys that would delete by default, but for the cluster's promise.
-    pub fn keys_kept_for_cluster(&self) -> impl Iterator<Item = &'static str> {
-        let layers = self.layers();
-        let is_static =
-            |key: &&str| layers.set(key).is_some_and(|it| it.1 == ConfigSource::StaticBrokerConfig);
-        layers.kept_for_cluster.iter().copied().filter(is_static)
-    }
-
     /// Rebuilds with other layers. The existing values are valid, and tests cover the inserted ones.
     pub(super) fn rebuilt(&self, layers: BrokerLayers) -> Option<Self> {
         self.try_rebuilt(layers).ok()
@@ -118,6 +91,8 @@ impl BrokerConfig {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::super::load::Layers;
     use super::super::topic::TopicConfig;
     use super::*;

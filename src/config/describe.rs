@@ -4,6 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::broker::BrokerConfig;
+use super::cluster_defaults::EXPLICIT_ONE;
+use super::defaults::{MIN_INSYNC_REPLICAS, MinInSync};
 use super::key::{ConfigKey, Kind, Scope};
 use super::layers::{ConfigSource, listener_key};
 use super::streams::{ASSIGNOR_NAME, STREAMS_ASSIGNOR};
@@ -63,16 +65,32 @@ impl BrokerConfig {
             described.synonyms.retain(|synonym| synonym.source == cluster);
             described.source = cluster;
             described.value = self.layers().cluster.get(key.name).cloned().filter(|_| !key.is_sensitive());
+            if key.name == MIN_INSYNC_REPLICAS && described.value.as_deref() == Some(EXPLICIT_ONE) {
+                described.value = Some("1".to_owned());
+            }
             described
         };
         let set = |key: &&ConfigKey| self.layers().cluster.contains_key(key.name);
         table::keys(Scope::Broker).filter(set).map(only_cluster).collect()
     }
 
-    /// Every documented key of a topic with these overrides.
-    pub fn describe_topic(&self, overrides: &BTreeMap<String, String>) -> Vec<DescribedConfig> {
+    /// Every documented key of a topic with these overrides, whose partitions have at least so many `replicas`.
+    pub fn describe_topic(
+        &self,
+        overrides: &BTreeMap<String, String>,
+        replicas: usize,
+    ) -> Vec<DescribedConfig> {
         let view = View { layers: self.layers(), overrides };
         let describe = |key: &'static ConfigKey| {
+            if key.name == MIN_INSYNC_REPLICAS && view.min_in_sync() == MinInSync::ByReplicas {
+                let value = Some(MinInSync::ByReplicas.of(replicas).to_string());
+                let default = Synonym {
+                    name: key.name.to_owned(),
+                    value: value.clone(),
+                    source: ConfigSource::DefaultConfig,
+                };
+                return described(key, value, vec![default], false);
+            }
             // An invalid value is shown verbatim, so that the operator can find it.
             let unread = overrides.get(key.name).filter(|text| key.parse(text).is_err()).cloned();
             let value = Some(unread.unwrap_or_else(|| view.value(key.name).to_string()));
@@ -165,10 +183,19 @@ impl BrokerConfig {
             (&layers.cluster, ConfigSource::DynamicDefaultBrokerConfig),
             (&layers.fixed, ConfigSource::StaticBrokerConfig),
         ] {
-            names.iter().for_each(|name| add(name, layer.get(*name).cloned(), source));
+            for name in names.iter().filter(|name| !layers.repeats_kafkas_default(name, source)) {
+                let is_default =
+                    source == ConfigSource::StaticBrokerConfig && layers.kept_by_default.contains(*name);
+                add(
+                    name,
+                    layer.get(*name).cloned(),
+                    if is_default { ConfigSource::DefaultConfig } else { source },
+                );
+            }
         }
         for name in names {
-            let default = table::find(Scope::Broker, name).and_then(ConfigKey::default_value);
+            let of_kafka = table::find(Scope::Broker, name).and_then(ConfigKey::default_value);
+            let default = layers.default_by_brokers(name).or(of_kafka);
             add(name, default.map(|value| value.to_string()), ConfigSource::DefaultConfig);
         }
         synonyms.into_iter().skip_while(|synonym| synonym.name != first).collect()
@@ -276,7 +303,7 @@ mod tests {
     fn a_topics_value_is_traced_through_the_broker_to_the_default() {
         let broker = broker(&[("message.max.bytes", "5")])
             .with_dynamic(&map("message.max.bytes", "6"), &BTreeMap::new());
-        let config = find(broker.describe_topic(&map("max.message.bytes", "7")), "max.message.bytes");
+        let config = find(broker.describe_topic(&map("max.message.bytes", "7"), 1), "max.message.bytes");
         assert_eq!(config.value.as_deref(), Some("7"));
         assert_eq!(
             sources(&config),
@@ -311,7 +338,7 @@ mod tests {
 
     #[test]
     fn a_default_in_hours_is_not_a_synonym_of_an_unset_ms_key() {
-        let config = find(broker(&[]).describe_topic(&BTreeMap::new()), "retention.ms");
+        let config = find(broker(&[]).describe_topic(&BTreeMap::new(), 1), "retention.ms");
         assert_eq!(config.value.as_deref(), Some("604800000"));
         assert_eq!((config.source, config.synonyms.len()), (ConfigSource::DefaultConfig, 0));
     }

@@ -63,7 +63,7 @@ impl GroupSettings {
             initial_rebalance_delay_ms: layers.int("group.initial.rebalance.delay.ms")?,
             max_size: layers.size("group.max.size")?,
             offset_metadata_max_bytes: layers.size("offset.metadata.max.bytes")?,
-            offsets_retention_ms: layers.integer("offsets.retention.minutes")?.saturating_mul(60_000),
+            offsets_retention_ms: offsets_retention_minutes(layers)?.saturating_mul(60_000),
             offsets_retention_check_interval_ms: layers.integer("offsets.retention.check.interval.ms")?,
             offsets_commit_timeout_ms: layers.integer("offsets.commit.timeout.ms")?,
             offsets_topic_partitions: layers.int("offsets.topic.num.partitions")?,
@@ -120,6 +120,15 @@ fn migration(policy: &str) -> MigrationPolicy {
         upgrade: is("UPGRADE") || is("BIDIRECTIONAL"),
         downgrade: is("DOWNGRADE") || is("BIDIRECTIONAL"),
     }
+}
+
+/// A command applies only a retention that was set.
+fn offsets_retention_minutes(layers: &BrokerLayers) -> Result<i64, ConfigError> {
+    const KEY: &str = "offsets.retention.minutes";
+    if layers.is_command && layers.set(KEY).is_none() {
+        return Ok(i32::MAX.into());
+    }
+    layers.integer(KEY)
 }
 
 #[cfg(test)]

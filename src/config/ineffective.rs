@@ -7,9 +7,11 @@ use klamm_types::suggest;
 use super::authorizer::{ALLOW_EVERYONE, CLASS, SUPER_USERS};
 use super::broker::BrokerConfig;
 use super::classes::STANDARD_AUTHORIZER;
+use super::defaults::MIN_INSYNC_REPLICAS;
 use super::error::Warning;
 use super::groups::{CONSUMER_ASSIGNORS, assignor_name};
 use super::key::{Effect, Scope};
+use super::layers::ConfigSource;
 use super::layers::{broker_key, listener_key, of_listener};
 use super::listeners::{Listener, SecurityProtocol};
 use super::table;
@@ -49,7 +51,10 @@ pub fn without_effect(scope: Scope, name: &str, value: &str) -> Option<Warning> 
 /// The warning for a `min.insync.replicas` above the cluster's. A controller stores that when it enables eligible leader
 /// replicas, so it overrides the files although no user has set it.
 pub fn overridden_min_isr(config: &BrokerConfig) -> Option<Warning> {
-    const KEY: &str = "min.insync.replicas";
+    const KEY: &str = MIN_INSYNC_REPLICAS;
+    if config.layers().repeats_kafkas_default(KEY, ConfigSource::DynamicDefaultBrokerConfig) {
+        return None;
+    }
     let value_in = |layer: &Given| layer.get(KEY)?.trim().parse::<i32>().ok();
     let own = value_in(&config.layers().fixed)?;
     let of_cluster = value_in(&config.layers().cluster)?;

@@ -6,10 +6,9 @@ use klamm_types::{
     OFFSETS_TOPIC, SCHEMAS_TOPIC, SHARE_STATE_TOPIC, TRANSACTION_STATE_TOPIC, TargetFlags, plural, suggest,
 };
 
+use super::defaults::{Defaults, MIN_INSYNC_REPLICAS, REPLICAS};
 use super::{BrokerConfig, CLEANUP_POLICY, CleanupPolicy};
 
-/// The default replication factor, if the cluster has enough brokers.
-const REPLICAS: i16 = 3;
 /// The default `min.insync.replicas`, if the topic has enough replicas.
 const MIN_IN_SYNC: i32 = 2;
 /// Above the limit of a schema, because its stored text may be longer than the one that was sent.
@@ -101,7 +100,7 @@ impl InternalTopic {
         match configured {
             // As in Kafka, a coordinator's topic waits for enough brokers.
             Some(configured) if self != Self::Positions => configured,
-            _ => configured.unwrap_or(REPLICAS).min(brokers),
+            _ => configured.unwrap_or(REPLICAS as i16).min(brokers),
         }
     }
 
@@ -140,23 +139,21 @@ impl InternalTopic {
 
     /// All settings of a new topic.
     pub fn settings(self, config: &BrokerConfig, replicas: i16) -> Vec<(String, String)> {
-        let min_isr = |configured: Option<i32>| {
-            setting("min.insync.replicas", &configured.unwrap_or(MIN_IN_SYNC.min(replicas.into())))
-        };
         let transactions = &config.transactions;
         let share = &config.groups.share.coordinator;
         let configured = match self {
-            Self::Offsets => vec![setting("segment.bytes", &config.groups.offsets_topic_segment_bytes)],
+            Self::Offsets => vec![Some(setting("segment.bytes", &config.groups.offsets_topic_segment_bytes))],
             Self::Transactions => vec![
-                min_isr(transactions.topic_min_isr),
-                setting("segment.bytes", &transactions.topic_segment_bytes),
+                min_isr(transactions.topic_min_isr, config.defaults(), replicas),
+                Some(setting("segment.bytes", &transactions.topic_segment_bytes)),
             ],
-            Self::ShareState => {
-                vec![min_isr(share.topic_min_isr), setting("segment.bytes", &share.topic_segment_bytes)]
-            }
+            Self::ShareState => vec![
+                min_isr(share.topic_min_isr, config.defaults(), replicas),
+                Some(setting("segment.bytes", &share.topic_segment_bytes)),
+            ],
             Self::Schemas | Self::Positions => Vec::new(),
         };
-        [self.fixed_settings(), configured].concat()
+        self.fixed_settings().into_iter().chain(configured.into_iter().flatten()).collect()
     }
 
     /// What endangers its state, each with the command that mends it. The partition count is not among that: a change
@@ -197,6 +194,15 @@ impl InternalTopic {
             self.contents()
         ))
     }
+}
+
+/// A topic to which the controller will add replicas must not keep the minimum of its first ones.
+fn min_isr(configured: Option<i32>, defaults: Defaults, replicas: i16) -> Option<(String, String)> {
+    let will_grow = defaults == Defaults::Klamm && replicas < REPLICAS as i16;
+    if configured.is_none() && will_grow {
+        return None;
+    }
+    Some(setting(MIN_INSYNC_REPLICAS, &configured.unwrap_or(MIN_IN_SYNC.min(replicas.into()))))
 }
 
 fn setting(key: &str, value: &dyn ToString) -> (String, String) {

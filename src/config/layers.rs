@@ -1,8 +1,9 @@
 //! The layers of a broker's configuration, by increasing precedence: default, file, flag, dynamic cluster default,
 //! dynamic broker value. Each key's row parses and validates its text.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use super::defaults::ClusterFacts;
 use super::error::ConfigError;
 use super::key::{ConfigKey, Fallback, Scope, Value};
 use super::memory::{MEMORY_LIMIT, MemoryLimit, MemorySource, divisor_of};
@@ -58,6 +59,8 @@ pub(super) struct BrokerLayers {
     pub fixed: BTreeMap<String, String>,
     /// There was a file.
     pub has_file: bool,
+    /// The node runs in `serve`.
+    pub is_served: bool,
     /// The broker runs inside a command.
     pub is_command: bool,
     /// That command only reads, as a backup does.
@@ -68,7 +71,10 @@ pub(super) struct BrokerLayers {
     pub lacks_defaults: bool,
     /// The directory was created by a command.
     pub is_of_commands: bool,
-    /// The keys that are in `fixed` only because the cluster has promised to keep its records.
+    pub facts: ClusterFacts,
+    /// The keys that are in `fixed` only because Kafka's seven days do not apply. They are described as defaults.
+    pub kept_by_default: BTreeSet<&'static str>,
+    /// Those of them that the next change of the metadata may remove.
     pub kept_for_cluster: Vec<&'static str>,
     /// Other nodes may connect, even if this one is configured as the only voter.
     pub accepts_nodes: bool,
@@ -97,7 +103,9 @@ impl BrokerLayers {
             .into_iter()
             .filter_map(|(layer, source)| Some((layer.get(name)?.as_str(), source)))
             .filter(|(_, source)| *source == ConfigSource::StaticBrokerConfig || is_dynamic())
-            .find(|(_, source)| !self.is_ignored(name, *source))
+            .find(|(_, source)| {
+                !self.is_ignored(name, *source) && !self.repeats_kafkas_default(name, *source)
+            })
     }
 
     pub(super) fn is_ignored(&self, name: &str, source: ConfigSource) -> bool {
@@ -120,6 +128,7 @@ impl BrokerLayers {
         let key = key(name)?;
         match (self.set(name), key.fallback()) {
             (Some((text, _)), _) => key.parse(text).map(Some).map_err(|error| error.of_key(name)),
+            (None, _) if let Some(default) = self.default_by_brokers(name) => Ok(Some(default)),
             (None, Fallback::Value(text)) => match (key.parse(text)?, self.default_max(name)) {
                 (Value::Integer(default), Some(max)) => Ok(Some(Value::Integer(default.min(max)))),
                 (default, _) => Ok(Some(default)),

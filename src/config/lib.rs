@@ -12,8 +12,10 @@ mod broker;
 mod classes;
 mod cleaner;
 mod cluster;
+mod cluster_defaults;
 mod connections;
 mod cordons;
+mod defaults;
 mod describe;
 mod differences;
 mod error;
@@ -61,6 +63,7 @@ pub use cleaner::CleanerConfig;
 pub use cluster::ClusterConfig;
 pub use connections::{ConnectionLimit, ConnectionLimits, PER_IP_OVERRIDES, check_per_ip_overrides};
 pub use cordons::CORDONED_LOG_DIRS;
+pub use defaults::{ClusterFacts, Defaults, MIN_INSYNC_REPLICAS, MinInSync, REPLICAS, REPLICATION_FACTOR};
 pub use describe::{DescribedConfig, REGISTRY_URL, Synonym, describe_client_metrics};
 pub use differences::{is_ignored_plugin, is_klamm_only, missing_successors};
 pub use error::{ConfigError, Warning};
@@ -101,8 +104,8 @@ pub use tls::{
 };
 pub use tokens::TokenConfig;
 pub use topic::{
-    CLEANUP_POLICY, CleanupPolicy, CompressionSetting, IgnoredSetting, MessageTimestampType, RETENTION_KEYS,
-    TopicConfig, consequence_for_topics, deletes_more,
+    CLEANUP_POLICY, CleanupPolicy, CompressionSetting, FLUSH_MESSAGES, IgnoredSetting, MessageTimestampType,
+    RETENTION_KEYS, TopicConfig, consequence_for_topics, deletes_more,
 };
 pub use transactions::TransactionSettings;
 pub use units::{valid_units, without_unit};

@@ -41,7 +41,7 @@ const INTERNAL_PARTITIONS: [&str; 3] = [
 pub struct RecordedDefaults {
     /// Broker keys and their values.
     pub settings: BTreeMap<String, String>,
-    /// Whether `serve` deletes records and committed offsets after Kafka's seven days if no retention is set.
+    /// Whether the last `serve` deleted records and committed offsets after Kafka's seven days if no retention was set.
     pub has_builtin_retention: bool,
     /// False if a broker that recorded nothing, such as Apache Kafka, may have further settings.
     pub is_complete: bool,
@@ -130,16 +130,17 @@ impl BrokerConfig {
     }
 
     /// This configuration for the broker inside a command, which applies no built-in retention. DescribeConfigs still
-    /// reports that retention, because `serve` will apply it to what the command writes.
+    /// reports that retention where the last `serve` applied it, because the next one will apply it to what the command writes.
     #[must_use]
     pub fn for_command(self) -> Self {
-        let mut layers = BrokerLayers { is_command: true, ..self.layers().clone() };
-        layers.fixed.insert(OFFSETS_RETENTION.to_owned(), OFFSETS_KEPT.to_owned());
-        self.rebuilt(layers).unwrap_or(self)
+        self.rebuilt(BrokerLayers { is_command: true, ..self.layers().clone() }).unwrap_or(self)
     }
 
     pub fn expires_offsets(&self) -> bool {
-        self.layers().fixed.get(OFFSETS_RETENTION).is_none_or(|minutes| minutes != OFFSETS_KEPT)
+        match self.layers().fixed.get(OFFSETS_RETENTION) {
+            Some(minutes) => minutes != OFFSETS_KEPT,
+            None => !self.is_command(),
+        }
     }
 
     /// The defaults by which this configuration deletes what `before` keeps. Each is a pair of `key=value`: the setting in
@@ -229,6 +230,10 @@ impl BrokerConfig {
         layers.fixed.extend(recorded.settings.clone());
         if !recorded.has_builtin_retention {
             layers.disable_builtin_retention();
+        }
+        // `pipe` must know that a broker with unknown settings may have removed its offsets.
+        if !recorded.is_complete && layers.kept_by_default.remove(OFFSETS_RETENTION) {
+            layers.fixed.remove(OFFSETS_RETENTION);
         }
         self.rebuilt(layers).unwrap_or(self)
     }

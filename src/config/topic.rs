@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use thiserror::Error;
 
+use super::defaults::{Defaults, MIN_INSYNC_REPLICAS, MinInSync};
 use super::error::ConfigError;
 use super::key::{Scope, Value};
 use super::layers::BrokerLayers;
@@ -29,6 +30,9 @@ impl CleanupPolicy {
         Self { delete: value.contains("delete"), compact: value.contains("compact") }
     }
 }
+
+/// The broker key that says whether a record is synced before it is acknowledged. Its default is 1 only in klamm.
+pub const FLUSH_MESSAGES: &str = "log.flush.interval.messages";
 
 /// The topic keys that decide which records are deleted.
 pub const RETENTION_KEYS: [&str; 3] = [CLEANUP_POLICY, "retention.ms", "retention.bytes"];
@@ -135,7 +139,7 @@ pub struct TopicConfig {
     pub message_timestamp_after_max_ms: i64,
     pub min_cleanable_dirty_ratio: f64,
     pub min_compaction_lag_ms: i64,
-    pub min_insync_replicas: i32,
+    pub min_insync_replicas: MinInSync,
     pub preallocate: bool,
     /// `retention.bytes`; `None` is no limit.
     pub retention_bytes: Option<u64>,
@@ -187,7 +191,7 @@ impl TopicConfig {
                 _ => 0.5,
             },
             min_compaction_lag_ms: view.integer("min.compaction.lag.ms"),
-            min_insync_replicas: i32::try_from(view.integer("min.insync.replicas")).unwrap_or(i32::MAX),
+            min_insync_replicas: view.min_in_sync(),
             preallocate: view.value("preallocate") == Value::Boolean(true),
             retention_bytes: retention.bytes,
             retention_ms: retention.ms,
@@ -302,6 +306,13 @@ impl View<'_> {
 
     pub(super) fn cleanup_policy(&self) -> CleanupPolicy {
         CleanupPolicy::parse(&self.list(CLEANUP_POLICY).join(","))
+    }
+
+    pub(super) fn min_in_sync(&self) -> MinInSync {
+        if self.layers.defaults() == Defaults::Klamm && !self.is_set(MIN_INSYNC_REPLICAS) {
+            return MinInSync::ByReplicas;
+        }
+        MinInSync::Fixed(usize::try_from(self.integer(MIN_INSYNC_REPLICAS)).unwrap_or(1))
     }
 
     /// A command does not wait for each batch, unless the user asks for that.

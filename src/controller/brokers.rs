@@ -1,9 +1,7 @@
 //! Supported features, registration and fencing records, and the leader elections after a standalone node restarts.
 
 use klamm_config::BrokerConfig;
-use klamm_metadata::{
-    BrokerEndpoint, Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration, Promises, tier_feature,
-};
+use klamm_metadata::{BrokerEndpoint, Image, KLAMM_FEATURE, MetadataRecord, PartitionRegistration, Promises};
 use klamm_protocol::messages::broker_registration_change_record::BrokerRegistrationChangeRecord;
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::feature_level_record::FeatureLevelRecord;
@@ -43,7 +41,8 @@ pub(super) struct NodeIdentity {
     pub endpoints: Vec<BrokerEndpoint>,
     pub controller_endpoint: BrokerEndpoint,
     pub rack: Option<String>,
-    pub tier_url: Option<String>,
+    /// See [`klamm_metadata::configured_features`].
+    pub configured: Vec<(String, i16)>,
     pub promises: Promises,
     /// The ids of its online directories.
     pub log_dirs: Vec<Uuid>,
@@ -58,8 +57,8 @@ pub(super) fn feature_records() -> impl Iterator<Item = MetadataRecord> {
     })
 }
 
-/// Eligible leader replicas (ELR) require a cluster-level `min.insync.replicas` from the start.
-pub(super) fn min_isr_record(min_insync_replicas: i32) -> MetadataRecord {
+/// Sets `min.insync.replicas` for the cluster, so that eligible leader replicas (ELR) follow the value that every leader applies.
+pub(super) fn min_isr_record(min_insync_replicas: i16) -> MetadataRecord {
     MetadataRecord::from(ConfigRecord {
         resource_type: klamm_metadata::ConfigResourceType::Broker.id(),
         resource_name: Str::empty(),
@@ -81,11 +80,12 @@ pub fn registered_features() -> impl Iterator<Item = (&'static str, i16, i16)> {
 
 /// The features of a broker's registration, with their minimum and maximum levels.
 pub fn broker_features<'a>(
-    tier_url: Option<&str>,
+    configured: &'a [(String, i16)],
     promises: &'a Promises,
 ) -> impl Iterator<Item = (&'a str, i16, i16)> {
-    let fixed: Vec<(&str, i16, i16)> = registered_features().chain(tier_url.map(tier_feature)).collect();
-    fixed.into_iter().chain(promises.features().map(|(name, level)| (name, 0, level)))
+    let fixed: Vec<(&str, i16, i16)> = registered_features().collect();
+    let configured = configured.iter().map(|(name, level)| (name.as_str(), *level));
+    fixed.into_iter().chain(configured.chain(promises.features()).map(|(name, level)| (name, 0, level)))
 }
 
 pub(super) fn register_controller(node: &NodeIdentity) -> MetadataRecord {
@@ -131,7 +131,7 @@ pub(super) fn register_broker(node: &NodeIdentity, broker_epoch: i64) -> Metadat
         incarnation_id: node.incarnation_id,
         broker_epoch,
         end_points: node.endpoints.iter().map(endpoint).collect(),
-        features: broker_features(node.tier_url.as_deref(), &node.promises).map(feature).collect(),
+        features: broker_features(&node.configured, &node.promises).map(feature).collect(),
         rack: node.rack.as_deref().map(Str::from),
         fenced: true,
         log_dirs: node.log_dirs.clone(),

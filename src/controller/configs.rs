@@ -245,6 +245,12 @@ fn change(
         apply_change(&mut after, scope, change)?;
     }
     check_settings(context, kind, resource, &named, &after)?;
+    if *resource == ConfigResource::cluster_default()
+        && named.contains(MIN_ISR)
+        && let Some(value) = after.get_mut(MIN_ISR)
+    {
+        *value = context.config.explicit_min_isr(value).to_owned();
+    }
     check_text("The resource name", &resource.name)?;
     for (name, value) in &after {
         check_text(name, value)?;

@@ -98,7 +98,11 @@ fn min_isr_records(context: &Context<'_>) -> Vec<MetadataRecord> {
         .filter(|resource| resource.kind() == Some(ConfigResourceType::Broker))
         .filter(|resource| image.configs(resource).contains_key(MIN_ISR))
         .partition(|resource| resource.name.is_empty());
-    let added = default.is_empty().then(|| min_isr_record(context.config.topic_defaults.min_insync_replicas));
+    let added = match context.config.static_count(MIN_ISR) {
+        _ if !default.is_empty() => None,
+        None if context.config.is_in_new_cluster() => None,
+        configured => Some(min_isr_record(configured.unwrap_or(1))),
+    };
     let removed = of_brokers.into_iter().map(|resource| {
         MetadataRecord::from(ConfigRecord {
             resource_type: resource.type_id,

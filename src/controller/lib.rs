@@ -17,6 +17,7 @@ mod client_quotas;
 mod configs;
 mod cordons;
 mod decision;
+mod default_replicas;
 mod elect_leaders;
 mod elections;
 pub mod envelope;

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm_config::{BrokerConfig, is_true};
+use klamm_config::{BrokerConfig, MIN_INSYNC_REPLICAS, MinInSync, is_true};
 use klamm_metadata::record::{LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS};
 use klamm_metadata::{
     ConfigResource, FULL_DIRECTORY, Image, LeaderRecoveryState, METADATA_VERSION, MetadataRecord,
@@ -44,7 +44,8 @@ pub(super) struct PartitionChange<'a> {
     image: &'a Image,
     is_elr_enabled: bool,
     voters_compare_logs: bool,
-    min_isr: usize,
+    stored_min_isr: Option<usize>,
+    is_in_new_cluster: bool,
     pub(super) election: Election,
     /// The replica that leads if none can do so cleanly.
     pub(super) unclean_leader: Option<i32>,
@@ -78,13 +79,13 @@ pub(super) fn may_elect_uncleanly(image: &Image, config: &BrokerConfig, topic: &
     }
 }
 
-/// The topic's `min.insync.replicas`, capped at its replication factor.
-fn min_isr(image: &Image, config: &BrokerConfig, topic: &Topic) -> usize {
-    let own = image.configs(&ConfigResource::topic(topic.name.as_str()));
-    let own = own.get("min.insync.replicas").and_then(|value| value.trim().parse().ok());
-    let configured = own.unwrap_or(config.topic_defaults.min_insync_replicas);
+/// The `min.insync.replicas` that the topic or the cluster sets, capped at the topic's replication factor.
+fn stored_min_isr(image: &Image, topic: &Topic) -> Option<usize> {
+    let stored = |resource| image.configs(&resource).get(MIN_INSYNC_REPLICAS)?.trim().parse::<usize>().ok();
+    let own = stored(ConfigResource::topic(topic.name.as_str()));
+    let configured = own.or_else(|| stored(ConfigResource::cluster_default()))?;
     let replicas = topic.partitions.values().next().map_or(1, |first| first.replicas.len());
-    usize::try_from(configured).unwrap_or(1).min(replicas)
+    Some(configured.min(replicas))
 }
 
 impl<'a> PartitionChange<'a> {
@@ -104,7 +105,8 @@ impl<'a> PartitionChange<'a> {
             image,
             is_elr_enabled: is_elr_enabled(image),
             voters_compare_logs,
-            min_isr: min_isr(image, config, topic),
+            stored_min_isr: stored_min_isr(image, topic),
+            is_in_new_cluster: config.is_in_new_cluster(),
             election: if is_unclean { Election::Unclean } else { Election::Online },
             unclean_leader: None,
             arriving: None,
@@ -171,13 +173,29 @@ impl<'a> PartitionChange<'a> {
         }
     }
 
+    /// The lowest `min.insync.replicas` that a leader may apply. With a higher one, the ELR could lack committed records.
+    fn min_isr(&self) -> usize {
+        if let Some(stored) = self.stored_min_isr {
+            return stored;
+        }
+        let factor = self.replicas.len().saturating_sub(self.adding.len());
+        let of_broker = |id: &i32| match self.image.setting_of(*id, MIN_INSYNC_REPLICAS) {
+            Some(set) => usize::from(set.unsigned_abs()).min(factor),
+            None if self.is_in_new_cluster && self.image.tells_settings(*id) => {
+                MinInSync::ByReplicas.of(factor)
+            }
+            None => 1,
+        };
+        self.replicas.iter().map(of_broker).min().unwrap_or(1).max(1)
+    }
+
     /// A replica that leaves an ISR below `min.insync.replicas` still has all committed records, because the high
     /// watermark cannot advance in that state.
     fn update_elr(&mut self) {
         if !self.is_elr_enabled {
             return;
         }
-        if self.isr.len() >= self.min_isr {
+        if self.isr.len() >= self.min_isr() {
             self.eligible.clear();
             return;
         }
@@ -333,7 +351,7 @@ impl<'a> PartitionChange<'a> {
         // Apache Kafka and earlier releases elect the last leader only if the list has no other entry.
         let is_understood = self.voters_compare_logs
             && self.replicas.iter().all(|replica| self.image.supports_log_ends(*replica));
-        if self.isr.len() >= self.min_isr || !is_understood {
+        if self.isr.len() >= self.min_isr() || !is_understood {
             return Vec::new();
         }
         let mut former: BTreeSet<i32> = self.partition.last_known_elr.iter().copied().collect();

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use klamm_metadata::{Image, PartitionRegistration};
+use klamm_metadata::{BrokerRegistration, Image, PartitionRegistration};
 use klamm_protocol::{ApiError, ErrorCode};
 use klamm_types::Uuid;
 
@@ -40,6 +40,11 @@ pub(super) fn is_active(image: &Image, broker: i32) -> bool {
     image.broker(broker).is_some_and(|broker| !broker.fenced && !broker.in_controlled_shutdown)
 }
 
+/// Fencing ends a controlled shutdown, although the flag stays until the broker registers again.
+pub(super) fn is_shutting_down(broker: &BrokerRegistration) -> bool {
+    broker.in_controlled_shutdown && !broker.fenced
+}
+
 #[derive(Default)]
 struct Rack {
     serving: Vec<i32>,
@@ -67,8 +72,7 @@ impl Rack {
 fn racks(image: &Image) -> Vec<Rack> {
     let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
     for broker in image.brokers().values() {
-        // Fencing ends a controlled shutdown, although the flag stays until the broker registers again.
-        if (broker.in_controlled_shutdown && !broker.fenced) || is_cordoned(broker) {
+        if is_shutting_down(broker) || is_cordoned(broker) {
             continue;
         }
         let rack = racks.entry(broker.rack.as_deref()).or_default();

@@ -189,7 +189,7 @@ fn listed(image: &Image, request: &ListPartitionReassignmentsRequest) -> ListPar
     }
 }
 
-fn is_moving(partition: &PartitionRegistration) -> bool {
+pub(super) fn is_moving(partition: &PartitionRegistration) -> bool {
     !partition.adding_replicas.is_empty() || !partition.removing_replicas.is_empty()
 }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use klamm_metadata::record::{
     LEVEL_CONTROLLER_REGISTRATION, LEVEL_DIRECTORIES, LEVEL_ELIGIBLE_REPLICAS, LEVEL_UNREGISTER_CONTROLLER,
 };
-use klamm_metadata::{METADATA_VERSION, MetadataRecord, is_promise};
+use klamm_metadata::{METADATA_VERSION, MetadataRecord, Promises, is_promise};
 use klamm_protocol::messages::broker_registration_request::{BrokerRegistrationRequest, Feature};
 use klamm_protocol::messages::broker_registration_response::BrokerRegistrationResponse;
 use klamm_protocol::messages::controller_registration_request::ControllerRegistrationRequest;
@@ -27,6 +27,7 @@ use klamm_protocol::messages::unregister_controller_response::UnregisterControll
 use klamm_protocol::{ApiError, ErrorCode};
 
 use super::decision::{Context, Decision, DecisionResponse};
+use super::default_replicas::{drop_replicas_of, grow_internal_topics};
 use super::elections::{handle_unclean_shutdown, leave, leave_where};
 use super::mirror::check_node;
 
@@ -80,7 +81,11 @@ fn register(
     }
     let epoch = record.broker_epoch;
     records.push(record.into());
+    let is_joining = !context.image().tells_settings(id);
     context.apply(&records)?;
+    if is_joining {
+        records.append(&mut grow_internal_topics(context, id));
+    }
     if is_same {
         context.sessions.touch(id, -1, context.elapsed_ms);
     } else {
@@ -198,7 +203,7 @@ fn record_of(context: &Context<'_>, request: &BrokerRegistrationRequest) -> Regi
     let has_directories = context.image().feature(METADATA_VERSION) >= LEVEL_DIRECTORIES;
     // The registration that this one replaces may be the only one with a promise.
     let requested = request.features.iter().map(|it| (it.name.as_str(), it.max_supported_version));
-    let promises = context.image().promises().merged(requested);
+    let promises = context.image().promises_to_register().merged(requested);
     let others = request.features.iter().filter(|it| !is_promise(&it.name));
     let features = others.map(|it| (it.name.as_str(), it.min_supported_version, it.max_supported_version));
     RegisterBrokerRecord {
@@ -271,18 +276,18 @@ pub(super) fn register_controller(
             .collect(),
         ..RegisterControllerRecord::default()
     };
-    let records = vec![MetadataRecord::from(record)];
-    let checked = check_node(
-        context.image(),
-        request.features.iter().map(|it| (it.name.as_str(), it.max_supported_version)),
-    );
-    match checked.and_then(|()| context.apply(&records)) {
-        Ok(()) => Decision { records, response },
-        Err(rejection) => {
-            response.reject(&rejection);
-            Decision { records: Vec::new(), response }
-        }
+    let features = request.features.iter().map(|it| (it.name.as_str(), it.max_supported_version));
+    if let Err(rejection) = check_node(context.image(), features) {
+        response.reject(&rejection);
+        return Decision { records: Vec::new(), response };
     }
+    let mut records = drop_replicas_of(context, request.controller_id);
+    let record = MetadataRecord::from(record);
+    match context.apply(std::slice::from_ref(&record)) {
+        Ok(()) => records.push(record),
+        Err(rejection) => response.reject(&rejection),
+    }
+    Decision { records, response }
 }
 
 pub(super) fn unregister_broker(
@@ -304,6 +309,14 @@ fn unregister(context: &mut Context<'_>, id: i32) -> Result<Vec<MetadataRecord>,
     };
     if context.sessions.is_colocated(id) {
         let message = format!("Broker {id} is running: it is the active controller.");
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    }
+    let image = context.image();
+    if image.brokers().len() == 1 && !image.topics().is_empty() && image.promises() != Promises::default() {
+        let message = format!(
+            "Broker {id} is the last one, and only its registration says that this cluster keeps its records; start another \
+            broker first."
+        );
         return Err(ApiError::new(ErrorCode::InvalidRequest, message));
     }
     let mut records = leave_where(context.cluster(), id, |_, _, partition| {

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use klamm_config::BrokerConfig;
+use klamm_config::{BrokerConfig, MIN_INSYNC_REPLICAS};
 use klamm_metadata::record::LEVEL_TRANSACTIONS;
 use klamm_metadata::{Image, ImageBuilder, METADATA_VERSION, MetadataRecord};
 use klamm_protocol::messages::abort_transaction_record::AbortTransactionRecord;
@@ -186,8 +186,9 @@ fn bootstrap(features: &[MetadataRecord], config: &BrokerConfig) -> Vec<Metadata
         records.push(begin.into());
     }
     records.extend_from_slice(features);
+    // Unlike Kafka, it stores no default, which would look like a setting.
     if level_named("eligible.leader.replicas.version").is_some_and(|level| level > 0) {
-        records.push(min_isr_record(config.topic_defaults.min_insync_replicas));
+        records.extend(config.static_count(MIN_INSYNC_REPLICAS).map(min_isr_record));
     }
     if in_transaction {
         records.push(EndTransactionRecord::default().into());

@@ -17,6 +17,7 @@ use klamm_types::{METADATA_TOPIC, TopicName, Uuid};
 
 use super::configs::invalid_config;
 use super::decision::{Context, Decision, DecisionResponse, SETTINGS_BYTES_MAX, check_text, repeated};
+use super::default_replicas::{configured_factor, place_by_brokers};
 use super::placement::{check_manual, default_directory, is_active, place};
 
 /// The most partitions that one request may create, because its records form one batch.
@@ -118,7 +119,7 @@ fn create_one(
         replication_factor: replicas
             .first()
             .map_or(-1, |first| i16::try_from(first.len()).unwrap_or(i16::MAX)),
-        configs: Some(described(context, &settings)),
+        configs: Some(described(context, &settings, replicas.first().map_or(1, Vec::len))),
         ..CreatableTopicResult::default()
     };
     if !context.authorization.allows(Operation::DescribeConfigs, (ResourceType::Topic, &topic.name)) {
@@ -208,18 +209,19 @@ fn choose_replicas(context: &mut Context<'_>, topic: &CreatableTopic) -> Result<
         count => count,
     };
     let factor = match topic.replication_factor {
-        -1 => context.config.default_replication_factor,
-        factor => factor,
+        -1 => configured_factor(context),
+        factor => Some(factor),
     };
     if partitions <= 0 {
         let message = "Number of partitions was set to an invalid non-positive value.";
         return Err(ApiError::new(ErrorCode::InvalidPartitions, message));
     }
+    let partitions = partitions.unsigned_abs() as usize;
+    let Some(factor) = factor else { return place_by_brokers(context, partitions) };
     if factor <= 0 {
         let message = "Replication factor was set to an invalid non-positive value.";
         return Err(ApiError::new(ErrorCode::InvalidReplicationFactor, message));
     }
-    let partitions = partitions.unsigned_abs() as usize;
     let factor = usize::from(factor.unsigned_abs());
     place(context.builder.image(), partitions, factor, context.next_start)
 }
@@ -293,7 +295,11 @@ pub(super) fn new_partition(image: &Image, topic_id: Uuid, number: i32, replicas
     }
 }
 
-fn described(context: &Context<'_>, settings: &BTreeMap<String, String>) -> Vec<CreatableTopicConfigs> {
+fn described(
+    context: &Context<'_>,
+    settings: &BTreeMap<String, String>,
+    replicas: usize,
+) -> Vec<CreatableTopicConfigs> {
     let describe = |config: klamm_config::DescribedConfig| CreatableTopicConfigs {
         name: config.name.into(),
         value: config.value.map(Into::into),
@@ -302,7 +308,7 @@ fn described(context: &Context<'_>, settings: &BTreeMap<String, String>) -> Vec<
         is_sensitive: config.is_sensitive,
         ..CreatableTopicConfigs::default()
     };
-    context.config.describe_topic(settings).into_iter().map(describe).collect()
+    context.config.describe_topic(settings, replicas).into_iter().map(describe).collect()
 }
 
 pub(super) fn rejected(name: &Str, rejection: &ApiError) -> CreatableTopicResult {

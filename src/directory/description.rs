@@ -72,7 +72,8 @@ fn settings_of(image: &Image, resource: &ConfigResource) -> Settings {
 
 /// The directory's topic defaults, where they are not Kafka's.
 fn inherited_settings(directory: &Directory, image: &Image) -> Settings {
-    let described = broker_config_for_copy(directory.location(), image).describe_topic(&Default::default());
+    let described =
+        broker_config_for_copy(directory.location(), image).describe_topic(&Default::default(), 1);
     let values = described.into_iter().filter_map(|config| Some((config.name, config.value?)));
     values.filter(|(key, value)| kafka_default(key).is_some_and(|default| default != value)).collect()
 }

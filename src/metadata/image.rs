@@ -173,11 +173,11 @@ impl Image {
         self.configs.get(resource).cloned().unwrap_or_default()
     }
 
-    /// `config` with the dynamic settings for all brokers and for `node_id` applied, and the cluster's promises.
+    /// `config` with the dynamic settings for all brokers and for `node_id` applied, and the cluster's defaults.
     pub fn broker_config(&self, config: &BrokerConfig, node_id: impl Into<Option<i32>>) -> BrokerConfig {
         let cluster = self.configs(&ConfigResource::cluster_default());
         let own = node_id.into().map(|node_id| self.configs(&ConfigResource::broker(node_id)));
-        config.in_cluster(self.promises().keeper().is_some(), &cluster, &own.unwrap_or_default())
+        config.in_cluster(self.facts(), &cluster, &own.unwrap_or_default())
     }
 
     /// The configuration of a topic's logs on a broker with `config`.
@@ -196,11 +196,11 @@ impl Image {
     pub fn changes_broker_config(&self, before: &Self, node_id: i32) -> bool {
         let resources = [ConfigResource::cluster_default(), ConfigResource::broker(node_id)];
         resources.iter().any(|resource| before.configs(resource) != self.configs(resource))
-            || self.changes_promises(before)
+            || self.changes_facts(before)
     }
 
-    pub fn changes_promises(&self, before: &Self) -> bool {
-        !Arc::ptr_eq(&self.brokers, &before.brokers) && self.promises() != before.promises()
+    pub fn changes_facts(&self, before: &Self) -> bool {
+        !Arc::ptr_eq(&self.brokers, &before.brokers) && self.facts() != before.facts()
     }
 
     /// A cheap check that no setting differs; `false` does not imply a difference.

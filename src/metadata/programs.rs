@@ -6,16 +6,24 @@
 
 use std::collections::BTreeSet;
 
+use klamm_config::BrokerConfig;
+
 use crate::Image;
 
 /// The feature that marks a klamm node: name, minimum and maximum level.
-pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_LOG_ENDS);
+pub const KLAMM_FEATURE: (&str, i16, i16) = ("klamm.version", 0, LEVEL_SETTINGS);
 /// From this level on, a node knows klamm's tiered storage.
 pub const LEVEL_TIERING: i16 = 2;
 /// From this level on, a broker keeps the cluster's [`crate::Promises`].
 const LEVEL_PROMISES: i16 = 3;
 /// From this level on, a broker reports the ends of its leaderless logs, and a controller elects by them.
 const LEVEL_LOG_ENDS: i16 = 4;
+/// From this level on, a broker knows klamm's defaults for replicas, and registers the settings that override them.
+const LEVEL_SETTINGS: i16 = 5;
+/// Followed by a broker key. The maximum level is the key's value in the broker's file or flags.
+const SETTING_PREFIX: &str = "klamm.set.";
+/// Only a broker with `--config` or `--environment` has it.
+const FILE_FEATURE: &str = "klamm.file";
 /// Only a broker with a tier has it. Its maximum level is a hash of the tier's address.
 pub const TIER_FEATURE: &str = "klamm.tier";
 
@@ -25,7 +33,42 @@ pub fn tier_feature(url: &str) -> (&'static str, i16, i16) {
     (TIER_FEATURE, 0, (hash >> 17) as i16)
 }
 
+/// The features by which a broker registers parts of its configuration, with their maximum levels. The minimum is 0.
+pub fn configured_features(config: &BrokerConfig) -> Vec<(String, i16)> {
+    let mut features = Vec::new();
+    for (key, value) in config.replica_settings() {
+        features.push((format!("{SETTING_PREFIX}{key}"), value));
+    }
+    if config.has_file() {
+        features.push((FILE_FEATURE.to_owned(), 1));
+    }
+    if let Some((name, _, hash)) = config.tier.url.as_deref().map(tier_feature) {
+        features.push((name.to_owned(), hash));
+    }
+    features
+}
+
 impl Image {
+    /// Whether the broker is registered, and [`Image::setting_of`] knows its settings.
+    pub fn tells_settings(&self, broker_id: i32) -> bool {
+        self.broker_level(broker_id) >= Some(LEVEL_SETTINGS)
+    }
+
+    /// Whether the broker has registered that it has a configuration file.
+    pub fn has_file(&self, broker_id: i32) -> bool {
+        self.broker(broker_id).is_some_and(|broker| broker.features.contains_key(FILE_FEATURE))
+    }
+
+    fn broker_level(&self, broker_id: i32) -> Option<i16> {
+        Some(self.broker(broker_id)?.features.get(KLAMM_FEATURE.0)?.max)
+    }
+
+    /// One of [`BrokerConfig::replica_settings`] of a broker.
+    pub fn setting_of(&self, broker_id: i32, key: &str) -> Option<i16> {
+        let mut features = self.broker(broker_id)?.features.iter();
+        features.find(|(name, _)| name.strip_prefix(SETTING_PREFIX) == Some(key)).map(|(_, range)| range.max)
+    }
+
     /// The hash of a broker's tier; `None` if it has none.
     pub fn tier_of(&self, broker_id: i32) -> Option<i16> {
         Some(self.broker(broker_id)?.features.get(TIER_FEATURE)?.max)
@@ -57,7 +100,7 @@ impl Image {
     /// first, so that registration decides.
     pub fn supports_log_ends(&self, node_id: i32) -> bool {
         let level = match self.broker(node_id) {
-            Some(broker) => broker.features.get(KLAMM_FEATURE.0).map(|range| range.max),
+            Some(_) => self.broker_level(node_id),
             None => self.klamm_level(node_id).flatten(),
         };
         level >= Some(LEVEL_LOG_ENDS)
@@ -71,10 +114,7 @@ impl Image {
 
     /// The brokers that apply their own retention, whatever the cluster has promised.
     pub fn brokers_without_promises(&self) -> impl Iterator<Item = i32> {
-        let brokers = self.brokers().values();
-        brokers
-            .filter(|it| it.features.get(KLAMM_FEATURE.0).is_none_or(|it| it.max < LEVEL_PROMISES))
-            .map(|it| it.id)
+        self.brokers().keys().copied().filter(|id| self.broker_level(*id) < Some(LEVEL_PROMISES))
     }
 
     /// Whether tiered topics are in klamm's tier, and not in that of Apache Kafka, which some broker would then run.

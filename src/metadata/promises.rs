@@ -4,17 +4,19 @@
 //! highest one in any registration counts. Every broker repeats them, so they outlive the node that made them.
 //!
 //! ```text
-//! klamm.keep.N   odd: node N has disabled the built-in retention; even: it has its server.properties again
-//! klamm.hold     1: the cluster was started from a backup; 2: that backup is released
+//! klamm.keep.cluster   1: the cluster was created with klamm's defaults. Releases up to 0.7.0 take it for the next one.
+//! klamm.keep.N         odd: node N has disabled the built-in retention; even: it has its server.properties again
+//! klamm.hold           1: the cluster was started from a backup; 2: that backup is released
 //! ```
 
 use std::collections::BTreeMap;
 
-use klamm_config::Hold;
+use klamm_config::{ClusterFacts, Hold, REPLICAS};
 
 use crate::Image;
 
 const KEEP_PREFIX: &str = "klamm.keep.";
+const NEW_CLUSTER: &str = "klamm.keep.cluster";
 const HOLD: &str = "klamm.hold";
 
 /// The level of each feature.
@@ -77,6 +79,23 @@ pub fn is_promise(feature: &str) -> bool {
 impl Image {
     pub fn promises(&self) -> Promises {
         self.promises_of(self.brokers().keys().copied())
+    }
+
+    /// What the controller adds to a broker's registration. The first one of a cluster gives it klamm's defaults for good.
+    pub fn promises_to_register(&self) -> Promises {
+        if self.brokers().is_empty() && self.topics().is_empty() {
+            return Promises::default().merged([(NEW_CLUSTER, 1)]);
+        }
+        self.promises()
+    }
+
+    pub fn facts(&self) -> ClusterFacts {
+        let promises = self.promises();
+        ClusterFacts {
+            is_new: promises.0.contains_key(NEW_CLUSTER),
+            keeps_records: promises.keeper().is_some(),
+            brokers: self.brokers().len().min(REPLICAS),
+        }
     }
 
     /// What the registrations of these brokers have.

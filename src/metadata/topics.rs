@@ -72,6 +72,11 @@ impl PartitionRegistration {
         LeaderEpoch(self.leader_epoch)
     }
 
+    /// The number of replicas, without those that a reassignment is adding.
+    pub fn replication_factor(&self) -> usize {
+        self.replicas.len().saturating_sub(self.adding_replicas.len())
+    }
+
     /// The replicas whose presence allows an election: the ISR, or else the ELR, or else the last leader.
     pub fn leader_candidates(&self) -> &[i32] {
         if !self.isr.is_empty() {
@@ -192,6 +197,11 @@ pub struct Topic {
 }
 
 impl Topic {
+    /// That of the partition with the fewest replicas.
+    pub fn replication_factor(&self) -> usize {
+        self.partitions.values().map(PartitionRegistration::replication_factor).min().unwrap_or(1)
+    }
+
     /// All partitions change state together, but one that is added after a promotion has none.
     pub fn mirror(&self) -> Option<&Mirror> {
         self.partitions.get(&0)?.mirror.as_ref()

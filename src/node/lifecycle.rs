@@ -43,7 +43,8 @@ pub(crate) struct Registration {
     /// Empty unless the node is a controller.
     pub controller_endpoints: Vec<BrokerEndpoint>,
     pub rack: Option<String>,
-    pub tier_url: Option<String>,
+    /// See [`klamm_metadata::configured_features`].
+    pub configured: Vec<(String, i16)>,
     /// Whether this node's directory disables the built-in retention; `None` if it says nothing of that.
     pub keeps: Option<bool>,
     pub promises: Promises,
@@ -72,7 +73,7 @@ impl Registration {
             cluster_id: self.cluster_id.as_str().into(),
             incarnation_id: self.incarnation_id,
             listeners: self.endpoints.iter().map(listener).collect(),
-            features: broker_features(self.tier_url.as_deref(), &self.promises).map(feature).collect(),
+            features: broker_features(&self.configured, &self.promises).map(feature).collect(),
             rack: self.rack.as_deref().map(Into::into),
             log_dirs: self.log_dir_ids.clone(),
             previous_broker_epoch: self.previous_broker_epoch,

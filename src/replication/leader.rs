@@ -157,6 +157,7 @@ pub struct Leader {
     isr: Vec<i32>,
     pending: Option<Pending>,
     followers: Vec<FollowerState>,
+    replication_factor: usize,
 }
 
 impl Leader {
@@ -170,6 +171,7 @@ impl Leader {
             isr: Vec::new(),
             pending: None,
             followers: Vec::new(),
+            replication_factor: 0,
         };
         leader.update_assignment_and_isr(registration, now_ms);
         leader
@@ -186,6 +188,7 @@ impl Leader {
 
     fn update_assignment_and_isr(&mut self, registration: &PartitionRegistration, now_ms: i64) {
         self.isr.clone_from(&registration.isr);
+        self.replication_factor = registration.replication_factor();
         let others = registration.replicas.iter().filter(|id| **id != self.node);
         self.followers = others
             .map(|id| {
@@ -246,6 +249,11 @@ impl Leader {
     /// The committed ISR.
     pub fn isr(&self) -> &[i32] {
         &self.isr
+    }
+
+    /// Without the replicas that a reassignment is adding.
+    pub fn replication_factor(&self) -> usize {
+        self.replication_factor
     }
 
     /// `min.insync.replicas`, capped at the replication factor.

@@ -101,7 +101,7 @@ impl Partition {
     /// acks=all is acknowledged only while the ISR is large enough, even if the records are committed.
     pub fn check_in_sync(&self) -> Result<(), PartitionError> {
         match &self.lock().role {
-            Role::Leader(leader) if leader.may_acknowledge(&self.isr_params()) => Ok(()),
+            Role::Leader(leader) if leader.may_acknowledge(&self.isr_params(leader)) => Ok(()),
             Role::Leader(_) => Err(PartitionError::NotEnoughReplicasAfterAppend),
             Role::Follower(_) => Err(PartitionError::NotLeader),
         }
@@ -115,7 +115,7 @@ impl Partition {
         if leader.is_alone() || self.check_online().is_err() {
             return false;
         }
-        let proposes = leader.maybe_shrink_isr(&offsets, &self.isr_params());
+        let proposes = leader.maybe_shrink_isr(&offsets, &self.isr_params(leader));
         // A follower outside the ISR may no longer count as caught up, which lets the high watermark advance.
         let is_visible = self.maybe_increment_high_watermark(&mut locked);
         let high_watermark = locked.log.high_watermark();

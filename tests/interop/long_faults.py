@@ -154,7 +154,8 @@ class LongFaults:
     def full_disks(self) -> None:
         """records can be deleted while all disks are full"""
         cluster = self.cluster
-        cluster.must("topics", "create", "t", "-r", 3, "--config", "segment.bytes=1048576", "--config", "file.delete.delay.ms=0")
+        cluster.must("topics", "create", "t", "-r", 3, "--config", "segment.bytes=1048576", "--config", "file.delete.delay.ms=0",
+                     "--config", "min.insync.replicas=1")
         for node in cluster.nodes.values():
             node.fill(left=(1 + node.number) * RESERVE_BYTES)
         code, _, err = cluster.run("produce", "t", given=lines(5 * RESERVE_BYTES), seconds=PATIENCE)

@@ -13,7 +13,7 @@ from harness import KlammBroker, Mismatch, klamm, shorten, wait_until
 from suites.shell import peer
 
 DAY_SECONDS = 86_400
-# Every expiry keeps its default. These are the periods of the checks, which go by the monotonic clock.
+# These are the periods of the checks, which go by the monotonic clock.
 CHECKS = ["log.retention.check.interval.ms", "offsets.retention.check.interval.ms", "producer.id.expiration.check.interval.ms",
           "transaction.remove.expired.transaction.cleanup.interval.ms", "log.cleaner.backoff.ms", "log.initial.task.delay.ms",
           "log.segment.delete.delay.ms", "share.coordinator.state.topic.prune.interval.ms",
@@ -28,7 +28,6 @@ BROKER_SETTINGS = {
     "group.consumer.min.session.timeout.ms": SESSION_MS,
     "group.consumer.session.timeout.ms": SESSION_MS,
     "group.initial.rebalance.delay.ms": 0,
-    "log.retention.ms": -1,
 }
 
 
@@ -70,6 +69,10 @@ class Host:
             os.utime(self.folder / name, (self.now(), self.now()))
 
     def serve(self, name: str, *args: str) -> KlammBroker:
+        """A broker on which only topics have a retention, and offsets expire as in Kafka."""
+        return self.serve_with_defaults(name, "--set=log.retention.ms=-1", "--set=offsets.retention.minutes=10080", *args)
+
+    def serve_with_defaults(self, name: str, *args: str) -> KlammBroker:
         settings = [f"--set={key}={value}" for key, value in BROKER_SETTINGS.items()]
         self.brokers.append(KlammBroker(self.folder / name, *settings, *args, env=self.env))
         return self.brokers[-1]

@@ -1,9 +1,10 @@
-//! Finds brokers that are down, disks that are full or have failed, and partitions that are offline. Clients can still connect
-//! then, so none of these is a failed step.
+//! Finds brokers that are down, disks that are full or have failed, and partitions that are offline or have one replica. Clients
+//! can still connect then, so none of these is a failed step.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use klamm_client::{ClusterMetadata, Connection};
+use klamm_config::{InternalTopic, REPLICAS};
 use klamm_protocol::messages::describe_cluster_request::DescribeClusterRequest;
 use klamm_protocol::messages::describe_log_dirs_request::DescribeLogDirsRequest;
 use klamm_types::{BrokerId, abbreviated_to, plural, suggest};
@@ -41,7 +42,29 @@ pub(super) async fn warnings(
         let describe = suggest!("topics describe --offline");
         warnings.push(format!("{count}: {names}; {describe} shows the replicas"));
     }
+    let brokers = down.iter().chain(metadata.brokers.keys()).collect::<BTreeSet<_>>().len();
+    warnings.extend(single_replicas(metadata, brokers));
     warnings
+}
+
+/// Names the topics that one lost disk would take. The internal ones have warnings of their own.
+fn single_replicas(metadata: &ClusterMetadata, brokers: usize) -> Option<String> {
+    let mut topics = Vec::new();
+    for topic in metadata.topics.values().filter(|topic| InternalTopic::named(&topic.name).is_none()) {
+        if topic.partitions.iter().any(|partition| partition.replicas.len() == 1) {
+            topics.push(topic.name.to_string());
+        }
+    }
+    if brokers < 2 || topics.is_empty() {
+        return None;
+    }
+    let plan = suggest!("reassign plan TOPIC --replication-factor {}", brokers.min(REPLICAS));
+    Some(format!(
+        "{} with a single replica, whose records one lost disk would take: {}; {} adds replicas",
+        plural(topics.len(), "topic"),
+        abbreviated_to(NAMED_MAX, topics.iter()),
+        plan.piped_into(suggest!("reassign run -"))
+    ))
 }
 
 /// A broker that was not reached, or does not tell its log directories to this user, has none.

@@ -53,6 +53,8 @@ pub(super) async fn warn_of_fewer_replicas(
     // A user who may not read the setting still gets the plan.
     for configs in cluster.briefly().describe_configs(None, &resources).await.unwrap_or_default() {
         if let Some(minimum) = configs.value(MIN_IN_SYNC).and_then(|value| value.parse::<usize>().ok())
+            // klamm's default falls with the number of replicas.
+            && configs.is_set(MIN_IN_SYNC)
             && factors.get(configs.name.as_str()).is_some_and(|factor| *factor < minimum)
         {
             topics_by_minimum.entry(minimum).or_default().insert(configs.name);

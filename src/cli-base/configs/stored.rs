@@ -24,8 +24,8 @@ pub fn configs_in(directory: &Directory, entity: &Entity) -> anyhow::Result<Vec<
     let own = kind.map(|kind| image.configs(&ConfigResource::new(kind, name))).unwrap_or_default();
     let described = match kind {
         Some(ConfigResourceType::Topic) => {
-            anyhow::ensure!(image.topic(name).is_some(), no_such_topic(name));
-            broker_config(directory, image, None)?.describe_topic(&own)
+            let Some(topic) = image.topic(name) else { bail!(no_such_topic(name)) };
+            broker_config(directory, image, None)?.describe_topic(&own, topic.replication_factor())
         }
         Some(ConfigResourceType::Broker) if name.is_empty() => {
             broker_config(directory, image, None)?.describe_cluster_default()

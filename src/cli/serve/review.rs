@@ -69,6 +69,7 @@ pub(crate) fn review(path: &Path, flags: &[(String, String)]) -> anyhow::Result<
         cluster_id: start.cluster_id,
         old_formats: start.old_formats,
         beside_metadata: start.beside_metadata,
+        kept_by_cluster: start.kept_by_cluster,
         broker_client: start.broker_client,
         controller_client: start.controller_client,
         config: Some(config),

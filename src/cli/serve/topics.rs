@@ -3,12 +3,11 @@
 use std::collections::BTreeMap;
 
 use klamm_cli_base::exit::usage;
-use klamm_config::{BrokerConfig, CLEANUP_POLICY, TopicConfig};
+use klamm_config::{BrokerConfig, CLEANUP_POLICY, FLUSH_MESSAGES, TopicConfig};
 use klamm_types::TopicName;
 
 use super::BootstrapTopic;
 
-const FLUSH: &str = "log.flush.interval.messages";
 /// The fourth part of a topic in `KAFKA_CREATE_TOPICS`.
 const POLICIES: [&str; 2] = ["compact", "delete"];
 
@@ -45,11 +44,13 @@ impl TopicArgs {
             return Ok(());
         };
         if let Some((_, value)) =
-            settings.iter().find(|(name, value)| name == FLUSH && value.trim() != wanted)
+            settings.iter().find(|(name, value)| name == FLUSH_MESSAGES && value.trim() != wanted)
         {
-            return Err(usage(format!("'{flag}' and '--set {FLUSH}={value}' contradict each other")));
+            return Err(usage(format!(
+                "'{flag}' and '--set {FLUSH_MESSAGES}={value}' contradict each other"
+            )));
         }
-        settings.push((FLUSH.to_owned(), wanted));
+        settings.push((FLUSH_MESSAGES.to_owned(), wanted));
         Ok(())
     }
 }
@@ -250,7 +251,7 @@ mod tests {
         let durable = TopicArgs { durable: true, ..TopicArgs::default() };
         let mut settings = vec![("num.partitions".to_owned(), "2".to_owned())];
         durable.add_to(&mut settings).unwrap();
-        assert_eq!(settings[1], (FLUSH.to_owned(), "1".to_owned()));
-        assert!(durable.add_to(&mut vec![(FLUSH.to_owned(), "5".to_owned())]).is_err());
+        assert_eq!(settings[1], (FLUSH_MESSAGES.to_owned(), "1".to_owned()));
+        assert!(durable.add_to(&mut vec![(FLUSH_MESSAGES.to_owned(), "5".to_owned())]).is_err());
     }
 }

@@ -35,7 +35,8 @@ impl Member {
         let was_clean = node.clean_broker_epoch.is_some() && node.clean_broker_epoch == registered;
         let is_supported = level_of(&self.image) >= LEVEL_CONTROLLER_REGISTRATION;
         let controller = Vec::from_iter(is_supported.then(|| register_controller(&node)));
-        let broker = node.clone();
+        let promises = self.image.promises_to_register().merged(node.promises.features());
+        let broker = NodeIdentity { promises, ..node.clone() };
         self.commit(vec![
             Box::new(move |_| controller.clone()),
             Box::new(move |context| vec![register_broker(&broker, context.next_offset)]),

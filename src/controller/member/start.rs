@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
-use klamm_metadata::{BrokerEndpoint, Promises};
+use klamm_metadata::{BrokerEndpoint, Promises, configured_features};
 use klamm_net::outgoing::ConnectionOptions;
 use klamm_types::{Uuid, duration_of_ms, random};
 use parking_lot::Mutex;
@@ -120,7 +120,7 @@ pub(super) fn own_identity(
         controller_endpoint: controller_endpoint(options),
         endpoints: options.endpoints.clone(),
         rack: options.config.rack.clone(),
-        tier_url: options.config.tier.url.clone(),
+        configured: configured_features(&options.config),
         promises,
         log_dirs: options.log_dir_ids.clone(),
         clean_broker_epoch: options.clean_broker_epoch,

@@ -5,6 +5,7 @@ mod acls;
 mod broker_lifecycle;
 mod client_quotas;
 mod cordons;
+mod default_replicas;
 mod features;
 mod large_topics;
 mod mutation_quotas;
@@ -433,8 +434,8 @@ fn a_registration_request_and_a_standalone_node_write_the_same_record() {
     cluster.register(&request);
     let identity = NodeIdentity {
         node_id: 1,
-        tier_url: None,
-        promises: klamm_metadata::Promises::default(),
+        configured: Vec::new(),
+        promises: cluster.image.promises(),
         incarnation_id: Uuid([1; 16]),
         endpoints: vec![klamm_metadata::BrokerEndpoint {
             name: "PLAINTEXT".to_owned(),

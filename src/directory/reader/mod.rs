@@ -37,7 +37,7 @@ use klamm_bucket::Location;
 use klamm_client::admin::{
     EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,
 };
-use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_config::BrokerConfig;
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration};
 use klamm_storage::backup::Marker;
@@ -455,7 +455,7 @@ impl Directory {
             let Ok(name) = TopicName::new(&topic.topic) else { continue };
             if let Some(image) = &self.image {
                 let overrides = image.configs(&ConfigResource::topic(&topic.topic));
-                topic.min_insync_replicas = self.min_insync_replicas(&overrides);
+                topic.min_insync_replicas = self.min_insync_replicas(&topic.topic);
                 topic.configs =
                     overrides.iter().map(|(key, value)| (key.clone(), Some(value.clone()))).collect();
             }
@@ -623,10 +623,11 @@ impl Directory {
         self.image.as_ref().with_context(|| self.missing_metadata_message())
     }
 
-    fn min_insync_replicas(&self, overrides: &BTreeMap<String, String>) -> Option<usize> {
+    fn min_insync_replicas(&self, topic: &str) -> Option<usize> {
         // Called for each topic, and its default is never among the recorded ones.
-        let config = self.image.as_ref()?.broker_config(&BrokerConfig::default(), None);
-        usize::try_from(TopicConfig::resolve(&config, overrides).min_insync_replicas).ok()
+        let image = self.image.as_ref()?;
+        let config = image.topic_config(&image.broker_config(&BrokerConfig::default(), None), topic);
+        Some(config.min_insync_replicas.of(image.topic(topic)?.replication_factor()))
     }
 }
 

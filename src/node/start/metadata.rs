@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use klamm_config::BrokerConfig;
 use klamm_controller::{Controller, ControllerOptions, mark_incarnation};
-use klamm_metadata::{BrokerEndpoint, Image};
+use klamm_metadata::{BrokerEndpoint, Image, configured_features};
 use klamm_server::{Authenticator, Certificates, OutgoingOptions};
 use klamm_storage::LogDirectories;
 use klamm_types::{Clock, random};
@@ -137,7 +137,7 @@ pub(super) fn registration(opened: &Opened) -> Registration {
         endpoints: opened.endpoints.clone(),
         controller_endpoints: if is_controller { controller_endpoints(config) } else { Vec::new() },
         rack: config.rack.clone(),
-        tier_url: config.tier.url.clone(),
+        configured: configured_features(config),
         keeps: opened.keeps,
         promises: opened.controller.image().promises().with_own(*node_id, opened.keeps, directories.hold()),
         log_dir_ids: directories.log_dir_ids(),

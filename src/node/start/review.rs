@@ -33,6 +33,8 @@ pub struct StartReview {
     pub old_formats: Vec<TopicPartition>,
     /// The partitions in a separate `metadata.log.dir`. A start moves them to `log.dirs`.
     pub beside_metadata: Vec<TopicPartition>,
+    /// The keys that only the cluster's metadata sets, so that Kafka's seven days do not apply.
+    pub kept_by_cluster: Vec<&'static str>,
     /// With the certificate and the login that the node presents to other brokers.
     pub broker_client: Option<ClientOptions>,
     /// The same for controllers.
@@ -56,6 +58,7 @@ impl StartReview {
         match examine().or_else(|_| examine()) {
             Ok(validated) => {
                 let config = validated.found.image().broker_config(config, validated.node_id);
+                review.kept_by_cluster = config.keys_kept_for_cluster().collect();
                 review.check_listeners(&config);
                 review.load_credentials(&config);
             }

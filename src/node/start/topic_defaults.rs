@@ -10,7 +10,7 @@ use klamm_metadata::{BrokerEndpoint, ConfigResource, Image};
 use klamm_storage::disk::{Access, read_small, replace_file};
 use klamm_storage::{Disk, LogDirectories, StorageError};
 use klamm_types::{plural, suggest};
-use tracing::{info, warn};
+use tracing::warn;
 
 use super::directories::Validated;
 use crate::error::StartError;
@@ -24,6 +24,8 @@ struct Defaults<'a> {
     is_foreign: bool,
     /// The topics of a backup have the source's defaults for retention and compaction as settings of their own.
     is_backup: bool,
+    /// Commands have created it, or may have. Kafka's seven days then apply on no node of its cluster.
+    is_of_commands: bool,
 }
 
 /// Returns the configuration to run with, and what the directory promises to its cluster: whether the built-in retention is
@@ -33,18 +35,20 @@ pub(super) fn apply(
     directories: &LogDirectories,
     validated: &Validated,
 ) -> Result<(BrokerConfig, Option<bool>), StartError> {
+    let config = if config.is_command() { config } else { config.for_serve() };
     if config.quorum.as_ref().is_some_and(|quorum| !quorum.is_broker) {
         return Ok((config, None));
     }
     let directory = directories.at(&config.metadata_log_dir).ok_or(StartError::NoDirectory)?;
     let is_backup = directories.all().iter().any(|it| it.is_backup());
     let is_foreign = is_backup || validated.found.is_adopted(validated.node_id);
-    let defaults = Defaults {
+    let mut defaults = Defaults {
         disk: &*directory.context().disk,
         dir: directory.path(),
         validated,
         is_foreign,
         is_backup,
+        is_of_commands: false,
     };
     let path = defaults.path();
     let stored = read_small(defaults.disk, &path).map_err(|source| StorageError::Io {
@@ -52,22 +56,24 @@ pub(super) fn apply(
         path,
         source,
     })?;
-    let known = defaults.known(stored.as_deref(), config.is_command());
-    let is_of_commands =
-        !is_foreign && !known.has_builtin_retention && known.is_complete && validated.is_alone;
-    let config = if is_of_commands { config.for_directory_of_commands() } else { config };
+    let recorded = defaults.recorded(stored.as_deref());
+    let known = recorded.clone().unwrap_or_else(|| defaults.assumed(stored.as_deref(), &config));
+    defaults.is_of_commands = defaults.was_created_by_commands(recorded.as_ref(), &known);
+    let stays_small = defaults.is_of_commands && known.is_complete && validated.is_alone;
+    let config = if stays_small { config.for_directory_of_commands() } else { config };
     let keeps = match is_foreign {
         true => (!config.is_command()).then(|| !config.has_file()),
-        false => (!known.has_builtin_retention).then_some(true),
+        false => defaults.is_of_commands.then_some(true),
     };
     if !config.is_command() {
         let (config, is_retention_kept) = defaults.with_omitted_retention(config, &known);
         // The nodes that join do not have that retention.
         let keeps = if is_retention_kept && !validated.is_alone { Some(true) } else { keeps };
         defaults.warn_of_lowered(&config, &known);
-        let recorded = defaults.of_serve(&config, &known);
-        defaults.store(&recorded, stored.as_deref())?;
-        return Ok((defaults.configure_serve(config, &known), keeps));
+        defaults.store(&defaults.of_serve(&config, &known), stored.as_deref())?;
+        defaults.warn_of_missing(&config, &known);
+        defaults.warn_of_ended_retention(&config);
+        return Ok((config, keeps));
     }
     let config = config.with_recorded(&known);
     // Only `klamm backup` adds files to a backup that it may continue.
@@ -89,28 +95,53 @@ impl Defaults<'_> {
         self.validated.found.image()
     }
 
-    /// What is known before this start. `stored` is the content of the file.
-    fn known(&self, stored: Option<&[u8]>, is_command: bool) -> RecordedDefaults {
-        if self.validated.found.end_offset().0 == 0 && !self.is_foreign {
-            return RecordedDefaults {
-                has_builtin_retention: !is_command,
-                is_complete: true,
-                ..Default::default()
-            };
+    fn is_new(&self) -> bool {
+        self.validated.found.end_offset().0 == 0 && !self.is_foreign
+    }
+
+    /// Another program leaves the file as it was, whatever its own settings are.
+    fn is_file_current(&self) -> bool {
+        !self.is_new() && self.image().runs_klamm(self.validated.node_id) != Some(false)
+    }
+
+    /// What the file says, whose content is `stored`.
+    fn recorded(&self, stored: Option<&[u8]>) -> Option<RecordedDefaults> {
+        if !self.is_file_current() {
+            return None;
         }
-        // Another program leaves the file as it was, whatever its own settings are.
-        let is_current = self.image().runs_klamm(self.validated.node_id) != Some(false);
-        match stored.filter(|_| is_current) {
-            Some(bytes) => RecordedDefaults::parse(bytes).unwrap_or_else(|| {
-                warn!("{} is damaged, so the directory's topic defaults are unknown", self.path().display());
-                RecordedDefaults::default()
-            }),
-            None => RecordedDefaults {
-                has_builtin_retention: !self.is_foreign && !self.may_be_of_commands(),
-                is_complete: self.is_backup && stored.is_none(),
-                ..Default::default()
-            },
+        let recorded = RecordedDefaults::parse(stored?);
+        if recorded.is_none() {
+            warn!("{} is damaged, so the directory's topic defaults are unknown", self.path().display());
         }
+        recorded
+    }
+
+    /// What is known if the file says nothing.
+    fn assumed(&self, stored: Option<&[u8]>, config: &BrokerConfig) -> RecordedDefaults {
+        if self.is_new() {
+            let has_builtin_retention = !config.is_command();
+            return RecordedDefaults { has_builtin_retention, is_complete: true, ..Default::default() };
+        }
+        if stored.is_some() && self.is_file_current() {
+            return RecordedDefaults::default();
+        }
+        RecordedDefaults {
+            has_builtin_retention: !self.is_foreign && !self.may_be_of_commands(),
+            is_complete: self.is_backup && stored.is_none(),
+            ..Default::default()
+        }
+    }
+
+    /// A `serve` without a file records no built-in retention either, so the metadata decides, unless its writer kept no promises.
+    fn was_created_by_commands(&self, recorded: Option<&RecordedDefaults>, known: &RecordedDefaults) -> bool {
+        let node_id = self.validated.node_id;
+        if self.is_foreign {
+            return false;
+        }
+        if recorded.is_none() || self.image().brokers_without_promises().any(|id| id == node_id) {
+            return !known.has_builtin_retention;
+        }
+        self.image().promises().is_keeper(node_id)
     }
 
     /// Whether the last broker may have been that of a command, which registers the default listener.
@@ -121,8 +152,8 @@ impl Defaults<'_> {
     }
 
     /// Whether `serve` deletes after Kafka's seven days if no retention is set.
-    fn has_builtin_retention(&self, config: &BrokerConfig, known: &RecordedDefaults) -> bool {
-        if self.is_foreign { config.has_file() } else { known.has_builtin_retention }
+    fn has_builtin_retention(&self, config: &BrokerConfig) -> bool {
+        config.has_file() && !self.is_of_commands && !self.image().facts().is_new
     }
 
     /// Adds the omitted settings by which a standalone node kept more, also once it has grown into a cluster. Returns whether
@@ -131,8 +162,11 @@ impl Defaults<'_> {
         let node_id = self.validated.node_id;
         let was_standalone = self.image().brokers().keys().all(|id| *id == node_id)
             || self.image().promises().is_keeper(node_id);
-        let omitted =
-            known.keeping_more(&self.effective(&config), self.has_builtin_retention(&config, known));
+        // A later start with a file must still know of a longer retention. In a cluster, this node may have promised to keep
+        // the records only for that retention's sake.
+        let keeps_anyway = self.image().facts().is_new || (self.is_of_commands && self.validated.is_alone);
+        let may_delete = if self.is_foreign { config.has_file() } else { !keeps_anyway };
+        let omitted = known.keeping_more(&self.effective(&config), may_delete);
         if omitted.is_empty() || !was_standalone {
             return (config, false);
         }
@@ -159,8 +193,8 @@ impl Defaults<'_> {
             BrokerConfig::default().with_static(known.settings.clone()),
             known.has_builtin_retention,
         );
-        let now = in_effect(config.clone(), self.has_builtin_retention(config, known));
-        // These get the warning of `configure_serve`.
+        let now = in_effect(config.clone(), self.has_builtin_retention(config));
+        // These get the warning of `warn_of_missing`.
         let missing = known.missing_from(&self.effective(config));
         for (old, new) in now.lowered_from(&before) {
             let is_recorded = old.split_once('=').is_some_and(|(key, _)| known.settings.contains_key(key));
@@ -181,7 +215,7 @@ impl Defaults<'_> {
         let may_be_mistaken = missing.iter().any(|setting| !setting.starts_with("log.retention."));
         RecordedDefaults {
             settings: config.settings_to_record(),
-            has_builtin_retention: self.has_builtin_retention(config, known),
+            has_builtin_retention: self.has_builtin_retention(config),
             is_complete: !may_be_mistaken && (!self.is_foreign || self.is_backup || config.has_file()),
         }
     }
@@ -210,10 +244,10 @@ impl Defaults<'_> {
         config.with_dynamic(&settings(ConfigResource::cluster_default()), &own)
     }
 
-    fn configure_serve(&self, mut config: BrokerConfig, known: &RecordedDefaults) -> BrokerConfig {
-        for setting in known.missing_from(&self.effective(&config)) {
+    fn warn_of_missing(&self, config: &BrokerConfig, known: &RecordedDefaults) {
+        for setting in known.missing_from(&self.effective(config)) {
             let is_unlimited =
-                !self.has_builtin_retention(&config, known) || self.image().promises().keeper().is_some();
+                !self.has_builtin_retention(config) || self.image().promises().keeper().is_some();
             let effect = if is_unlimited && setting.starts_with("log.retention.") {
                 "no default retention applies until you set one with --config or --set"
             } else {
@@ -225,28 +259,24 @@ impl Defaults<'_> {
                 self.dir.display()
             );
         }
-        // The retention of a foreign directory is disabled together with its other unknown settings.
-        if !self.is_foreign && !known.has_builtin_retention {
-            config = self.without_builtin_retention(config);
-        }
-        config
     }
 
-    fn without_builtin_retention(&self, config: BrokerConfig) -> BrokerConfig {
-        let has_dynamic_retention = self.effective(&config).text("log.retention.ms").is_some();
-        let (config, disabled) = config.without_builtin_retention();
-        let dir = self.dir.display();
-        if disabled.contains(&"log.retention.ms") && !has_dynamic_retention {
-            info!(
-                "no default retention is set, and Kafka's 7 days do not apply to {dir}, because commands may have \
-                stored older records there: topics without a retention.ms of their own keep their records. Set one with \
-                --set log.retention.hours=168, or log.retention.ms=-1 for none"
+    /// The disks of an older cluster may have been sized for Kafka's seven days.
+    fn warn_of_ended_retention(&self, config: &BrokerConfig) {
+        let image = self.image();
+        let node_id = self.validated.node_id;
+        let has_always_kept = self.is_foreign || self.is_of_commands || image.facts().keeps_records;
+        if has_always_kept || image.broker(node_id).is_none() {
+            return;
+        }
+        if image.broker_config(config, node_id).keys_kept_for_cluster().any(|key| key == "log.retention.ms") {
+            warn!(
+                "no retention is set, so the records in {} no longer expire after 7 days, as they did up to klamm 0.7.0 and \
+                still do with --config. To delete them as before, run {}",
+                self.dir.display(),
+                suggest!("configs set broker log.retention.ms=7d --execute")
             );
         }
-        if disabled.contains(&"offsets.retention.minutes") {
-            info!("committed offsets in {dir} do not expire until offsets.retention.minutes is set");
-        }
-        config
     }
 
     /// Names the topics whose own retention or compaction a command cannot apply.

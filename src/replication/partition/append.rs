@@ -114,9 +114,9 @@ impl Partition {
     ) -> Result<Admission, PartitionError> {
         let Role::Leader(leader) = &locked.role else { return Err(PartitionError::NotLeader) };
         let is_alone = leader.is_alone();
-        if !is_alone && acks == Acks::All && leader.is_under_min_isr(&self.isr_params()) {
+        if !is_alone && acks == Acks::All && leader.is_under_min_isr(&self.isr_params(leader)) {
             let in_sync = leader.isr().len();
-            let min = self.config.load().min_insync_replicas;
+            let min = self.isr_params(leader).min_isr;
             return Err(PartitionError::NotEnoughReplicas { in_sync, min });
         }
         Ok(Admission { leader_epoch: leader.epoch(), is_alone, acks })

@@ -143,12 +143,8 @@ impl ReplicaContext {
         self.clock.elapsed_ms()
     }
 
-    pub fn isr_params(&self, min_isr: i32) -> IsrParams {
-        IsrParams {
-            now_ms: self.now_ms(),
-            lag_max_ms: self.lag_max_ms.load(Ordering::Relaxed),
-            min_isr: usize::try_from(min_isr).unwrap_or(1),
-        }
+    pub fn isr_params(&self, min_isr: usize) -> IsrParams {
+        IsrParams { now_ms: self.now_ms(), lag_max_ms: self.lag_max_ms.load(Ordering::Relaxed), min_isr }
     }
 
     /// Returns `None` if the broker is not registered.

@@ -49,7 +49,7 @@ pub enum PartitionError {
     NotLeader,
     /// The ISR is too small for acks=all. Nothing was appended.
     #[error("{in_sync} replicas are in sync, fewer than min.insync.replicas={min}")]
-    NotEnoughReplicas { in_sync: usize, min: i32 },
+    NotEnoughReplicas { in_sync: usize, min: usize },
     /// Nothing was appended.
     #[error("the broker has no memory for another producer ID (klamm.memory.limit.bytes); reuse producers")]
     TooManyProducers,
@@ -370,8 +370,8 @@ impl Partition {
         &self.context
     }
 
-    pub(super) fn isr_params(&self) -> IsrParams {
-        self.context.isr_params(self.config.load().min_insync_replicas)
+    pub(super) fn isr_params(&self, leader: &Leader) -> IsrParams {
+        self.context.isr_params(self.config.load().min_insync_replicas.of(leader.replication_factor()))
     }
 
     /// Advances a leader's high watermark as far as possible, and returns whether it moved. A follower's advances only
@@ -382,7 +382,7 @@ impl Partition {
             locked.log.visible_end_offset()
         } else {
             let offsets = offsets_of(&locked.log);
-            leader.high_watermark(&offsets, &self.isr_params(), &|id| self.context.broker_status(id))
+            leader.high_watermark(&offsets, &self.isr_params(leader), &|id| self.context.broker_status(id))
         };
         locked.log.advance_high_watermark(end)
     }

@@ -89,10 +89,8 @@ fn settings_of(
         Some(ConfigResourceType::Topic) => {
             TopicName::new(name)
                 .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;
-            if image.topic(name).is_none() {
-                return Err(ErrorCode::UnknownTopicOrPartition.into());
-            }
-            Ok(config.describe_topic(&image.configs(&Resource::topic(name))))
+            let topic = image.topic(name).ok_or(ErrorCode::UnknownTopicOrPartition)?;
+            Ok(config.describe_topic(&image.configs(&Resource::topic(name)), topic.replication_factor()))
         }
         Some(ConfigResourceType::Broker) if name.is_empty() => Ok(config.describe_cluster_default()),
         Some(ConfigResourceType::Broker) if name == node_id.to_string() => Ok(config.describe()),

@@ -328,7 +328,7 @@ impl Replica {
             partition.peek_log(|log| (log.size_bytes(), log.log_start_offset().0, log.high_watermark().0));
         let registered = image.partition(id.topic.as_str(), id.partition);
         let led = registered.filter(|it| it.leader == core.id.0).map(|it| {
-            let in_sync_min = usize::try_from(partition.config().min_insync_replicas).unwrap_or(1);
+            let in_sync_min = partition.config().min_insync_replicas.of(it.replication_factor());
             Led {
                 replicas: it.replicas.len(),
                 arriving: it.adding_replicas.len(),

@@ -30,7 +30,7 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
         // An idle cluster has a new image for every no-op record.
         let same_configs = previous
             .replace(Arc::clone(&image))
-            .is_some_and(|it| it.shares_configs_with(&image) && !image.changes_promises(&it));
+            .is_some_and(|it| it.shares_configs_with(&image) && !image.changes_facts(&it));
         if !same_configs {
             warn_of_settings_without_effect(&image, &mut reported);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use klamm_config::{BrokerConfig, Hold};
+use klamm_config::{BrokerConfig, Defaults, Hold};
 use klamm_metadata::Image;
 use klamm_types::suggest;
 
@@ -24,7 +24,10 @@ pub(super) fn warnings(core: &Core, config: &BrokerConfig, image: &Image) -> BTr
         ));
     }
     let keys = Vec::from_iter(config.keys_kept_for_cluster());
-    if let Some(keeper) = promises.keeper().filter(|_| !keys.is_empty()) {
+    if let Some(keeper) = promises.keeper()
+        && config.defaults() == Defaults::Kafka
+        && !keys.is_empty()
+    {
         warnings.insert(format!(
             "Kafka's 7 days do not apply to this cluster, because the directory of node {keeper} may have had older \
             records and committed offsets: this broker keeps them until it is given {}",

@@ -90,7 +90,7 @@ impl FullDisks {
             let is_handed_over = state.directory_of(core.id.0) == FULL_DIRECTORY;
             // Producers would wait for it until it has lagged for long.
             let delays_writes = out_of_space.contains(&key)
-                && state.isr.len() > replica.config().min_insync_replicas as usize;
+                && state.isr.len() > replica.config().min_insync_replicas.of(state.replication_factor());
             let directory = if state.leader < 0 && (is_handed_over || to_repeat.contains(&key)) {
                 self.to_repeat.extend(is_handed_over.then_some(key));
                 Some(own)

@@ -17,6 +17,7 @@ SETTINGS = [
     "group.share.min.record.lock.duration.ms=4000", "group.share.record.lock.duration.ms=4000",
     "producer.id.expiration.check.interval.ms=200", "log.segment.delete.delay.ms=0", "log.index.size.max.bytes=4096",
     "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS",
+    "log.retention.hours=168",
 ]
 FLAGS = [word for setting in SETTINGS for word in ("--set", setting)]
 SAFE_DOWNGRADE = 2

@@ -72,7 +72,7 @@ def a_suspended_pipe_of_the_consumer_protocol_repeats_nothing(host: Host) -> Non
 
 
 def a_pipe_whose_offsets_have_expired_refuses_to_begin_again(host: Host) -> None:
-    broker = host.serve("data", "--set", "offsets.retention.minutes=10080", "--set", "log.retention.ms=-1")
+    broker = host.serve("data")
     to = f"-b {broker.bootstrap}"
     pipe = f"pipe in out -g g -e {to} -- cat"
     host.run(f"produce in {to}", LINES)
@@ -83,6 +83,36 @@ def a_pipe_whose_offsets_have_expired_refuses_to_begin_again(host: Host) -> None
     expect_in("the remedy", "klamm groups reset g in:0 --to earliest --execute", host.messages())
     host.run(f"pipe in shared -g new -e {to} -- cat")
     host.run(f"groups reset g in:0 --to latest --execute {to}")
+    host.run(f"produce in {to}", ["4"])
+    host.run(pipe)
+    expect("the topic", kcat(broker, "out"), [*LINES, "4"])
+
+
+def a_pipe_refuses_also_without_its_expired_output_and_without_a_broker(host: Host) -> None:
+    broker = host.serve("data")
+    to = f"-b {broker.bootstrap}"
+    host.run(f"topics create out --config retention.ms=7d {to}")
+    host.run(f"produce in {to}", LINES)
+    host.run(f"pipe in out -g g -e {to} -- cat")
+    host.let_state_expire(9, "in", to)
+    wait_until("the output expires", lambda: count(host, f"out {to}") == 0)
+    host.run(f"pipe in out -g g -e {to} -- cat", codes=(1,))
+    broker.stop()
+    host.run("pipe in out -g g -e -d data -- cat", codes=(1,))
+    expect("the output", count(host, "out -d data"), 0)
+
+
+def a_new_broker_keeps_records_and_offsets_for_months(host: Host) -> None:
+    broker = host.serve_with_defaults("data")
+    to = f"-b {broker.bootstrap}"
+    pipe = f"pipe in out -g g -e {to} -- cat"
+    host.run(f"topics create witness --config retention.ms=7d {to}")
+    for topic in "in", "witness":
+        host.run(f"produce {topic} {to}", LINES)
+    host.run(pipe)
+    host.at(90)
+    wait_until("a retention applies", lambda: count(host, f"witness {to}") == 0)
+    wait_until("the pipe's transactional ID expires", lambda: not host.objects(f"transactions list {to}"))
     host.run(f"produce in {to}", ["4"])
     host.run(pipe)
     expect("the topic", kcat(broker, "out"), [*LINES, "4"])
@@ -175,7 +205,7 @@ def a_released_backup_keeps_the_offsets_of_a_quiet_group(host: Host) -> None:
         host.run(f"backup safe {to}")
     host.run("backup --release safe")
     host.at(3)
-    to = f"-b {host.serve('safe', '--set=offsets.retention.minutes=10080').bootstrap}"
+    to = f"-b {host.serve('safe').bootstrap}"
     host.let_state_expire(11, "t", to)
     expect("the records that the group reads again", host.run(f"consume t -g g -e {to}"), [])
 
@@ -198,6 +228,8 @@ CASES: list[Callable[[Host], None]] = [
     a_suspended_pipe_repeats_nothing,
     a_suspended_pipe_of_the_consumer_protocol_repeats_nothing,
     a_pipe_whose_offsets_have_expired_refuses_to_begin_again,
+    a_pipe_refuses_also_without_its_expired_output_and_without_a_broker,
+    a_new_broker_keeps_records_and_offsets_for_months,
     a_plain_produce_leaves_expired_ids_to_a_pipe_that_still_runs,
     a_fenced_producer_stays_fenced_through_quiet_weeks,
     a_record_from_the_future_is_named,

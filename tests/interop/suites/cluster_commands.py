@@ -259,7 +259,7 @@ def audits(cluster):
 
 def verifies_sound_replicas(cluster):
     to = cluster.to()
-    cluster.create("kept", "-p", 3, "-r", 3)
+    cluster.create("kept", "-p", 3, "-r", 3, "--config", "min.insync.replicas=1")
     cluster.create("keyed", "-p", 1, "-r", 3, "--config", "cleanup.policy=compact")
     klamm_out("produce", "kept", *to, given="".join(f"line {n}\n" for n in range(50_000)))
     klamm_out("produce", "kept", "-z", "zstd", "-p", 0, *to, given=f"{MARK}\n")

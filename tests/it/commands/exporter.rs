@@ -35,7 +35,7 @@ fn a_cluster_has_the_figures_of_kafka_exporter_and_lag_in_seconds() {
         (format!("kafka_broker_info{{id=\"1\",address=\"{}\"}}", broker.address()), 1.0),
         (r#"kafka_topic_partitions{topic="orders"}"#.to_owned(), 1.0),
         (r#"kafka_topic_partition_current_offset{topic="orders",partition="0"}"#.to_owned(), 5.0),
-        (r#"kafka_topic_config{topic="orders",config="retention.ms"}"#.to_owned(), 604_800_000.0),
+        (r#"kafka_topic_config{topic="orders",config="retention.ms"}"#.to_owned(), -1.0),
         (r#"kafka_topic_config_info{topic="orders",config="cleanup.policy",value="delete"}"#.to_owned(), 1.0),
         (format!("kafka_consumergroup_current_offset{billing}"), 2.0),
         (format!("kafka_consumergroup_lag{billing}"), 3.0),

@@ -101,7 +101,7 @@ impl Coordinator {
             OffsetCommitRequest { group_id: group.into(), topics: vec![topic], ..Default::default() };
         match self.request(8, Request::OffsetCommit(request)) {
             Some(Response::OffsetCommit(response)) => {
-                assert_eq!(response.topics[0].partitions[0].error_code, 0)
+                assert_eq!(response.topics[0].partitions[0].error_code, 0);
             }
             other => panic!("{other:?}"),
         }

@@ -95,7 +95,7 @@ fn records_settings_and_groups_come_back_and_a_second_run_changes_nothing() {
         assert_eq!(consume(&target, "t", "%o")[0], first.to_string());
         assert_eq!(committed(&target, "g"), [first + 2]);
         let topic = described(&target, "t");
-        assert_eq!(topic["configs"], json!({"segment.ms": "123456789"}));
+        assert_eq!(topic["configs"], json!({"retention.ms": "-1", "segment.ms": "123456789"}));
         assert_eq!(topic["id"] == described(&source, "t")["id"], way.is_empty());
         assert_eq!(target.run(&["groups", "list", "--json"]).json().len(), 1);
 
@@ -125,7 +125,10 @@ fn other_records_or_another_partition_count_reject_the_whole_restore() {
         target.run(&["topics", "create", "u", "-c", "segment.ms=99999999"]).succeeded();
         restore(copy.path(), &target, way, &["--exclude", "t"]).succeeded();
         assert_eq!(consume(&target, "u", "%o %s"), ["0 a"]);
-        assert_eq!(described(&target, "u")["configs"], json!({"segment.ms": "99999999"}));
+        assert_eq!(
+            described(&target, "u")["configs"],
+            json!({"retention.ms": "-1", "segment.ms": "99999999"})
+        );
         restore(copy.path(), &source, way, &["t"]).failed(1);
         let message =
             restore(copy.path(), &target, way, &["u", "--as", "w", "-c", "retention.ms=x"]).failed(1);
@@ -228,14 +231,19 @@ fn a_killed_restore_resumes_and_late_requests_add_no_duplicates() {
         assert!(consume(&target, "t", "%s") == lines, "{way:?}");
         assert_eq!(
             (committed(&target, "g"), &described(&target, "t")["configs"]),
-            (vec![json!(7)], &json!({}))
+            (vec![json!(7)], &json!({"retention.ms": "-1"}))
         );
     }
 }
 
 #[test]
 fn old_and_large_records_survive_the_settings_of_the_target() {
-    let source = Server::start(&["--set", "log.retention.check.interval.ms=3600000"]);
+    let source = Server::start(&[
+        "--set",
+        "log.retention.hours=168",
+        "--set",
+        "log.retention.check.interval.ms=3600000",
+    ]);
     let old = now_ms() - 30 * DAY_MS;
     let line = json!({"ts": old, "padding": "x".repeat(20_000)});
     produce(&source, &["t", "--timestamp-field", ".ts", "-X", "compression.type=none"], &format!("{line}\n"));

@@ -55,8 +55,8 @@ fn every_key_is_described_as_kafka_describes_it_but_for_our_own_defaults() {
     assert_eq!(warnings, []);
     let cluster = settings(&[("log.retention.ms", "5000"), ("min.insync.replicas", "1")]);
     let config = config.with_dynamic(&cluster, &BTreeMap::new());
-    let topic =
-        config.describe_topic(&settings(&[("cleanup.policy", "compact,delete"), ("retention.ms", "1000")]));
+    let topic = config
+        .describe_topic(&settings(&[("cleanup.policy", "compact,delete"), ("retention.ms", "1000")]), 1);
     let ours = topic.iter().chain(&config.describe()).map(line).collect::<Vec<_>>();
     let kafkas: Vec<&str> = text.lines().filter(|line| line.contains(" sensitive=")).collect();
     let key = |line: &str| line.trim().split('=').next().unwrap_or_default().to_owned();

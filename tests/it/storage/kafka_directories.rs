@@ -163,5 +163,5 @@ async fn a_directory_that_kafka_4_4_formatted_and_never_started_begins_with_what
         ("transaction.version", 2),
     ];
     assert_eq!(*image.features(), BTreeMap::from(levels.map(|(name, level)| (name.to_owned(), level))));
-    assert!(image.configs(&ConfigResource::cluster_default()).contains_key("min.insync.replicas"));
+    assert!(image.facts().is_new && image.configs(&ConfigResource::cluster_default()).is_empty());
 }

@@ -8,6 +8,7 @@ pub mod gated_pair;
 pub mod hostile_disk;
 pub mod in_process;
 pub mod nodes;
+pub mod older_cluster;
 pub mod ports;
 pub mod power_failures;
 pub mod preload;

@@ -307,6 +307,10 @@ impl Nodes {
 }
 
 impl Node {
+    pub fn add_arguments(&mut self, arguments: &[&str]) {
+        self.arguments.extend(arguments.iter().map(|argument| (*argument).to_owned()));
+    }
+
     /// It gives up early where the cluster does not take it.
     pub fn stop_soon(&mut self) {
         let patience = "initial.broker.registration.timeout.ms=3000";

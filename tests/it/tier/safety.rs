@@ -150,7 +150,8 @@ fn a_lost_manifest_stops_tiering_and_is_no_end_of_records() {
 
 #[test]
 fn a_future_record_that_blocks_the_retention_of_the_tier_is_named() {
-    let scene = Scene::with("--set log.message.timestamp.after.max.ms=9000000000000");
+    let scene =
+        Scene::with("--set log.retention.hours=168 --set log.message.timestamp.after.max.ms=9000000000000");
     scene.run(&format!("topics create t {TIERED}")).succeeded();
     for time in ["2100-01-01T00:00:00Z", "-30d"] {
         scene.user().produce(&format!("t --timestamp {time}"), 0..2);

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use klamm_client::mirror::Mirrors;
 use klamm_client::{Channel, ClientError};
-use klamm_config::{Scope, is_klamm_only};
+use klamm_config::{
+    ConfigSource, FLUSH_MESSAGES, MIN_INSYNC_REPLICAS, REPLICATION_FACTOR, Scope, is_klamm_only,
+};
 use klamm_protocol::ApiKey;
 use klamm_types::suggest;
 
@@ -20,9 +22,6 @@ const REQUIRED: &[&[&str]] = &[
     &["controller.listener.names"],
     &["controller.quorum.voters", "controller.quorum.bootstrap.servers"],
 ];
-
-/// Its default is 1 only in klamm.
-const FLUSH: &str = "log.flush.interval.messages";
 
 /// Kafka's releases, each with its highest `metadata.version`.
 const RELEASES: &[(i16, &str)] =
@@ -63,13 +62,13 @@ pub(super) fn of_file(review: &NodeReview) -> Vec<Finding> {
             findings.push(Finding::warning("settings", format!("Apache Kafka ignores {name}"), None));
         }
     }
-    if review.setting(FLUSH).is_none() {
+    if review.setting(FLUSH_MESSAGES).is_none() {
         let found =
             "Apache Kafka acknowledges records before they are on the disk, so a power failure can take them";
         findings.push(Finding::warning(
             "settings",
             found,
-            Some(format!("to keep syncing, add {FLUSH}=1 to the file")),
+            Some(format!("to keep syncing, add {FLUSH_MESSAGES}=1 to the file")),
         ));
     }
     let listeners = review.config.iter().flat_map(|config| &config.listeners);
@@ -77,6 +76,26 @@ pub(super) fn of_file(review: &NodeReview) -> Vec<Finding> {
         let found =
             format!("listener {} is a Unix socket, which Apache Kafka does not support", listener.name);
         findings.push(Finding::failed("settings", found, Some("give it a host and a port".to_owned())));
+    }
+    findings
+}
+
+/// The defaults that klamm raises by the number of brokers.
+fn replica_defaults(subject: &Subject<'_>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for name in [REPLICATION_FACTOR, MIN_INSYNC_REPLICAS] {
+        let Some(running) = subject.settings.get(name) else { continue };
+        let value = running.value.as_deref().unwrap_or("1");
+        let is_default = running.config_source == ConfigSource::DefaultConfig.id();
+        if !is_default || value == "1" || subject.review.setting(name).is_some() {
+            continue;
+        }
+        let remedy = match name {
+            REPLICATION_FACTOR => format!("to keep it, add {name}={value} to the file"),
+            _ => format!("to keep it, run {}", suggest!("configs set broker {}={}", name, value)),
+        };
+        let found = format!("{name} is {value} by default, but 1 in Apache Kafka");
+        findings.push(Finding::warning("settings", found, Some(remedy)));
     }
     findings
 }
@@ -89,6 +108,8 @@ pub(super) async fn of_cluster(subject: &Subject<'_>) -> Result<Vec<Finding>, Cl
     };
     let mut findings: Vec<Finding> =
         release.map(|it| Finding::ok("features", found(it))).into_iter().collect();
+
+    findings.extend(replica_defaults(subject));
 
     let mut by_key: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
     for (topic, settings) in &subject.topics {

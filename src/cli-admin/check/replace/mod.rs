@@ -43,6 +43,8 @@ pub struct NodeReview {
     pub features: Vec<(&'static str, i16, i16)>,
     /// The partitions in a separate `metadata.log.dir`.
     pub beside_metadata: Vec<TopicPartition>,
+    /// The keys that only the cluster's metadata sets, so that Kafka's seven days do not apply. Kafka ignores that.
+    pub kept_by_cluster: Vec<&'static str>,
     /// With the certificate and the login that the node presents to other brokers.
     pub broker_client: Option<ClientOptions>,
     /// The same for controllers.
@@ -165,7 +167,7 @@ impl Replacement<'_> {
         let settings = running::settings(cluster, broker).await?;
         if let (Some(id), Some(config)) = (node, &review.config) {
             findings.extend(running::log_dirs(config, &directories.remove(&id).unwrap_or_default()));
-            findings.extend(running::differences(review, config, &settings));
+            findings.extend(running::differences(review, config, &settings, self.successor));
             if snapshot.has_other_node_than(id) {
                 findings.extend(running::controller_ports(config, &settings, &snapshot, id));
                 let connect_to = &cluster.options().connect_to;

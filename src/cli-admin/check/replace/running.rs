@@ -12,7 +12,7 @@ use klamm_config::{
 };
 use klamm_types::{BrokerId, Order as _, plural};
 
-use super::NodeReview;
+use super::{NodeReview, Successor};
 use crate::check::report::Finding;
 use crate::cluster::snapshot::Snapshot;
 
@@ -49,6 +49,9 @@ const DATA: &[&str] = &[
     "metadata.log.dir",
     "offsets.retention.minutes",
 ];
+/// The defaults by which klamm deletes nothing.
+const KEEPING: [(&str, Option<&str>); 2] =
+    [("log.retention.ms", Some("-1")), ("offsets.retention.minutes", Some("2147483647"))];
 
 pub(super) type Settings = BTreeMap<String, ConfigEntry>;
 
@@ -86,17 +89,30 @@ pub(super) fn log_dirs(config: &BrokerConfig, running: &[LogDir]) -> Vec<Finding
 }
 
 /// The static settings that the file lacks, changes or adds.
-pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: &Settings) -> Vec<Finding> {
+pub(super) fn differences(
+    review: &NodeReview,
+    config: &BrokerConfig,
+    settings: &Settings,
+    successor: Successor,
+) -> Vec<Finding> {
     let mut findings = Vec::new();
     for setting in settings.values().filter(|it| !COMPARED_ELSEWHERE.contains(&it.name.as_str())) {
         let name = setting.name.as_str();
         let running = setting.value.as_deref();
-        let found = match setting.config_source {
-            source if source == ConfigSource::StaticBrokerConfig.id() => {
-                change(review, config, name, running)
+        let is_default = setting.config_source == ConfigSource::DefaultConfig.id();
+        let keeps_by_default = is_default && KEEPING.contains(&(name, running));
+        if keeps_by_default && review.kept_by_cluster.contains(&name) {
+            if successor == Successor::Kafka {
+                findings.push(kept_only_by_klamm(name, running.unwrap_or_default()));
             }
-            source if source == ConfigSource::DefaultConfig.id() => addition(review, config, name, running),
-            _ => None,
+            continue;
+        }
+        let found = if keeps_by_default || setting.config_source == ConfigSource::StaticBrokerConfig.id() {
+            change(review, config, name, running)
+        } else if is_default {
+            addition(review, config, name, running)
+        } else {
+            None
         };
         let Some(found) = found.filter(|_| !has_same_effect(config, settings, name)) else { continue };
         let is_blocker = DATA.contains(&name) || affects_security(config, name, running.unwrap_or_default());
@@ -114,6 +130,13 @@ pub(super) fn differences(review: &NodeReview, config: &BrokerConfig, settings: 
         findings.extend(added.map(|found| Finding::failed(STEP, found, Some(REMEDY.to_owned()))));
     }
     findings
+}
+
+fn kept_only_by_klamm(name: &str, value: &str) -> Finding {
+    let found = format!(
+        "the file does not set {name}, so Apache Kafka would delete after 7 days what this cluster keeps"
+    );
+    Finding::failed(STEP, found, Some(format!("add {name}={value} to the file")))
 }
 
 /// For the keys whose default comes from another key.

@@ -45,7 +45,7 @@ async fn a_directory_of_another_quorum_is_rejected_untouched() {
 
     let voter = |voter_id| Voter { voter_id, ..Default::default() };
     let voters = VotersRecord { voters: vec![voter(1), voter(2), voter(3)], ..Default::default() };
-    let mut batch = BatchBuilder::new(Compression::NONE).control().at(Offset(16), LeaderEpoch(1));
+    let mut batch = BatchBuilder::new(Compression::NONE).control().at(Offset(15), LeaderEpoch(1));
     batch.append_control(NOW_MS, ControlType::KRaftVoters, &encode_to_bytes(&voters, 0).unwrap());
     append_batch(&log, &batch.build().unwrap());
     let error = rejected(options(directory.path()));
@@ -81,7 +81,7 @@ async fn a_newer_format_is_rejected_untouched() {
     let log = directory.path().join(FIRST_LOG);
     let original = fs::read(&log).unwrap();
     let value = |bytes: &'static [u8]| {
-        let mut batch = BatchBuilder::new(Compression::NONE).at(Offset(16), LeaderEpoch(1));
+        let mut batch = BatchBuilder::new(Compression::NONE).at(Offset(15), LeaderEpoch(1));
         batch.append(NOW_MS, None, Some(bytes), []);
         batch.build().unwrap()
     };

@@ -145,7 +145,7 @@ async fn a_new_directory_holds_what_kafka_writes_into_one() {
             "0 LeaderChange 19 bytes",
             "1 KRaftVersion 5 bytes",
             "2 KRaftVoters 55 bytes",
-            "batch of 9, epoch 1",
+            "batch of 8, epoch 1",
             "3 BeginTransactionRecord 24 bytes",
             "4 FeatureLevel metadata.version 33 23 bytes",
             "5 FeatureLevel eligible.leader.replicas.version 1 39 bytes",
@@ -153,17 +153,17 @@ async fn a_new_directory_holds_what_kafka_writes_into_one() {
             "7 FeatureLevel share.version 2 20 bytes",
             "8 FeatureLevel streams.version 1 22 bytes",
             "9 FeatureLevel transaction.version 2 26 bytes",
-            "10 Config 4 \"\" min.insync.replicas=Some(\"1\") 28 bytes",
-            "11 EndTransactionRecord 4 bytes",
+            // Kafka also stores min.insync.replicas=1, which would look like a setting.
+            "10 EndTransactionRecord 4 bytes",
             "batch of 1, epoch 1",
-            "12 RegisterControllerRecord 235 bytes",
+            "11 RegisterControllerRecord 235 bytes",
             "batch of 1, epoch 1",
-            "13 RegisterBroker epoch 13 264 bytes",
+            "12 RegisterBroker epoch 12 288 bytes",
             "batch of 1, epoch 1",
-            "14 BrokerRegistrationChangeRecord 19 bytes",
+            "13 BrokerRegistrationChangeRecord 19 bytes",
             // What a clean stop adds.
             "batch of 1, epoch 1",
-            "15 BrokerRegistrationChangeRecord 19 bytes",
+            "14 BrokerRegistrationChangeRecord 19 bytes",
         ]
     );
     let snapshot = format!("{METADATA}/00000000000000000000-0000000000.checkpoint");

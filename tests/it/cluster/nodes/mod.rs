@@ -7,6 +7,7 @@ mod alerts;
 mod beside_kafka;
 mod copies;
 mod cordons;
+mod defaults;
 mod elections;
 mod features;
 mod foreign_nodes;

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use super::adopted::stopped_cluster_of_kafkas;
 use crate::support::nodes::Nodes;
+use crate::support::older_cluster::make_older;
 use crate::support::{Server, eventually_blocking, klamm, run, run_with_input};
 
 const QUICK: &str = "--set log.retention.check.interval.ms=50 --set log.initial.task.delay.ms=0 \
@@ -19,11 +20,21 @@ fn on_directory(line: &str, dir: &Path, input: &str) -> String {
     run_with_input(klamm().args(words(line)).arg(dir), input).succeeded()
 }
 
-/// Three nodes, not started yet.
+/// Three nodes, not started yet. Those that join have files, and so Kafka's defaults in an older cluster.
 fn three() -> Nodes {
     let mut nodes = Nodes::none();
-    (1..=3).for_each(|id| _ = nodes.add(id, &words(QUICK)));
+    nodes.add(1, &words(QUICK));
+    for id in [2, 3] {
+        let index = nodes.add_by_file(id, "broker,controller");
+        nodes.nodes[index].add_arguments(&words(QUICK));
+    }
     nodes
+}
+
+/// A standalone node of an earlier release has created the first directory with these flags.
+fn serve_as_older(nodes: &Nodes, flags: &str) {
+    Server::at(&nodes.dir(0), &words(&format!("--listen 127.0.0.1:0 {flags}"))).stop();
+    make_older(&nodes.dir(0));
 }
 
 /// Follows the manual, and moves `t` to the new nodes.
@@ -74,6 +85,7 @@ fn await_retention(nodes: &Nodes) {
 fn a_directory_of_commands_keeps_its_records_on_other_nodes_also_without_the_first() {
     let mut nodes = three();
     on_directory("produce t --timestamp -30d -d", &nodes.dir(0), "one\ntwo\n");
+    make_older(&nodes.dir(0));
     grow(&mut nodes);
     await_retention(&nodes);
     assert_eq!((count(&nodes, "t"), retentions(&nodes, 3)), (2, FOREVER.map(String::from).to_vec()));
@@ -96,8 +108,9 @@ fn a_directory_of_commands_keeps_its_records_on_other_nodes_also_without_the_fir
 }
 
 #[test]
-fn a_directory_that_serve_created_promises_nothing() {
+fn an_older_directory_that_serve_created_promises_nothing() {
     let mut nodes = three();
+    serve_as_older(&nodes, "");
     nodes.set(0, "log.retention.ms", "-1");
     nodes.start_all();
     assert_eq!(retentions(&nodes, 2), ["", "10080"]);
@@ -106,7 +119,7 @@ fn a_directory_that_serve_created_promises_nothing() {
 #[test]
 fn a_retention_that_the_command_line_omits_is_kept_also_after_growing() {
     let mut nodes = three();
-    Server::at(&nodes.dir(0), &words("--listen 127.0.0.1:0 --set log.retention.hours=8760")).stop();
+    serve_as_older(&nodes, "--set log.retention.hours=8760");
     on_directory("produce t --timestamp -30d -d", &nodes.dir(0), "one\ntwo\n");
     grow(&mut nodes);
     nodes.stop(0).succeeded();
@@ -121,6 +134,7 @@ fn a_retention_that_the_command_line_omits_is_kept_also_after_growing() {
 #[test]
 fn a_replica_that_keeps_less_is_named_before_its_move_and_by_verify() {
     let mut nodes = three();
+    serve_as_older(&nodes, "");
     nodes.set(0, "log.retention.hours", "8760");
     nodes.start_all();
     nodes.output_of(&words("topics create t --replica-assignment 1"), "");

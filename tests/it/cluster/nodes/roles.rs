@@ -87,7 +87,7 @@ async fn controllers_report_features_and_settings(nodes: &Nodes) {
     let response = connect(nodes.controllers[0]).await.call(&requested).await.unwrap();
     let codes: Vec<i16> = response.results.iter().map(|it| it.error_code).collect();
     assert_eq!(codes, [0, 0, INVALID_REQUEST], "each describes itself");
-    assert!(response.results[0].configs.iter().any(|it| &*it.name == "min.insync.replicas"));
+    assert_eq!(response.results[0].configs, [], "a new cluster has no dynamic default");
     let has_role = response.results[1].configs.iter().find(|it| &*it.name == "process.roles").unwrap();
     assert_eq!(has_role.value.as_deref(), Some("controller"));
     // The level that the quorum is at is no change; to another one it does not go.

@@ -23,6 +23,7 @@ async fn a_topic_that_a_producer_creates_has_the_size_that_its_broker_says() {
     nodes.controllers.truncate(1);
     let controller = nodes.add_by_file(1, "controller");
     nodes.set(controller, "num.partitions", "2");
+    nodes.set(controller, "default.replication.factor", "1");
     let [plain, configured] = [2, 3].map(|id| nodes.add_by_file(id, "broker"));
     nodes.set(configured, "num.partitions", "6");
     nodes.set(configured, "default.replication.factor", "2");
@@ -44,7 +45,8 @@ async fn a_topic_that_a_producer_creates_has_the_size_that_its_broker_says() {
 async fn a_broker_warns_while_the_clusters_min_insync_replicas_is_below_its_own() {
     let mut nodes = Nodes::none();
     nodes.controllers.truncate(1);
-    nodes.add_by_file(1, "controller");
+    let controller = nodes.add_by_file(1, "controller");
+    nodes.set(controller, "min.insync.replicas", "1");
     let broker = nodes.add_by_file(2, "broker");
     nodes.set(broker, "min.insync.replicas", "2");
     nodes.start_all();

@@ -113,8 +113,14 @@ fn a_single_node_needs_downtime_and_kafka_needs_more_settings() {
     let (code, findings) = check(&broker, broker.dir(), "", &["--allow-downtime"]);
     assert!(code == 0 && findings.iter().any(|finding| finding["step"] == "way back"), "{findings:#?}");
     let (_, findings) = check(&broker, broker.dir(), "", &["--allow-downtime", "--with", "kafka"]);
-    let expected =
-        ["process.roles", "controller.listener.names", "controller.quorum.voters", "delay.enable: jobs"];
+    let expected = [
+        "process.roles",
+        "controller.listener.names",
+        "controller.quorum.voters",
+        "not set log.retention.ms",
+        "not set offsets.retention.minutes",
+        "delay.enable: jobs",
+    ];
     assert_lines(&obstacles(&findings), &expected);
 }
 

@@ -33,7 +33,8 @@ fn secured_nodes() -> Nodes {
             listener.security.protocol.map=PLAINTEXT:PLAINTEXT,INTERNAL:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT\n\
             sasl.enabled.mechanisms=PLAIN\nsasl.mechanism.inter.broker.protocol=PLAIN\n\
             sasl.mechanism.controller.protocol=PLAIN\nlistener.name.internal.{}\nlistener.name.controller.{}\n\
-            log.dirs={dir}/a,{dir}/b\nmetadata.log.dir={dir}/metadata\nnum.partitions=4\n{AUTHORIZER}{SUPER_USERS}",
+            log.dirs={dir}/a,{dir}/b\nmetadata.log.dir={dir}/metadata\nnum.partitions=4\n{AUTHORIZER}{SUPER_USERS}\
+            log.retention.minutes=10080\noffsets.retention.minutes=10080\n",
             nodes.quorum(),
             free_port(),
             jaas("for-brokers"),
@@ -104,6 +105,8 @@ fn what_kafka_would_reject_or_lose_blocks_a_replacement_but_what_only_klamm_reje
     let found = |change| obstacles(&check(&nodes, change, "kafka")).join("\n");
     let with = |line| ("num.partitions=4\n", line);
     assert_eq!(found(with("create.topic.policy.class.name=org.example.Policy\n")), "");
+    let findings = Value::from(check(&nodes, ("", ""), "kafka")).to_string();
+    assert!(findings.contains("min.insync.replicas is 2 by default, but 1 in Apache Kafka"), "{findings}");
     assert!(found(with("log.retention.ms=banana\n")).contains("banana"));
     assert!(found(("/b\n", "/b,/missing/c\n")).contains("/missing/c has no meta.properties"));
     assert!(found(("log.dirs=", "#")).contains("log.dirs"));

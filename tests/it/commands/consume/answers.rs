@@ -100,7 +100,7 @@ fn the_long_list_has_the_retention_that_applies() {
         target.run(&[&["topics", "create", "table"][..], &settings].concat()).succeeded();
         let listed = target.run(&["topics", "list", "-l"]).succeeded();
         let last_words: Vec<&str> = listed.lines().filter_map(|line| line.rsplit(' ').next()).collect();
-        assert_eq!(last_words, ["RETENTION", if target.0 == "-d" { "forever" } else { "7d" }, "compacted"]);
+        assert_eq!(last_words, ["RETENTION", "forever", "compacted"]);
     });
 }
 

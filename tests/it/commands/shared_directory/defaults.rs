@@ -3,11 +3,11 @@
 use klamm_config::TOPIC_DEFAULTS_FILE;
 
 use super::*;
-use crate::support::eventually_blocking;
+use crate::support::older_cluster::make_older;
+use crate::support::{eventually_blocking, klamm, run};
 
 /// Makes `serve` apply retention all the time.
 const OFTEN: &str = "--set log.retention.check.interval.ms=10 --set log.initial.task.delay.ms=0";
-const NO_DEFAULT: &str = "no default retention is set";
 
 /// Serves the directory until retention has been applied to all of it, and returns the log.
 fn serve_a_round(dir: &Dir, flags: &str) -> String {
@@ -22,6 +22,21 @@ fn serve_a_round(dir: &Dir, flags: &str) -> String {
         eventually_blocking("retention has run", || dir.run("consume clock -e", "").out.is_empty());
     }
     server.stop_with(Signal::SIGTERM).err
+}
+
+/// A directory that an earlier release has served with these flags.
+fn served_by_older(flags: &str) -> Dir {
+    let dir = Dir::new();
+    serve_a_round(&dir, flags);
+    make_older(&dir.path);
+    dir
+}
+
+/// The flag for a file that sets no retention.
+fn with_file(dir: &Dir) -> String {
+    let file = dir.above.path().join("server.properties");
+    fs::write(&file, format!("log.dirs={}\n", dir.path.display())).unwrap();
+    format!("--config {}", file.display())
 }
 
 /// Runs a command that writes, and returns its messages.
@@ -55,12 +70,10 @@ fn versions(dir: &Dir) -> usize {
 fn serve_applies_no_builtin_retention_where_commands_began_until_one_is_set() {
     let dir = Dir::new();
     dir.output_of("produce old --timestamp -20d", "kept\n");
+    make_older(&dir.path);
     assert_eq!(retention_of(&dir, "old"), "-1");
-    let file = dir.above.path().join("server.properties");
-    fs::write(&file, format!("log.dirs={}\n", dir.path.display())).unwrap();
-    for flags in ["", "--set log.retention.hours=720", &format!("--config {}", file.display()), ""] {
-        let log = serve_a_round(&dir, flags);
-        assert_eq!(log.contains(NO_DEFAULT), !flags.contains("retention"), "{flags}: {log}");
+    for flags in ["", "--set log.retention.hours=720", &with_file(&dir), ""] {
+        serve_a_round(&dir, flags);
         assert_eq!(dir.output_of("consume old -e", ""), "kept\n", "{flags}");
     }
     serve_a_round(&dir, "--set log.retention.hours=168");
@@ -68,25 +81,37 @@ fn serve_applies_no_builtin_retention_where_commands_began_until_one_is_set() {
 }
 
 #[test]
-fn only_serve_applies_the_builtin_retention_of_its_own_directory() {
-    let dir = Dir::new();
-    assert!(!serve_a_round(&dir, "").contains(NO_DEFAULT));
+fn only_serve_with_a_file_applies_the_builtin_retention_of_an_older_directory() {
+    let dir = served_by_older("");
+    serve_a_round(&dir, &with_file(&dir));
     let import = dir.run("produce old --timestamp -20d", "old\n");
     assert!(import.err.contains("older than the retention of topic old (7d)"), "{import:?}");
     write_elsewhere(&dir);
     assert_eq!(dir.output_of("consume old -e", ""), "old\n");
     assert_eq!(retention_of(&dir, "old"), "604800000");
     serve_a_round(&dir, "");
+    assert_eq!(dir.output_of("consume old -e", ""), "old\n");
+    serve_a_round(&dir, &with_file(&dir));
     assert_eq!(dir.output_of("consume old -e", ""), "");
 }
 
 #[test]
+fn a_pipe_refuses_to_begin_again_where_the_last_serve_has_let_offsets_expire() {
+    let dir = served_by_older("");
+    serve_a_round(&dir, &with_file(&dir));
+    dir.output_of("produce in", "1\n");
+    let pipe = || run(klamm().args("pipe in out -g g -e -d".split(' ')).arg(&dir.path).args(["--", "cat"]));
+    pipe().succeeded();
+    dir.output_of("groups delete g --execute", "");
+    assert!(pipe().failed(1).contains("groups reset"));
+}
+
+#[test]
 fn a_longer_retention_stays_until_another_is_set() {
-    let dir = Dir::new();
-    serve_a_round(&dir, "--set log.retention.hours=8760 --set offsets.retention.minutes=99999");
+    let dir = served_by_older("--set log.retention.hours=8760 --set offsets.retention.minutes=99999");
     dir.output_of("produce old --timestamp -20d", "kept\n");
-    for _ in 0..2 {
-        let log = serve_a_round(&dir, "");
+    for flags in ["", &with_file(&dir)] {
+        let log = serve_a_round(&dir, flags);
         assert_eq!(log.matches("That setting still applies").count(), 2, "{log}");
         assert_eq!(dir.output_of("consume old -e", ""), "kept\n");
     }
@@ -109,7 +134,7 @@ fn compaction_stays_in_place_of_deletion_until_another_policy_is_set() {
             assert!(log.contains("log.cleanup.policy=compact, which this start does not set. That"), "{log}");
             assert_eq!(left(), ["kept\n", "kept\n"]);
         }
-        serve_a_round(&dir, "--set log.cleanup.policy=delete");
+        serve_a_round(&dir, "--set log.cleanup.policy=delete --set log.retention.hours=168");
         assert_eq!(left(), ["", ""]);
     }
 }

@@ -43,18 +43,18 @@ fn records_topics_partitions_settings_starts_and_groups_follow_until_a_signal() 
     produce(&source, "new", "x");
     run_line(&source, "topics alter t -p 2").succeeded();
     produce(&source, "t -p 1", "z");
-    run_line(&source, "configs set topic:t retention.ms=-1").succeeded();
+    run_line(&source, "configs set topic:t segment.ms=99999999").succeeded();
     run_line(&source, "groups reset g t:0 --to 3 --execute").succeeded();
     run_line(&source, "offsets trim t:0=1 --execute").succeeded();
     eventually_blocking("the records follow", || {
         ["t -p 0", "t -p 1", "new"].map(|partition| records(&target, partition)) == ["1=b 2=c", "0=z", "0=x"]
     });
     eventually_blocking("the group follows", || committed(&target, "g") == "t-0=3");
-    assert!(run_line(&target, "configs get topic:t").succeeded().contains("retention.ms"));
+    assert!(run_line(&target, "configs get topic:t").succeeded().contains("segment.ms"));
     run_line(&source, "topics delete new --execute").succeeded();
-    run_line(&source, "configs unset topic:t retention.ms").succeeded();
+    run_line(&source, "configs unset topic:t segment.ms").succeeded();
     eventually_blocking("the setting is unset", || {
-        !run_line(&target, "configs get topic:t").succeeded().contains("retention.ms")
+        !run_line(&target, "configs get topic:t").succeeded().contains("segment.ms")
     });
     let output = following.stop_with(Signal::SIGTERM);
     assert!(

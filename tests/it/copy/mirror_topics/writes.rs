@@ -127,9 +127,15 @@ async fn a_consumer_can_continue_from_a_commit_with_an_epoch_that_no_copied_batc
 
 #[tokio::test]
 async fn retention_applies_to_a_mirror_but_not_to_a_topic_that_is_being_restored() {
-    let broker =
-        TestBroker::with(1, &[("log.retention.check.interval.ms", "10"), ("log.initial.task.delay.ms", "0")])
-            .await;
+    let broker = TestBroker::with(
+        1,
+        &[
+            ("log.retention.hours", "168"),
+            ("log.retention.check.interval.ms", "10"),
+            ("log.initial.task.delay.ms", "0"),
+        ],
+    )
+    .await;
     let mut old = BatchBuilder::new(Compression::NONE).at(Offset(0), LeaderEpoch(0));
     old.append(1, None, Some(b"from 1970"), []);
     let old = [old.build().unwrap()];

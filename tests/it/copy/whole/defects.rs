@@ -38,6 +38,8 @@ fn partitions_that_may_have_missed_markers_or_tombstones_are_copied_again() {
     let target = broker("");
     backup.restore(&target, "").succeeded();
     assert_eq!(values(&target, "t"), "100 7");
+    assert!(at(&target, "consume t -g gone -e").failed(3).contains("tombstones"));
+    at(&target, "groups reset gone t --to current --execute").succeeded();
     assert_eq!(values(&target, "t -g gone"), "7");
     backup.restore(&target, "t --run 1 --as earlier --config cleanup.policy=delete").succeeded();
     assert_eq!(values(&target, "earlier -p 1"), "5");

@@ -8,8 +8,9 @@ use super::*;
 
 #[test]
 fn a_backup_keeps_the_settings_that_its_source_has_lost() {
-    let mut source =
-        broker("--topic keys:1,cleanup.policy=compact --topic month:1,retention.ms=30d --topic plain:1");
+    let mut source = broker(
+        "--topic keys:1,cleanup.policy=compact --topic month:1,retention.ms=30d --topic plain:1 --set log.retention.hours=168",
+    );
     let home = Home::new();
     let backup = format!("backup b -d {}", source.dir().display());
     home.run(&backup).succeeded();

@@ -59,10 +59,9 @@ fn source(flags: &str) -> tempfile::TempDir {
 #[test]
 fn a_compacted_topic_never_ends_with_retention_in_place_of_its_policy() {
     let source = source("--config cleanup.policy=compact");
-    for (refused, code, policy, retention) in [
-        (&["cleanup.policy"][..], 0, "compact", "604800000"),
-        (&["cleanup.policy", "compact"], 1, "delete", "-1"),
-    ] {
+    for (refused, code, policy, retention) in
+        [(&["cleanup.policy"][..], 0, "compact", "-1"), (&["cleanup.policy", "compact"], 1, "delete", "-1")]
+    {
         let (_broker, address) = refusing(refused);
         let at = |line: &str| run(&mut command(&format!("{line} -b {address}")));
         let said = at(&format!("restore {} --produce --execute", source.path().display())).failed(code);

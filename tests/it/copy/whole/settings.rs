@@ -7,6 +7,7 @@ use crate::support::nodes::Nodes;
 
 const STRICT: &str =
     "--set log.retention.hours=1 --set log.cleanup.policy=compact,delete --set log.retention.bytes=1";
+const AS_KAFKA: &str = "--set log.retention.hours=168";
 
 #[track_caller]
 fn assert_kafkas_defaults(broker: &Server) {
@@ -17,7 +18,7 @@ fn assert_kafkas_defaults(broker: &Server) {
 
 #[test]
 fn the_defaults_of_the_source_hold_in_a_target_with_others() {
-    let source = broker("");
+    let source = broker(AS_KAFKA);
     produce(&source, "t --timestamp -2d", "a b c");
     let backup = Backup::of(&source);
     for flags in ["", "--produce"] {
@@ -40,8 +41,20 @@ fn the_defaults_of_the_source_hold_in_a_target_with_others() {
 }
 
 #[test]
-fn a_served_backup_keeps_the_defaults_of_its_source() {
+fn the_records_of_a_new_broker_stay_in_a_target_with_kafkas_retention() {
     let source = broker("");
+    produce(&source, "t", "a");
+    let [restored, standby] = [broker(AS_KAFKA), broker(AS_KAFKA)];
+    Backup::of(&source).restore(&restored, "").succeeded();
+    mirror(&source, &standby, "run --once").succeeded();
+    for target in [&restored, &standby] {
+        assert_eq!(setting(target, "topic:t", "retention.ms"), "-1");
+    }
+}
+
+#[test]
+fn a_served_backup_keeps_the_defaults_of_its_source() {
+    let source = broker(AS_KAFKA);
     produce(&source, "t --timestamp -2d", "a b c");
     let backup = Backup::of(&source);
     let served = Server::at(backup.path(), &STRICT.split(' ').collect::<Vec<_>>());
@@ -50,7 +63,7 @@ fn a_served_backup_keeps_the_defaults_of_its_source() {
 
 #[test]
 fn a_default_that_changes_in_the_target_deletes_nothing_of_a_mirror() {
-    let [source, standby] = [broker(""), broker("")];
+    let [source, standby] = [broker(AS_KAFKA), broker(AS_KAFKA)];
     produce(&source, "t --timestamp -2d", "a b c");
     mirror(&source, &standby, "run --once").succeeded();
     produce(&standby, "own --timestamp -2d", "x");
@@ -104,7 +117,8 @@ fn a_copy_whose_settings_cannot_be_read_keeps_everything_and_fails() {
 
 #[test]
 fn a_mirror_that_has_deleted_what_its_source_keeps_is_not_promoted() {
-    let [source, standby] = [broker("--set log.retention.check.interval.ms=3600000"), broker("")];
+    let [source, standby] =
+        [broker(&format!("{AS_KAFKA} --set log.retention.check.interval.ms=3600000")), broker(AS_KAFKA)];
     at(&source, "topics create kept --config retention.bytes=1000000").succeeded();
     produce(&source, "kept --timestamp -2d", "a");
     produce(&source, "expired --timestamp -8d", "b");

@@ -120,7 +120,7 @@ fn an_interrupted_restore_brings_no_trimmed_record_of_its_first_batch_back() {
 
 #[test]
 fn an_interrupted_restore_keeps_its_records_and_the_retention_for_them() {
-    let [source, target] = [broker(""), broker("")];
+    let [source, target] = [(); 2].map(|()| broker("--set log.retention.hours=168"));
     let restore = interrupt_restore(&source, &target);
     produce(&source, "t", "g");
     at(&source, "offsets trim t:0=1 --execute").succeeded();

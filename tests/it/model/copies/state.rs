@@ -100,7 +100,6 @@ impl Source {
     pub fn allowed_values(&self, key: &str) -> Vec<&'static str> {
         match (key, self.defaults.get(key).copied()) {
             ("cleanup.policy", _) => vec!["delete"],
-            ("retention.ms", None) => vec!["604800000"],
             ("retention.ms", Some("30d")) => vec!["2592000000"],
             // A restore lifts the retention if it would leave nothing.
             ("retention.ms", Some("1d")) => vec!["86400000", "-1"],

@@ -150,7 +150,9 @@ impl Node {
             ..Feature::default()
         };
         let promises = klamm_metadata::Promises::default();
-        let features = klamm_controller::broker_features(Some(super::tier::URL), &promises).map(feature);
+        let (tier, _, hash) = klamm_metadata::tier_feature(super::tier::URL);
+        let configured = [(tier.to_owned(), hash)];
+        let features = klamm_controller::broker_features(&configured, &promises).map(feature);
         BrokerRegistrationRequest {
             broker_id: id,
             cluster_id: cluster_id.into(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use klamm_config::TopicConfig;
+use klamm_config::{MinInSync, TopicConfig};
 use klamm_metadata::PartitionRegistration;
 use klamm_record::{BatchBuilder, Compression, ProducerState};
 use klamm_replication::{
@@ -59,7 +59,8 @@ impl Replica {
         let path = dir.path().join("t-0");
         let log = Log::create(&home, &path, id.clone(), None, options, NOW_MS).unwrap();
         let surroundings = Arc::new(ReplicaContext::new(BrokerId(node), ManualClock::new(NOW_MS)));
-        let config = Arc::new(TopicConfig { min_insync_replicas: 2, ..TopicConfig::default() });
+        let config =
+            Arc::new(TopicConfig { min_insync_replicas: MinInSync::Fixed(2), ..TopicConfig::default() });
         let partition = Partition::new(id, Uuid([1; 16]), Arc::clone(&surroundings), config, log);
         Self { node, partition, surroundings, dir }
     }

@@ -2,6 +2,7 @@
 
 mod buckets;
 mod crash;
+mod defaults;
 mod ends;
 mod power;
 mod rescue;
