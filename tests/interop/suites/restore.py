@@ -92,7 +92,9 @@ class Drill:
 
 
 def into_klamm(world: World) -> None:
-    drill, target = world.once("restore drill", lambda: Drill(world)), world.broker("klamm", "restore-klamm", QUICK)
+    drill = world.once("restore drill", lambda: Drill(world))
+    # With another default, the topics would get Kafka's as their own setting.
+    target = world.broker("klamm", "restore-klamm", [*QUICK, "--set", "log.retention.hours=168"])
     expect("whether offsets are kept", drill.restore(target)["offsets_kept"], True)
     offsets = [klamm_out("consume", "orders", "-e", "-f", "%o\n", "-b", broker.bootstrap) for broker in (drill.kafka, target)]
     expect("the offsets", offsets[1], offsets[0])
