@@ -38,6 +38,8 @@ x-settings: &settings
   KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR: 3
   KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR: 3
   KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR: 3
+  # A new cluster keeps its records until the disks are full. This deletes them after seven days:
+  # KAFKA_LOG_RETENTION_MS: 604800000
   KAFKA_KLAMM_METRICS_LISTENER: 127.0.0.1:9404
   # For 'docker compose exec kafka1 klamm …'.
   KLAMM_BOOTSTRAP: kafka1:9092,kafka2:9092,kafka3:9092

@@ -97,6 +97,8 @@ spec:
             - {name: KAFKA_OFFSETS_TOPIC_REPLICATION_FACTOR, value: "3"}
             - {name: KAFKA_TRANSACTION_STATE_LOG_REPLICATION_FACTOR, value: "3"}
             - {name: KAFKA_SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR, value: "3"}
+            # A new cluster keeps its records until the volumes are full. This deletes them after seven days:
+            # - {name: KAFKA_LOG_RETENTION_MS, value: "604800000"}
             # For the stop hook, and for commands in 'kubectl exec'.
             - {name: KLAMM_CLIENT_CONFIG, value: /var/lib/kafka/data/client.properties}
           ports:
