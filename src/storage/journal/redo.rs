@@ -82,7 +82,9 @@ impl Redo {
                 *synced = offset.max(*synced);
             }
         }
-        let entries = disk.list(directory)?;
+        // The parent of a relative path with one name is empty.
+        let listed = if directory.as_os_str().is_empty() { Path::new(".") } else { directory };
+        let entries = disk.list(listed)?;
         let mut renamed = BTreeSet::new();
         for entry in entries.iter().filter(|entry| entry.is_dir) {
             if let Some(folder) = PartitionDir::parse(&directory.join(&entry.name))
