@@ -103,7 +103,7 @@ def full_disk(cluster: Any) -> None:
             expect_in("describe", "broker 3: the disk of", said(cluster, "topics", "describe", "large"))
             expect_in("wait", "see to the disk of broker 3", said(cluster, "cluster", "wait", "--timeout", "0", code=4))
             said(cluster, "reassign", "cancel", "large", "--execute")
-            wait_until("the disk has room", lambda: "disk" not in said(cluster, "check"), 90)
+            wait_until("the disk has room", lambda: "the disk of" not in said(cluster, "check"), 90)
 
 
 def cases(world: World, book: Book) -> None:
