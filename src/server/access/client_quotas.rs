@@ -245,6 +245,7 @@ mod tests {
         assert_eq!(charge(&quotas, "other", 1_000).settle(ApiKey::Produce, 0), 0, "each client has its own");
         assert_eq!(request.fetch_bytes_max(), 2_000);
         quotas.follow(&settings(&[("producer_byte_rate", 1e6)]));
+        let request = charge(&quotas, "app", 1_100);
         assert_eq!((request.settle(ApiKey::Produce, 0), request.fetch_bytes_max()), (0, usize::MAX));
     }
 
