@@ -103,10 +103,16 @@ class Host:
         """Waits until resumed members have rejoined. One that reads records before that cannot commit, and reads them again."""
         wait_until("the members rejoin", lambda: all(self.group_states(to).get(group) == "Stable" for group in groups))
 
+    def await_transactions(self, to: str) -> None:
+        """Waits for the markers, which follow a commit's response. If the clock moved first, they would count as a recent use."""
+        wait_until("the transactions complete",
+                   lambda: not any(row["state"].startswith("Prepare") for row in self.objects(f"transactions list {to}")))
+
     def let_state_expire(self, day: float, topic: str, to: str) -> None:
         """Sets the clock more than a week ahead, and waits until a broker has removed an unused group and transactional ID."""
         self.run(f"groups reset unused {topic} --to earliest --execute {to}")
         self.run(f"produce unused --transactional-id unused {to}", ["unused"])
+        self.await_transactions(to)
         self.at(day)
         wait_until("a group expires", lambda: "unused" not in self.group_states(to))
         wait_until("a transactional ID expires", lambda: all(row["id"] != "unused" for row in self.objects(f"transactions list {to}")))

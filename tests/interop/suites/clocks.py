@@ -110,6 +110,7 @@ def a_new_broker_keeps_records_and_offsets_for_months(host: Host) -> None:
     for topic in "in", "witness":
         host.run(f"produce {topic} {to}", LINES)
     host.run(pipe)
+    host.await_transactions(to)
     host.at(90)
     wait_until("a retention applies", lambda: count(host, f"witness {to}") == 0)
     wait_until("the pipe's transactional ID expires", lambda: not host.objects(f"transactions list {to}"))
