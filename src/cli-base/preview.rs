@@ -5,7 +5,6 @@ use klamm_client::preview::forbid_changes;
 use klamm_storage::disk::{are_writes_forbidden, check_write_access, forbid_writes};
 
 use crate::args::{Connection, Target};
-use crate::directory::with_findings;
 use crate::exit::Exit;
 use crate::output::Output;
 
@@ -34,7 +33,7 @@ impl Connection {
     {
         assert!(is_preview(), "the broker would write");
         let Target::Dir(dir) = self.target()? else { return Ok(exit) };
-        if with_findings(exit, output) != Exit::Done {
+        if output.verdict(exit) != Exit::Done {
             return Ok(exit);
         }
         // The user may be looking first, and then use sudo.

@@ -34,7 +34,7 @@ use klamm_cli_base::args::Timeout;
 use klamm_cli_base::exit::{BadFile, Exit, Usage, in_one_line};
 use klamm_cli_base::output::{Output, WhenClosed, pause_bars, reading_spinner};
 pub use klamm_cli_base::process::Allocator;
-use klamm_cli_base::{buckets, directory, target_flags};
+use klamm_cli_base::{buckets, target_flags};
 use klamm_cli_copy::{backup, mirror, restore, tier};
 use klamm_cli_inspect::{dump_segment, verify};
 use klamm_cli_monitor::{bench, metrics, top};
@@ -230,7 +230,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     klamm_net::credential_program::kill_running();
     klamm_observe::report_suppressed_lines();
     match outcome {
-        Ok(exit @ (Exit::Usage | Exit::Interrupted)) => directory::with_findings(exit, &output).into(),
+        Ok(exit @ (Exit::Usage | Exit::Interrupted)) => exit.into(),
         // Whatever the command has concluded from files that it could not read, the bucket's failure is the cause.
         outcome => match (outcome, buckets::report_failure(&mut output)) {
             (Err(error), _) if buckets::is_local(&error) => report_error(&error, &matches, &mut output),
@@ -239,7 +239,7 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
                 exit.into()
             }
             (_, Some(exit)) => exit.into(),
-            (Ok(exit), None) => directory::with_findings(exit, &output).into(),
+            (Ok(exit), None) => output.verdict(exit).into(),
             (Err(error), None) => report_error(&error, &matches, &mut output),
         },
     }
@@ -276,7 +276,7 @@ fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output
         return print_clap(as_clap_error(matches, message));
     }
     if let Some(exit) = error.downcast_ref::<Exit>() {
-        return directory::with_findings(*exit, output).into();
+        return output.verdict(*exit).into();
     }
     let is_no_broker = matches!(error.downcast_ref(), Some(ClientError::NoBroker { .. }));
     let remedy =

@@ -18,9 +18,9 @@ use crate::paths::shown;
 pub enum Severity {
     /// No effect: the result may be complete.
     Warning,
-    /// Exit 3: records are missing.
+    /// Exit 3: records are damaged or lost.
     Damage,
-    /// Exit 1: requested data cannot be read.
+    /// Exit 1: something has failed, or is left out for another reason.
     Failure,
 }
 
@@ -47,8 +47,7 @@ impl Finding {
     pub fn of(damage: &Damage) -> Self {
         let severity = match damage.kind {
             DamageKind::Possible => Severity::Warning,
-            DamageKind::Missing => Severity::Damage,
-            DamageKind::Truncated | DamageKind::Corrupt => Severity::Failure,
+            DamageKind::Missing | DamageKind::Truncated | DamageKind::Corrupt => Severity::Damage,
         };
         Self { has_remedy: true, ..Self::without_remedy(severity, damage) }
     }

@@ -3,6 +3,9 @@
 //!
 //! Lines, tables and messages are made [`printable`], and JSON escapes the same characters. Only raw bytes written
 //! through [`io::Write`] (records) are passed through unchanged.
+//!
+//! A message is one of two kinds. [`Output::warn`] gives advice about a result that is right and whole. [`Output::error`] and
+//! [`Output::damage`] say that it is not, and set the exit code of the process.
 
 mod bars;
 mod delivery;
@@ -25,20 +28,25 @@ use clap::error::ErrorKind;
 pub use delivery::{Destination, Undelivered};
 use delivery::{Kind, closing_events};
 use indicatif::{MultiProgress, ProgressBar};
-use klamm_directory::{Findings, Severity};
+use klamm_directory::Findings;
+pub use klamm_directory::Severity;
 use klamm_observe::journal::{self, Level};
 use klamm_observe::{acts, printable, streams};
 use klamm_types::{Clock, SystemClock};
 use nix::fcntl::{FcntlArg, fcntl};
+use parking_lot::Mutex;
 use serde::Serialize;
 use stdout::{Patience, Stdout};
 pub use table::Table;
 use tokio::sync::watch;
 use unicode_width::{UnicodeWidthChar as _, UnicodeWidthStr as _};
 
-use crate::exit::{StdoutClosed, is_signalled};
+use crate::exit::{Exit, StdoutClosed, is_signalled};
 
 const BUFFER_BYTES: usize = 64 << 10;
+
+/// The most severe error that any thread has printed.
+static WORST_ERROR: Mutex<Option<Severity>> = Mutex::new(None);
 
 /// Set by a dedicated thread, which is started on first use.
 static STDOUT_IS_CLOSED: LazyLock<watch::Receiver<bool>> = LazyLock::new(|| {
@@ -71,7 +79,7 @@ pub enum WhenClosed {
 }
 
 /// Stdout and stderr. Data is written through [`io::Write`], [`Output::line`], [`Output::json`] or [`Output::table`];
-/// messages through [`Output::info`], [`Output::warn`] or [`Output::error`].
+/// messages through [`Output::info`], [`Output::warn`], [`Output::error`] or [`Output::damage`].
 pub struct Output {
     sink: Sink,
     is_terminal: bool,
@@ -80,7 +88,6 @@ pub struct Output {
     delivered_bytes: u64,
     is_closed: bool,
     when_closed: WhenClosed,
-    has_printed_error: bool,
     is_optional_after_signal: bool,
     findings: Findings,
 }
@@ -97,7 +104,7 @@ impl Output {
     }
 
     pub fn discard() -> Self {
-        Self::to(Sink::Discard)
+        Self { findings: Findings::ignored(), ..Self::to(Sink::Discard) }
     }
 
     fn to(sink: Sink) -> Self {
@@ -108,12 +115,8 @@ impl Output {
             delivered_bytes: 0,
             is_closed: false,
             when_closed: WhenClosed::Continue,
-            has_printed_error: false,
             is_optional_after_signal: false,
-            findings: Findings::new(|finding| match finding.severity {
-                Severity::Warning => Self::new().warn(finding),
-                Severity::Damage | Severity::Failure => Self::new().error(finding),
-            }),
+            findings: Findings::new(|finding| report_directly(finding.severity, finding)),
         }
     }
 
@@ -289,18 +292,41 @@ impl Output {
         self.emit(Label::NONE, &printable(&message.to_string()));
     }
 
+    /// Gives advice. The result is still right and whole.
     pub fn warn(&mut self, message: impl fmt::Display) {
-        self.emit(Label::WARNING, &printable(&message.to_string()));
+        self.report(Severity::Warning, message);
     }
 
-    /// The caller is responsible for the exit code.
+    /// Says that something failed, or was left out, changed or misread. The command may go on, and exits with 1.
     pub fn error(&mut self, message: impl fmt::Display) {
-        self.emit(Label::ERROR, &printable(&message.to_string()));
-        self.has_printed_error = true;
+        self.report(Severity::Failure, message);
+    }
+
+    /// Says that records are damaged or lost. The command may go on, and exits with 3 unless something else fails too.
+    pub fn damage(&mut self, message: impl fmt::Display) {
+        self.report(Severity::Damage, message);
+    }
+
+    /// Prints a message, and raises the exit code to that of its severity.
+    pub fn report(&mut self, severity: Severity, message: impl fmt::Display) {
+        let _ = self.flush();
+        if !matches!(self.sink, Sink::Discard) {
+            report_directly(severity, message);
+        }
     }
 
     pub fn has_printed_error(&self) -> bool {
-        self.has_printed_error
+        WORST_ERROR.lock().is_some()
+    }
+
+    /// The exit code of a command that has returned `exit`, after the errors that it has printed.
+    pub fn verdict(&self, exit: Exit) -> Exit {
+        let printed = *WORST_ERROR.lock();
+        match (exit, printed.max(self.findings.worst())) {
+            (Exit::Done | Exit::Damage, Some(Severity::Failure)) => Exit::Failed,
+            (Exit::Done, Some(Severity::Damage)) => Exit::Damage,
+            _ => exit,
+        }
     }
 
     /// A progress bar of `total` steps on stderr. It appears after a second, and only on a terminal.
@@ -399,7 +425,23 @@ impl Label {
 
 /// Like [`Output::warn`], for tasks that run while the [`Output`] is borrowed elsewhere.
 pub fn warn_directly(message: impl fmt::Display) {
-    write_message(Label::WARNING, &printable(&message.to_string()));
+    report_directly(Severity::Warning, message);
+}
+
+/// Like [`Output::error`], for code that has no [`Output`].
+pub fn error_directly(message: impl fmt::Display) {
+    report_directly(Severity::Failure, message);
+}
+
+/// Like [`Output::report`], for code that has no [`Output`].
+pub fn report_directly(severity: Severity, message: impl fmt::Display) {
+    let message = message.to_string();
+    if severity == Severity::Warning {
+        return write_message(Label::WARNING, &printable(&message));
+    }
+    write_message(Label::ERROR, &printable(&message));
+    let mut worst = WORST_ERROR.lock();
+    *worst = worst.max(Some(severity));
 }
 
 /// Like [`Output::info`], for code that has no [`Output`].

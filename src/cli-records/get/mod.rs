@@ -10,7 +10,6 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clap::ColorChoice;
 use klamm_cli_base::args::Connection;
-use klamm_cli_base::directory::with_findings;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::lines::LineFlags;
@@ -166,7 +165,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         })
     })?;
     // If records could not be read, the key may be among them.
-    match with_findings(exit, output) {
+    match output.verdict(exit) {
         Exit::Done if !absences.is_empty() => {
             absences.iter().for_each(|absence| output.info(absence));
             Ok(Exit::Condition)
