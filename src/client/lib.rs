@@ -46,6 +46,7 @@ mod retry;
 mod share;
 pub mod shipping;
 mod time_lookup;
+mod topic_pattern;
 pub mod transaction_versions;
 mod tunnel_advice;
 
@@ -91,4 +92,5 @@ pub use producer::{
 pub use retry::Retry;
 pub use share::{AcknowledgeType, AcquireMode, Acquired, OffsetRange, ShareConsumer, ShareEvent};
 pub use time_lookup::UncheckedOffset;
+pub use topic_pattern::TopicPattern;
 pub use tunnel_advice::tunnel_advice;
