@@ -218,7 +218,7 @@ impl Coverage {
         }
         for (severity, what) in &findings {
             match severity {
-                Severity::Damage => output.error(what),
+                Severity::Damage => output.damage(what),
                 Severity::Note => output.warn(what),
             }
         }

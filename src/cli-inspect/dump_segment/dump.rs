@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::{fmt, io};
 
 use indicatif::ProgressBar;
+use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Selection;
 use klamm_log_reader::verify::RegularFiles;
@@ -45,6 +46,12 @@ pub(super) struct CurrentFile {
 pub(super) struct Outcome {
     pub(super) is_damaged: bool,
     pub(super) has_failed: bool,
+}
+
+impl Outcome {
+    pub(super) fn exit(&self) -> Exit {
+        if self.is_damaged && !self.has_failed { Exit::Damage } else { Exit::failed_if(self.has_failed) }
+    }
 }
 
 impl<'o> Dump<'o> {
@@ -89,7 +96,7 @@ impl<'o> Dump<'o> {
 
     pub(super) fn damage(&mut self, what: fmt::Arguments<'_>) {
         self.outcome.is_damaged = true;
-        self.output.error(what);
+        self.output.damage(what);
     }
 
     pub(super) fn failed(&mut self, what: fmt::Arguments<'_>) {

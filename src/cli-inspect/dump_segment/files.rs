@@ -62,7 +62,7 @@ pub(super) fn run(mut dump: Dump<'_>, paths: &[PathBuf]) -> anyhow::Result<Exit>
     if dump.request.is_narrowed() && !is_check && has_other_files && takes_hints() {
         dump.output.info("a range narrows only logs; name the directory to leave out its other files");
     }
-    Ok(if dump.outcome.is_damaged { Exit::Damage } else { Exit::failed_if(dump.outcome.has_failed) })
+    Ok(dump.outcome.exit())
 }
 
 fn dump_files(

@@ -81,7 +81,7 @@ impl Lines for FormatLines {
         let (topic, partition) = target.topic_and_partition();
         let schemas = decoded.schemas.each_ref().map(Option::as_ref);
         let view = RecordView::new(topic, partition, header, &decoded.over(record));
-        self.print(out, target, RecordView { schemas, ..view })
+        self.print(out, target, RecordView { schemas, with_decimals: decoded.with_decimals(), ..view })
     }
 
     fn legacy_record(

@@ -153,10 +153,12 @@ fn open_log(dump: &mut Dump<'_>, target: &Target, base: Offset) -> Option<Arc<dy
     match target.open_sibling(&*dump.disk, base, Suffix::Log) {
         Ok(file) => Some(file),
         Err(error) => {
-            dump.output.warn(format_args!(
-                "{target} cannot be checked against its log: {}: {error}",
-                path.display()
-            ));
+            let what = format!("{target} cannot be checked against its log: {}: {error}", path.display());
+            if dump.request.index_check == Some(IndexCheck::AgainstLog) {
+                dump.failed(format_args!("{what}"));
+            } else {
+                dump.output.warn(what);
+            }
             None
         }
     }

@@ -41,6 +41,7 @@ use std::time::Duration;
 
 use klamm_cli_base::args::{ClientProperties, Connection};
 use klamm_cli_base::exit::{Exit, usage};
+use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS};
 use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::Output;
@@ -132,7 +133,7 @@ Examples:
   klamm dump-segment --cluster-metadata-decoder --files /var/lib/klamm/__cluster_metadata-0/00000000000000000000.log")]
 pub struct Args {
     /// Files, directories, or - for standard input; with -d, also paths inside that directory, and topics: orders,
-    /// orders:0,2-4, ^pattern [default: the whole directory]
+    /// orders:0,2-4, web*, ^regex [default: the whole directory]
     #[arg(value_name = "PATH|TOPIC")]
     paths: Vec<PathBuf>,
 
@@ -182,7 +183,7 @@ pub struct Args {
     #[arg(long, value_name = "BYTE", conflicts_with_all = ["summary", "from"])]
     position: Option<u64>,
 
-    /// Show only records from this offset or time on; a time of day such as @09:30 means today, in UTC
+    /// Show only records from this offset or time on
     #[arg(long, value_name = "OFFSET|@TIME", allow_hyphen_values = true)]
     from: Option<String>,
 
@@ -389,7 +390,8 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     let records = args.kafka.records(output.is_terminal() && !args.raw);
     let request = args.request(records, output)?;
     let names = [&args.paths[..], &args.files].concat();
-    let (disk, paths) = paths::resolve(args.dir.as_slice(), &names, false, output)?;
+    let (disk, paths) =
+        paths::resolve(args.dir.as_slice(), &names, false, &output.findings().bucket_listener())?;
     if paths.is_empty() {
         return Err(usage("nothing to dump: give files or directories, or a log directory with '-d DIR'"));
     }
@@ -408,7 +410,15 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let conditions = Conditions::compile(&args.conditions, args.lines.format()?.as_ref())?;
     let config = || Connection::to_cluster("", REGISTRY_TIMEOUT, &args.properties).client_config(output);
-    let schemas = Schemas::new(args.registry, &args.decoding, has_conditions, args.dir.as_deref(), config)?;
+    let mut schemas =
+        Schemas::new(args.registry, &args.decoding, has_conditions, args.dir.as_deref(), config)?;
+    if let Some(schemas) = &mut schemas {
+        let mut queries = conditions.queries();
+        if let Some(format) = &args.format {
+            RecordFormat::compile(format, "format", false)?.add_queries(&mut queries);
+        }
+        schemas.prepare_for(queries)?;
+    }
     let lines: Box<dyn Lines> = match request.view {
         View::Text => Box::new(KafkaLines::new(records)),
         View::Json | View::ProduceInput => Box::new(JsonLines::new(records, request.shows_records)),

@@ -93,7 +93,7 @@ impl Restore {
                 SkipReason::Open => output.warn(message),
                 _ => {
                     is_damaged = true;
-                    output.error(message);
+                    output.damage(message);
                 }
             }
         }

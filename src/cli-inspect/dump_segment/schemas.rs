@@ -5,7 +5,9 @@
 use std::path::{Path, PathBuf};
 
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{Decoded, Decoder, DecodingArgs, RegistryArgs, Undecodable, log_directory_of};
+use klamm_cli_base::schemas::{
+    Decoded, Decoder, DecodingArgs, Queries, RegistryArgs, Undecodable, log_directory_of,
+};
 use klamm_client::ClientConfig;
 use klamm_directory::paths::split;
 use klamm_log_reader::inspect::Content;
@@ -58,6 +60,10 @@ impl Schemas {
             directories = Some(Directories { registry, named, current: None });
         }
         Ok(Some(Self { decoder, directories, is_on: false, _runtime: runtime }))
+    }
+
+    pub(super) fn prepare_for(&mut self, queries: Queries) -> anyhow::Result<()> {
+        self.decoder.prepare_for(queries)
     }
 
     pub(super) fn has_files(&self) -> bool {

@@ -19,6 +19,7 @@ use klamm_types::{ByteSize, Offset};
 use serde_json::json;
 
 use crate::dump_segment::coverage::{Coverage, LogSummary};
+use crate::dump_segment::dump::Outcome;
 use crate::dump_segment::files::progress;
 use crate::dump_segment::lines::{Target, WAS_DELETED};
 use crate::dump_segment::range::Range;
@@ -175,7 +176,7 @@ pub(super) fn run(
             }
         }
         for what in &segment.damage {
-            output.error(format_args!("{log}: {what}"));
+            output.damage(format_args!("{log}: {what}"));
         }
         if output.is_closed() {
             break;
@@ -200,7 +201,7 @@ pub(super) fn run(
     } else {
         print_narrow(rows, output)?;
     }
-    Ok(if is_damaged { Exit::Damage } else { Exit::failed_if(has_failed) })
+    Ok(Outcome { is_damaged, has_failed }.exit())
 }
 
 /// Names each directory once, and its segments by their base offsets.

@@ -86,11 +86,11 @@ impl BatchTable {
     }
 }
 
-/// A terminal gets the zone, because `--since` reads a time without one as local.
-fn short_time(timestamp_ms: i64, out: &Output) -> String {
+/// It has its zone, because `--since` reads a time without one as local.
+fn short_time(timestamp_ms: i64) -> String {
     let mut text = time(Some(timestamp_ms).filter(|ms| *ms >= 0));
     text.truncate(TIME_LENGTH);
-    if out.is_terminal() && !text.is_empty() {
+    if !text.is_empty() {
         text.push('Z');
     }
     text
@@ -122,7 +122,7 @@ impl Lines for BatchTable {
             header.record_count.to_string(),
             line.batch.bytes.len().to_string(),
             header.codec().map_or("", Codec::name).to_owned(),
-            short_time(header.max_timestamp_ms, out),
+            short_time(header.max_timestamp_ms),
             if header.has_producer() { header.producer_id.to_string() } else { String::new() },
             kind.to_owned(),
         ];
@@ -146,7 +146,7 @@ impl Lines for BatchTable {
             if_single("1".to_owned()),
             message.bytes.len().to_string(),
             message.codec().map_or("", Codec::name).to_owned(),
-            short_time(message.timestamp_ms, out),
+            short_time(message.timestamp_ms),
             String::new(),
             if message.is_valid() { format!("v{}", message.magic) } else { "CORRUPT".to_owned() },
         ];

@@ -18,6 +18,7 @@ mod compacted;
 mod comparison;
 mod copy_repair;
 mod future_record;
+mod journal;
 pub(crate) mod metadata;
 mod named_copy;
 mod next_step;
@@ -36,6 +37,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use klamm_bucket::FailureListener;
 use klamm_cli_base::args::{ClientProperties, Connection, SecondCluster};
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, usage};
@@ -90,8 +92,8 @@ pub use crate::verify::pass::{Checked, Pass};
 /// do not count. A topic that was restored by producing, as into Apache Kafka, is compared by its committed records.
 /// Settings, groups, ACLs and quotas are compared only with --all.
 ///
-/// Exit codes: 3 if damage was found or remains after a repair, or if replicas or copies differ; 1 if something could not be
-/// checked, such as a replica whose broker is down.
+/// Exit codes: 3 if damage was found or remains after a repair, or if replicas or copies differ. It is 1, also then, if
+/// something could not be checked, such as a replica whose broker is down.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
@@ -109,7 +111,7 @@ Examples:
   klamm verify -b @standby --against @production --overlap
   klamm verify -d /backup/kafka --against kafka1:9092 orders=orders-restored")]
 pub struct Args {
-    /// Log directories, partition directories, or files in them; with -b or -d, topics: orders, orders:0,2-4, ^pattern [default: all]
+    /// Log directories, partition directories, or files in them; with -b or -d, topics: orders, orders:0,2-4, web*, ^regex [default: all]
     #[arg(value_name = "PATH|TOPIC")]
     paths: Vec<PathBuf>,
 
@@ -193,7 +195,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 }
 
 fn check_files(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
-    let (disk, paths) = paths::resolve(&args.dir, &args.paths, args.repair, output)?;
+    let journals = Arc::new(journal::DeferredDamage::new(output.findings()));
+    let listener: Arc<dyn FailureListener> = journals.clone();
+    let (disk, paths) = paths::resolve(&args.dir, &args.paths, args.repair, &listener)?;
     if paths.is_empty() {
         return Err(usage(
             "nothing to check: give paths, a log directory with '-d DIR', or a cluster with '-b HOST:PORT'",
@@ -223,6 +227,7 @@ fn check_files(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         pass.add(path);
     }
     let checked = pass.run(output);
+    journals.report_rest(&checked);
     let exit = report::conclude(&checked, &pass, shown, output)?;
     next_step::messages(&checked, &pass).iter().for_each(|message| output.info(message));
     Ok(exit)

@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_bucket::{Location, ReadDisk};
+use klamm_bucket::{FailureListener, Location, ReadDisk};
 use klamm_cli_base::exit::usage;
-use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::no_such_topic;
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_directory::paths::split;
@@ -24,7 +23,7 @@ pub(crate) fn resolve(
     flagged: &[PathBuf],
     names: &[PathBuf],
     repairs: bool,
-    output: &Output,
+    listener: &Arc<dyn FailureListener>,
 ) -> anyhow::Result<(Arc<ReadDisk>, Vec<PathBuf>)> {
     let directories = match flagged {
         [] => Vec::from_iter(directory_of_environment()),
@@ -39,7 +38,7 @@ pub(crate) fn resolve(
             || names.iter().any(|it| !it.exists() && !klamm_bucket::is_bucket(it))
     };
     let used = directories.iter().filter(is_used).chain(names).map(PathBuf::as_path);
-    let disk = ReadDisk::open(used, &output.findings().bucket_listener());
+    let disk = ReadDisk::open(used, listener);
     let mut paths = Vec::new();
     for name in names {
         let is_own = name.is_absolute()

@@ -88,7 +88,7 @@ fn repair_all(
     let next_steps = super::next_step::messages(found, pass);
     // The repaired log no longer shows these, so this is their only report.
     for (target, finding) in given_up {
-        output.error(format_args!("{}: {}", finding.file.display(), finding.what));
+        output.damage(format_args!("{}: {}", finding.file.display(), finding.what));
         if let Some(checked) = found.iter_mut().find(|checked| checked.target == target) {
             checked.damage += 1;
             checked.findings.push(finding);

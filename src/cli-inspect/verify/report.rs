@@ -57,13 +57,7 @@ pub(super) fn conclude(
     if shown.json {
         checked.iter().try_for_each(|one| output.json(&WithTraffic::of(&summary(one))))?;
     } else {
-        output.table(&table_of(checked, pass, output.is_terminal()))?;
-    }
-    if !shown.json
-        && !output.is_terminal()
-        && checked.iter().any(|one| one.damage > 0 && state_name(one) == "clean")
-    {
-        output.info("damage was found; the STATE 'clean' only says that the directory was shut down cleanly");
+        output.table(&table_of(checked, pass))?;
     }
     pass.failed.iter().for_each(|what| output.error(what));
     for one in checked.iter().filter(|one| one.lacks_metadata()) {
@@ -81,7 +75,7 @@ pub(super) fn conclude(
     }
     let has_damage = checked.iter().any(|one| one.damage > 0);
     let is_failed = !pass.failed.is_empty() || !unrecognized.is_empty();
-    Ok(if has_damage { Exit::Damage } else { Exit::failed_if(is_failed) })
+    Ok(if has_damage && !is_failed { Exit::Damage } else { Exit::failed_if(is_failed) })
 }
 
 /// The kinds of note that a kill or a repair leaves in many places, and that need no decision.
@@ -119,17 +113,17 @@ fn is_unrecognized(one: &Checked) -> bool {
     one.files == 0 && one.counts.batches == 0 && one.damage == 0 && !one.is_tier
 }
 
-/// A terminal gets the verdict where a script expects the state, which a person would take for one.
-fn table_of(checked: &[Checked], pass: &Pass, is_terminal: bool) -> Table {
-    let second = if is_terminal { "VERDICT" } else { "STATE" };
-    let headings =
-        ["PATH", second, ">LOGS", ">FILES", ">BATCHES", ">RECORDS", ">SIZE", ">ENTRIES", ">DAMAGE", ">NOTES"];
+fn table_of(checked: &[Checked], pass: &Pass) -> Table {
+    let headings = [
+        "PATH", "VERDICT", ">LOGS", ">FILES", ">BATCHES", ">RECORDS", ">SIZE", ">ENTRIES", ">DAMAGE",
+        ">NOTES",
+    ];
     let mut table = Table::new(headings)
         .with_whole_names()
         .with_pinned(&["VERDICT"])
         .with_expendable(&["ENTRIES", "FILES", "BATCHES"]);
     for one in checked {
-        table.row(row(one, if is_terminal { verdict(one, pass) } else { state_name(one).to_owned() }));
+        table.row(row(one, verdict(one, pass)));
     }
     table
 }
@@ -171,9 +165,7 @@ pub(super) fn done(done: &[RepairAction], shown: ReportOptions, output: &mut Out
         if shown.json {
             output.json(&json!({"mended": file.display().to_string(), "what": what}))?;
         } else {
-            // Scripts may match the word that a pipe gets.
-            let verb = if output.is_terminal() { "repaired" } else { "mended" };
-            output.sentence(format_args!("{verb}: {}: {what}{more}", near(file).display()))?;
+            output.sentence(format_args!("repaired: {}: {what}{more}", near(file).display()))?;
         }
     }
     Ok(())
@@ -214,10 +206,10 @@ fn summary(one: &Checked) -> serde_json::Value {
     })
 }
 
-fn row(one: &Checked, state: String) -> [String; 10] {
+fn row(one: &Checked, verdict: String) -> [String; 10] {
     [
         near(&one.target).display().to_string(),
-        state,
+        verdict,
         one.logs.to_string(),
         one.files.to_string(),
         one.counts.batches.to_string(),

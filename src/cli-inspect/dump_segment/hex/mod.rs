@@ -58,7 +58,7 @@ pub(super) fn run(
     }
     let marks = sections.iter().flat_map(|section| &section.fields).flat_map(|field| &field.marks);
     match marks.map(|mark| &mark.why).next() {
-        Some(why) => output.error(format_args!("{target}: position {}: {why}", chosen.bytes.start)),
+        Some(why) => output.damage(format_args!("{target}: position {}: {why}", chosen.bytes.start)),
         None => return Ok(Exit::Done),
     }
     Ok(Exit::Damage)

@@ -255,6 +255,7 @@ impl Report {
         if !self.json {
             output.table(&table)?;
         }
+        let is_part = self.others_not_compared > 0 || self.rows.values().any(|row| row.not_compared > 0);
         if self.other_differences > 0 || self.rows.values().any(|row| row.differences > 0) {
             if self.is_one_sided && !self.quiet {
                 output.info(
@@ -262,7 +263,7 @@ impl Report {
                      only what both have, name the topics or add '--overlap'",
                 );
             }
-            return Ok(Exit::Damage);
+            return Ok(if is_part { Exit::Failed } else { Exit::Damage });
         }
         let [one, other] = &self.names;
         anyhow::ensure!(
@@ -275,8 +276,6 @@ impl Report {
             !(is_overlap && has_only_surplus),
             "nothing was compared: {one} and {other} have no offsets in common"
         );
-        Ok(Exit::failed_if(
-            self.others_not_compared > 0 || self.rows.values().any(|row| row.not_compared > 0),
-        ))
+        Ok(Exit::failed_if(is_part))
     }
 }

@@ -8,14 +8,11 @@ mod partition;
 mod report;
 mod snapshot;
 
-use std::path::Path;
-
 use klamm_cli_base::args::{ClientProperties, Connection};
 use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::selector::TopicSelector;
 use klamm_client::Cluster;
-use klamm_storage::advice::{Loss, Place, Role, advice};
 use klamm_types::TopicPartition;
 use partition::{Compared, Partition, Task};
 use report::Report;
@@ -78,12 +75,5 @@ async fn compare(
     }
     bar.finish_and_clear();
     let exit = report.conclude(output)?;
-    if exit == Exit::Damage {
-        let place = Place::of_partition(Path::new("DIR/FOLDER"), Role::Replica { is_tiered: false });
-        output.info(format_args!(
-            "if a replica has lost records, stop its node. {}",
-            advice(Loss::Records, &place)
-        ));
-    }
-    Ok(if exit == Exit::Done { Exit::failed_if(snapshot.is_incomplete) } else { exit })
+    Ok(if snapshot.is_incomplete { Exit::Failed } else { exit })
 }

@@ -1,9 +1,11 @@
 //! Prints the comparison: a line for each difference, the replicas that were not compared, and a row for each topic.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
+use klamm_storage::advice::{Loss, Place, Role, advice};
 use klamm_types::{ByteSize, Order as _, TopicPartition, abbreviated_to};
 use serde_json::json;
 
@@ -81,7 +83,7 @@ impl Report {
             }
         }
         if (compared.lowest_start + 1..=compared.from).contains(&compared.to) {
-            output.warn(format_args!(
+            output.error(format_args!(
                 "{partition}: nothing was compared, because only some replicas still have offsets {} to {}; check that all \
                  brokers have the same retention",
                 compared.lowest_start,
@@ -129,17 +131,24 @@ impl Report {
         }
         let unjudged: u64 = self.rows.values().map(|row| row.unjudged).sum();
         if unjudged > 0 {
-            output.warn(format_args!(
+            output.error(format_args!(
                 "{unjudged} records of compacted topics are missing from some replicas and were not compared: too \
                  many to track"
             ));
         }
         let is_different = self.rows.values().any(|row| row.differences + row.damage > 0);
-        let is_part = self.rows.values().any(|row| row.not_compared > 0) || unjudged > 0;
+        let is_part = self.rows.values().any(|row| row.not_compared > 0);
         if !self.json && !self.quiet {
             output.table(&table(&self.rows))?;
         }
-        Ok(if is_different { Exit::Damage } else { Exit::failed_if(is_part) })
+        if is_different {
+            let place = Place::of_partition(Path::new("DIR/FOLDER"), Role::Replica { is_tiered: false });
+            output.info(format_args!(
+                "if a replica has lost records, stop its node. {}",
+                advice(Loss::Records, &place)
+            ));
+        }
+        Ok(if is_different && !is_part { Exit::Damage } else { Exit::failed_if(is_part) })
     }
 }
 
