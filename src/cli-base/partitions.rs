@@ -69,7 +69,7 @@ impl FromStr for TopicArgument {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if text.starts_with('^') {
+        if klamm_client::TopicPattern::is_pattern(text) {
             return Err(format!("{text} is a pattern, but the name of a topic is required here"));
         }
         let (name, rest) = text.split_once(':').map_or((text, None), |(name, rest)| (name, Some(rest)));

@@ -1,32 +1,32 @@
-//! The topics of a command that only reads: `orders`, `orders:0,2-4` or `^pattern`.
+//! The topics of a command that only reads: `orders`, `orders:0,2-4`, `orders-*` or `^orders-`.
 //!
 //! A command that changes or deletes takes [`Partitions`] or [`whole_topic`], which refuse a pattern.
 
 use std::fmt;
 use std::str::FromStr;
 
-use klamm_client::{ClientError, Cluster, Topics};
+use klamm_client::{ClientError, Cluster, TopicPattern, Topics};
 use klamm_directory::Directory;
 use klamm_types::{METADATA_TOPIC, TopicName};
-use regex::Regex;
 
 use crate::partitions::Partitions;
 
-const PATTERN_HINT: &str = "; a pattern is a regular expression that begins with ^, such as '^orders-'";
+pub const PATTERN_HINT: &str =
+    "; a pattern has * for any text, as in 'orders-*', or is a regular expression that begins with ^";
 
 #[derive(Debug, Clone)]
 pub enum TopicSelector {
     Named(Partitions),
-    /// It begins with `^`, as in librdkafka, and matches no internal topic.
-    Pattern(Regex),
+    /// It matches no internal topic.
+    Pattern(TopicPattern),
 }
 
 impl FromStr for TopicSelector {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if text.starts_with('^') {
-            Regex::new(text).map(Self::Pattern).map_err(|error| format!("{text:?}: {error}"))
+        if TopicPattern::is_pattern(text) {
+            text.parse().map(Self::Pattern)
         } else {
             let hint = if is_like_a_pattern(text) { PATTERN_HINT } else { "" };
             text.parse().map(Self::Named).map_err(|error: String| error + hint)
@@ -37,12 +37,12 @@ impl FromStr for TopicSelector {
 impl TopicSelector {
     /// Parses partitions or a pattern, for an argument in which any other text has a meaning of its own.
     pub fn unless_plain(text: &str) -> Result<Option<Self>, String> {
-        if text.starts_with('^') || text.contains(':') { text.parse().map(Some) } else { Ok(None) }
+        if TopicPattern::is_pattern(text) || text.contains(':') { text.parse().map(Some) } else { Ok(None) }
     }
 
     /// Parses a name or a pattern. `why` explains that partitions have no meaning.
     pub fn of_whole_topics(text: &str, why: &str) -> Result<Self, String> {
-        if !text.starts_with('^') {
+        if !TopicPattern::is_pattern(text) {
             whole_topic(text, why)?;
         }
         text.parse()
@@ -72,10 +72,10 @@ impl TopicSelector {
 /// The pattern, or the topic without its partitions.
 impl fmt::Display for TopicSelector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Named(named) => named.topic.as_str(),
-            Self::Pattern(pattern) => pattern.as_str(),
-        })
+        match self {
+            Self::Named(named) => f.write_str(named.topic.as_str()),
+            Self::Pattern(pattern) => pattern.fmt(f),
+        }
     }
 }
 

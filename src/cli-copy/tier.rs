@@ -202,7 +202,7 @@ fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     if folders.iter().all(|it| it.state != State::Damaged) {
         return Ok(Exit::Done);
     }
-    output.error(format_args!(
+    output.damage(format_args!(
         "a manifest is missing or has changed; run {}",
         suggest!("verify {}", tier.url().display()).without_target()
     ));

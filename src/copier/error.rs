@@ -213,6 +213,15 @@ pub enum PartitionError {
     /// The partition stops.
     #[error("{0}")]
     Permanent(String),
+    /// The partition stops at a corrupt batch, or where records are lost.
+    #[error("{0}")]
+    Damaged(String),
+}
+
+impl PartitionError {
+    pub(crate) fn stop(why: String, is_damage: bool) -> Self {
+        if is_damage { Self::Damaged(why) } else { Self::Permanent(why) }
+    }
 }
 
 impl From<ClientError> for PartitionError {

@@ -6,7 +6,7 @@ use std::{fmt, io};
 use klamm_types::{TopicName, TopicPartition};
 
 use super::partitions::Partitions;
-use super::{CopyError, Gap, Report, SkippedItem};
+use super::{CopyError, Gap, PartitionError, Report, SkippedItem};
 
 /// All partitions wait while the copier calls it.
 pub trait Observer: Send {
@@ -43,11 +43,11 @@ pub enum Event<'a> {
 #[derive(Debug, Clone, Copy)]
 pub enum PartitionEvent<'a> {
     /// The target does not take its topic, for this reason.
-    Rejected(&'a str),
+    Rejected(&'a PartitionError),
     /// It has failed for some seconds, for this reason. Not repeated before [`Self::Resumed`].
     Retrying(&'a str),
     Resumed,
-    Stopped(&'a str),
+    Stopped(&'a PartitionError),
     Cut(Divergence),
     /// The target has lost copied records, so the copy continues at the end that it has now.
     LostInTarget,

@@ -183,7 +183,7 @@ fn take(all: &mut Vec<Assigned>, reads: Vec<Result<Read, PartitionError>>, now_m
         one.partial_reads = if length(&read) > 0 && !has_any_batch { one.partial_reads + 1 } else { 0 };
         let step = match read {
             Ok(_) if one.partial_reads >= PARTIAL_READS_MAX => {
-                Some(Step::Failed(PartitionError::Permanent(format!(
+                Some(Step::Failed(PartitionError::Damaged(format!(
                     "the source's batch at offset {} is incomplete; check the source's log directory with 'klamm verify DIR'",
                     one.reading.cursor().offset
                 ))))

@@ -9,7 +9,7 @@ use klamm_types::{Backoff, TopicName, TopicPartition};
 
 use super::fetcher::Ticket;
 use super::reading::{Plan, Progress, TombstoneWatch};
-use super::{Bounds, Description, GroupOffset, PartitionReport, Position};
+use super::{Bounds, Description, GroupOffset, PartitionError, PartitionReport, Position};
 
 /// How often each warning about a partition is repeated. There can be thousands of partitions.
 const WARNING_INTERVAL: Duration = Duration::from_secs(3_600);
@@ -24,8 +24,8 @@ pub(super) enum State {
         _ticket: Ticket,
     },
     /// The target has rejected its topic in this round.
-    Rejected(String),
-    Stopped(String),
+    Rejected(PartitionError),
+    Stopped(PartitionError),
 }
 
 #[derive(Debug)]
@@ -181,7 +181,7 @@ impl Partition {
         now.saturating_sub(*self.failing_since.get_or_insert(now))
     }
 
-    pub(super) fn error(&self) -> Option<&String> {
+    pub(super) fn error(&self) -> Option<&PartitionError> {
         match &self.state {
             State::Rejected(why) | State::Stopped(why) => Some(why),
             State::Waiting(_) | State::Reading { .. } => None,
@@ -259,7 +259,8 @@ impl Partitions {
             bytes: one.bytes,
             lag: one.lag(),
             lag_ms: one.lag_ms(now_ms),
-            error: one.error().cloned(),
+            error: one.error().map(PartitionError::to_string),
+            is_damaged: matches!(one.error(), Some(PartitionError::Damaged(_))),
         };
         self.all.iter().map(report).collect()
     }

@@ -46,6 +46,12 @@ impl Report {
         self.partitions.iter().any(|partition| partition.error.is_some())
             || self.skipped.iter().any(|item| item.is_failure)
     }
+
+    /// Like [`Self::has_failed`], without the partitions that damage has stopped.
+    pub fn has_other_failure(&self) -> bool {
+        self.partitions.iter().any(|partition| partition.error.is_some() && !partition.is_damaged)
+            || self.skipped.iter().any(|item| item.is_failure)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -67,6 +73,9 @@ pub struct PartitionReport {
     pub lag_ms: Option<i64>,
     /// Why the partition has stopped.
     pub error: Option<String>,
+    /// Whether that is a corrupt batch, or lost records.
+    #[serde(skip)]
+    pub is_damaged: bool,
 }
 
 impl PartitionReport {

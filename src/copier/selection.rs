@@ -1,15 +1,19 @@
 //! Which topics are copied.
 
+use std::collections::BTreeMap;
+
+use klamm_client::TopicPattern;
 use klamm_log_reader::backup::Run;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{SCHEMAS_TOPIC, TopicName};
+use parking_lot::Mutex;
 
 /// The topics that are copied with any other.
 const COMPANIONS: [&str; 2] = [SCHEMAS_TOPIC, POSITIONS_TOPIC];
 /// Brokers and their tools use such names. They are copied only if a pattern has the prefix too.
 const RESERVED_PREFIX: &str = "__";
 
-/// Topic names in which `*` matches any text.
+/// Names of topics, and the texts of [`TopicPattern`]s.
 #[derive(Debug, Clone, Default)]
 pub struct Selection {
     /// If empty, all topics that do not begin with `__`.
@@ -51,20 +55,20 @@ impl Selection {
 
     /// Whether the positions are wanted as a topic, and not only for the topics that are shipped to.
     pub fn asks_for_positions(&self) -> bool {
-        self.topics.iter().any(|pattern| pattern.starts_with('_') && matches(pattern, POSITIONS_TOPIC))
+        self.topics.iter().any(|pattern| has_prefix(pattern, "_") && matches(pattern, POSITIONS_TOPIC))
     }
 
     /// Whether one of [`Self::topics`] matches.
     pub fn names(&self, topic: &TopicName) -> bool {
         let is_reserved = topic.as_str().starts_with(RESERVED_PREFIX);
-        let may_match = |pattern: &&String| !is_reserved || pattern.starts_with(RESERVED_PREFIX);
+        let may_match = |pattern: &&String| !is_reserved || has_prefix(pattern, RESERVED_PREFIX);
         self.topics.iter().filter(may_match).any(|pattern| matches(pattern, topic.as_str()))
     }
 
-    /// The patterns with `*` that match none of `topics`.
+    /// The patterns that match none of `topics`.
     pub fn unmatched(&self, topics: &[&TopicName]) -> Vec<&String> {
         let is_unmatched = |pattern: &&String| !topics.iter().any(|topic| matches(pattern, topic.as_str()));
-        self.topics.iter().filter(|pattern| pattern.contains('*')).filter(is_unmatched).collect()
+        self.topics.iter().filter(|pattern| TopicPattern::is_pattern(pattern)).filter(is_unmatched).collect()
     }
 
     /// The topics that were given by their whole names, and so have to exist.
@@ -73,11 +77,19 @@ impl Selection {
     }
 }
 
+fn has_prefix(pattern: &str, prefix: &str) -> bool {
+    pattern.trim_start_matches('^').starts_with(prefix)
+}
+
 fn matches(pattern: &str, name: &str) -> bool {
-    let Some((before, last)) = pattern.rsplit_once('*') else { return pattern == name };
-    let mut parts = before.split('*');
-    let rest = parts.next().and_then(|first| name.strip_prefix(first)?.strip_suffix(last));
-    rest.and_then(|rest| parts.try_fold(rest, |rest, part| Some(rest.split_once(part)?.1))).is_some()
+    /// Every round tests all topics against the few patterns of a command line and of a backup's runs.
+    static COMPILED: Mutex<BTreeMap<String, Option<TopicPattern>>> = Mutex::new(BTreeMap::new());
+    if !TopicPattern::is_pattern(pattern) {
+        return pattern == name;
+    }
+    let mut compiled = COMPILED.lock();
+    let compiled = compiled.entry(pattern.to_owned()).or_insert_with(|| pattern.parse().ok());
+    compiled.as_ref().is_some_and(|pattern| pattern.is_match(name))
 }
 
 #[cfg(test)]
@@ -97,5 +109,7 @@ mod tests {
         assert_eq!(selected(&["*"], &["a*"]), ["_schemas", "orders.eu"]);
         assert_eq!(selected(&["a*a", "o*.*u"], &["_schemas"]), ["aba", "orders.eu"]);
         assert_eq!(selected(&["__*"], &[]), ["__own", "_schemas"]);
+        assert_eq!(selected(&["^"], &["^a"]), ["_schemas", "orders.eu"]);
+        assert_eq!(selected(&["^(a$|ord)", "^__"], &["^_s"]), ["__own", "a", "orders.eu"]);
     }
 }

@@ -12,7 +12,7 @@ use anyhow::anyhow;
 use klamm_bucket::{BucketDirectory, Tier, is_bucket};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::buckets;
-use klamm_cli_base::durations::{parse_duration, refuse_ambiguous};
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::embedded::{Embedded, Purpose};
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::listen::parse_listen;
@@ -46,8 +46,8 @@ const CLAIMS_MAX: u32 = 3;
 ///
 /// Copies batches as they are, with topic settings, group offsets, ACLs, quotas and _schemas, from klamm or from Apache
 /// Kafka 2.4 or later. A second run continues where the first one ended or was killed. What the source deletes stays in
-/// the backup. Exit 0 means that everything is synced to disk; exit 3 that the source deleted or lost records before they
-/// were copied.
+/// the backup. Exit 0 means that everything is synced to disk; exit 3 that the source has a corrupt batch, or deleted or lost
+/// records before they were copied.
 ///
 /// With -d, the source is only read. It may be in use, read-only, damaged, or one of Apache Kafka.
 ///
@@ -80,7 +80,7 @@ pub struct Args {
 
     /// Delete records that are older than this and that the source has deleted, and topics that it has not had for this
     /// long, as in 90d or 6mo [default: keep everything]
-    #[arg(long, value_name = "DURATION", value_parser = parse_keep)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_with_unit)]
     keep: Option<Duration>,
 
     /// Remove what was kept as a precaution. This ends the suspension of --keep after a jump of the clock. If all topics left the
@@ -116,11 +116,6 @@ pub struct Args {
     connection: Connection,
 }
 
-fn parse_keep(text: &str) -> Result<Duration, String> {
-    refuse_ambiguous(text)?;
-    parse_with_unit(text)
-}
-
 /// Elsewhere a bare number is seconds, but here it would more likely be meant as days or hours.
 fn parse_with_unit(text: &str) -> Result<Duration, String> {
     if text.trim().ends_with(char::is_alphabetic) {
@@ -148,6 +143,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Target::Dir(source) = args.connection.target()? {
         check_source(&source, &args.backup)?;
     }
+    if args.follow {
+        output.findings().note_following();
+    }
     let settings = Settings {
         selection: args.selection.selection(),
         keep: args.keep,
@@ -166,7 +164,8 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
 /// Recognizes `backup SOURCE BACKUP`, which has the order of `cp`.
 fn explain_refusal(error: CopyError, args: &Args) -> anyhow::Error {
     let CopyError::NotABackup(path) = &error else { return error.into() };
-    if args.connection.dir.is_some() || !is_log_directory(&*RealDisk::new(), path).unwrap_or(false) {
+    let has_source = matches!(args.connection.target(), Ok(Target::Dir(_)));
+    if has_source || !is_log_directory(&*RealDisk::new(), path).unwrap_or(false) {
         return error.into();
     }
     let backup = match args.selection.topics.as_slice() {
@@ -265,7 +264,7 @@ async fn back_up(
     let closed = target.close();
     let mut report = copied?;
     for gap in closed? {
-        output.warn(&gap);
+        output.damage(&gap);
         report.gaps.push(gap);
     }
     print_report(&report, args.copy.json, output)?;

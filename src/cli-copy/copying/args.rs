@@ -1,6 +1,7 @@
 //! The arguments that `backup`, `restore` and `mirror` share.
 
 use klamm_cli_base::selector::whole_topic;
+use klamm_client::TopicPattern;
 use klamm_copier::Selection;
 use klamm_copier::cluster_target::access::Scope;
 use klamm_types::ByteSize;
@@ -8,11 +9,11 @@ use klamm_types::ByteSize;
 /// Declare it after other positional arguments.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct SelectionArgs {
-    /// Topics to copy, in which * matches any text; _schemas is added unless excluded [default: all that do not begin with __]
+    /// Topics to copy: orders, web*, ^regex; _schemas is added unless excluded [default: all that do not begin with __]
     #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
     pub topics: Vec<String>,
 
-    /// Leave out these topics, in which * matches any text
+    /// Leave out these topics: orders, web*, ^regex
     #[arg(long, value_name = "TOPIC", value_parser = parse_pattern, value_delimiter = ',')]
     exclude: Vec<String>,
 }
@@ -23,12 +24,12 @@ impl SelectionArgs {
     }
 }
 
-/// Parses a topic name in which `*` matches any text.
+/// Checks the name of a topic, or a [`TopicPattern`].
 pub fn parse_pattern(text: &str) -> Result<String, String> {
-    if text.starts_with('^') {
-        return Err("a pattern is written with * here, as in 'orders*'".to_owned());
+    if TopicPattern::is_pattern(text) {
+        return text.parse::<TopicPattern>().map(|_| text.to_owned());
     }
-    let name = whole_topic(&text.replace('*', "x"), "whole topics are copied")?;
+    let name = whole_topic(text, "whole topics are copied")?;
     if name.is_internal() {
         return Err("a coordinator's topic cannot be copied; group offsets are copied without it".to_owned());
     }

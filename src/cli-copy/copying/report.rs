@@ -10,9 +10,9 @@ use klamm_types::{ByteSize, duration_of_ms, plural, print_duration};
 
 /// A copy that follows its source can only be ended by a signal, so it need not be complete.
 pub fn exit_of(report: &Report, is_following: bool) -> Exit {
-    if report.has_failed() {
+    if report.has_other_failure() {
         Exit::Failed
-    } else if !report.gaps.is_empty() {
+    } else if report.has_failed() || !report.gaps.is_empty() {
         Exit::Damage
     } else if report.interrupted && (is_following || !report.complete) {
         Exit::Interrupted

@@ -9,7 +9,7 @@ use indicatif::{MultiProgress, ProgressBar};
 use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::format_partitions;
-use klamm_copier::{Event, Notice, Observer, PartitionEvent, Report, SkippedItem, Status};
+use klamm_copier::{Event, Notice, Observer, PartitionError, PartitionEvent, Report, SkippedItem, Status};
 use klamm_types::{ByteSize, Order as _, TopicName, TopicPartition, plural, print_duration};
 
 use super::{Metrics, lag_text};
@@ -22,12 +22,24 @@ const TOPIC_BARS_MAX: usize = 8;
 enum Level {
     Info,
     Warning,
+    Damage,
     Error,
+}
+
+/// Which failures are only warnings, because they do not decide the exit code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tolerance {
+    None,
+    /// Those that a later round may mend. The last round's report decides.
+    UntilLastRound,
+    /// The user takes whatever can be copied.
+    All,
 }
 
 pub(super) struct Screen<'a> {
     output: &'a mut Output,
     json: bool,
+    tolerance: Tolerance,
     metrics: Option<Arc<Metrics>>,
     lines: MultiProgress,
     total: ProgressBar,
@@ -44,12 +56,18 @@ pub(super) struct Screen<'a> {
 }
 
 impl<'a> Screen<'a> {
-    pub(super) fn new(output: &'a mut Output, json: bool, metrics: Option<Arc<Metrics>>) -> Self {
+    pub(super) fn new(
+        output: &'a mut Output,
+        json: bool,
+        tolerance: Tolerance,
+        metrics: Option<Arc<Metrics>>,
+    ) -> Self {
         let lines = output.progress_lines();
         let total = lines.add(Output::bar_of("{wide_bar} {percent:>3}% {msg}", ""));
         Self {
             output,
             json,
+            tolerance,
             metrics,
             lines,
             total,
@@ -67,6 +85,7 @@ impl<'a> Screen<'a> {
         self.lines.suspend(|| match level {
             Level::Info => self.output.info(message),
             Level::Warning => self.output.warn(message),
+            Level::Damage => self.output.damage(message),
             Level::Error => self.output.error(message),
         });
     }
@@ -125,10 +144,10 @@ impl Observer for Screen<'_> {
         match event {
             Event::Skipped(item) => {
                 if self.listed.insert(item.clone()) {
-                    self.print(level_of(item), item);
+                    self.print(level_of(item, self.tolerance), item);
                 }
             }
-            Event::Gap(gap) => self.print(Level::Error, gap),
+            Event::Gap(gap) => self.print(Level::Damage, gap),
             Event::TopicDeleted(topic) => {
                 self.print(Level::Warning, Notice::TopicDeleted { topic: topic.to_string() });
             }
@@ -150,7 +169,7 @@ impl Observer for Screen<'_> {
                 self.print(Level::Info, format_args!("caught up with {partitions} in {elapsed}; following"));
             }
             Event::Partition(partition, event) => {
-                self.pending.entry(message_of(event)).or_default().push(partition.clone());
+                self.pending.entry(message_of(event, self.tolerance)).or_default().push(partition.clone());
             }
         }
     }
@@ -188,8 +207,8 @@ impl Observer for Screen<'_> {
     }
 }
 
-fn level_of(item: &SkippedItem) -> Level {
-    if item.is_failure {
+fn level_of(item: &SkippedItem, tolerance: Tolerance) -> Level {
+    if item.is_failure && tolerance == Tolerance::None {
         Level::Error
     } else if item.is_routine() {
         Level::Info
@@ -198,12 +217,21 @@ fn level_of(item: &SkippedItem) -> Level {
     }
 }
 
-fn message_of(event: PartitionEvent<'_>) -> (Level, String) {
+fn level_of_stop(error: &PartitionError, tolerance: Tolerance) -> Level {
+    match error {
+        PartitionError::Damaged(_) => Level::Damage,
+        _ if tolerance == Tolerance::All => Level::Warning,
+        _ => Level::Error,
+    }
+}
+
+fn message_of(event: PartitionEvent<'_>, tolerance: Tolerance) -> (Level, String) {
     match event {
-        PartitionEvent::Rejected(why) => (Level::Error, why.to_owned()),
+        PartitionEvent::Rejected(why) if tolerance != Tolerance::None => (Level::Warning, why.to_string()),
+        PartitionEvent::Rejected(why) => (level_of_stop(why, tolerance), why.to_string()),
         PartitionEvent::Retrying(why) => (Level::Warning, format!("{why}; retrying")),
         PartitionEvent::Resumed => (Level::Info, "copying again".to_owned()),
-        PartitionEvent::Stopped(why) => (Level::Error, format!("stopped: {why}")),
+        PartitionEvent::Stopped(why) => (level_of_stop(why, tolerance), format!("stopped: {why}")),
         PartitionEvent::Cut(divergence) => (Level::Warning, format!("{divergence}, which are cut")),
         PartitionEvent::LostInTarget => {
             (Level::Warning, "the target no longer has all that was copied, so it is copied again".to_owned())

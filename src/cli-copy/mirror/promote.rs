@@ -9,7 +9,7 @@ use anyhow::bail;
 use klamm_cli_base::args::DryRun;
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, in_one_line, usage};
-use klamm_cli_base::output::{Output, Table, warn_directly};
+use klamm_cli_base::output::{Output, Severity, Table, warn_directly};
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::{MirrorState, MirrorTopic, MirrorTransaction, MirrorWrite, Mirrors};
 use klamm_client::{ClientError, Cluster};
@@ -48,11 +48,11 @@ Examples:
   klamm mirror promote --from @main -b @standby orders --execute
   klamm mirror promote -b @standby --force --execute         # the source is lost")]
 pub(super) struct Args {
-    /// Topics, in which * matches any text [default: all mirrors, or with --from all of that source]
+    /// Topics: orders, web*, ^regex [default: all mirrors, or with --from all of that source]
     #[arg(value_name = "TOPIC", value_parser = parse_pattern)]
     topics: Vec<String>,
 
-    /// Leave out these topics, in which * matches any text
+    /// Leave out these topics: orders, web*, ^regex
     #[arg(long, value_name = "TOPIC", value_parser = parse_pattern, value_delimiter = ',')]
     exclude: Vec<String>,
 
@@ -453,15 +453,13 @@ impl<'a> Promotion<'a> {
         let options = super::run::target_options(&self.target, source.cluster(), None, Scope::Nothing).await;
         let mut target =
             MirrorTarget::new(self.target.clone(), options, self.args.save_to.clone(), warn_directly).await?;
-        copying::copy(
-            Arc::clone(source) as Arc<dyn Source>,
-            &mut target,
-            &super::run::options(patience),
-            false,
-            None,
-            output,
-        )
-        .await
+        let source = Arc::clone(source) as Arc<dyn Source>;
+        let options = super::run::options(patience);
+        if self.args.force {
+            copying::copy_what_is_reachable(source, &mut target, &options, output).await
+        } else {
+            copying::copy(source, &mut target, &options, false, None, output).await
+        }
     }
 
     /// Copies until two rounds end at the same offsets with no transaction open. Any other result is an error.
@@ -479,6 +477,10 @@ impl<'a> Promotion<'a> {
             match exit_of(&report, false) {
                 _ if report.interrupted => return Err(Exit::Interrupted.into()),
                 Exit::Done if !lacks_group => {}
+                Exit::Damage if !lacks_group && report.has_failed() => {
+                    output.damage(INCOMPLETE);
+                    return Err(Exit::Damage.into());
+                }
                 Exit::Damage if !lacks_group => exit = Exit::Damage,
                 _ => bail!(INCOMPLETE),
             }
@@ -546,7 +548,11 @@ impl<'a> Promotion<'a> {
             match ClusterSource::new(source.clone(), topics).without_access().describe().await {
                 Ok(description) => description,
                 Err(error) => {
-                    output.warn(format_args!("cannot tell whether the source has more records: {error}"));
+                    let severity = if self.args.force { Severity::Warning } else { Severity::Failure };
+                    output.report(
+                        severity,
+                        format_args!("cannot tell whether the source has more records: {error}"),
+                    );
                     return BTreeMap::new();
                 }
             };
@@ -590,7 +596,7 @@ impl<'a> Promotion<'a> {
             description.groups.retain(|group| !group.offsets.is_empty());
             let skipped = groups::commit(&self.target, description.groups, Existing::Advance).await;
             for item in skipped.iter().filter(|item| item.kind == SkippedKind::Group) {
-                output.warn(format_args!(
+                output.error(format_args!(
                     "group {} could not be given the source's latest offsets, and may repeat records",
                     item.name
                 ));

@@ -35,7 +35,8 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// that cannot be copied stops with a message while the others continue. The process ends when all its topics are
 /// promoted.
 ///
-/// Exit codes: 1 if a partition or a group could not be copied, 3 if the source deleted records before they were copied.
+/// Exit codes: 1 if a partition or a group could not be copied, or else 3 if the source has a corrupt batch, or deleted
+/// records before they were copied.
 #[derive(Debug, clap::Args)]
 #[command(
     mut_arg("from", |arg| arg.required(true)),

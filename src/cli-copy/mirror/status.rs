@@ -31,12 +31,12 @@ Examples:
   klamm mirror status --from @main -b @standby orders --partitions
   klamm mirror status --from @main -b @standby --fail-above 1m || alert")]
 pub(super) struct Args {
-    /// Topics and partitions: orders, orders:0,2-4, ^pattern, or with * for any text [default: all that are or were copies]
+    /// Topics and partitions: orders, orders:0,2-4, web*, ^regex [default: all that are or were copies]
     #[arg(value_name = "TOPIC", value_parser = parse_topics)]
     topics: Vec<String>,
 
-    /// Leave out these topics: orders, ^pattern, or with * for any text
-    #[arg(long, value_name = "TOPIC", value_parser = parse_excluded, value_delimiter = ',')]
+    /// Leave out these topics: orders, web*, ^regex
+    #[arg(long, value_name = "TOPIC", value_parser = parse_pattern, value_delimiter = ',')]
     exclude: Vec<String>,
 
     /// Show each partition
@@ -106,45 +106,20 @@ fn parse_topics(text: &str) -> Result<String, String> {
     TopicSelector::unless_plain(text)?.map_or_else(|| parse_pattern(text), |_| Ok(text.to_owned()))
 }
 
-fn parse_excluded(text: &str) -> Result<String, String> {
-    if text.starts_with('^') { parse_topics(text) } else { parse_pattern(text) }
-}
-
-fn selector_of(text: &str) -> Option<TopicSelector> {
-    TopicSelector::unless_plain(text).ok().flatten()
-}
-
-/// The arguments as names and `*`, which is all that a [`Selection`] has.
+/// The arguments without their partitions. Fails if a pattern matches no topic of either cluster.
 async fn selection(args: &Args, target: &Cluster, source: Option<&Cluster>) -> anyhow::Result<Selection> {
-    let split = |texts: &[String]| {
-        let (patterns, names): (Vec<_>, Vec<_>) = texts.iter().partition(|text| text.starts_with('^'));
-        let names =
-            names.into_iter().map(|text| selector_of(text).map_or_else(|| text.clone(), |it| it.to_string()));
-        (Vec::from_iter(patterns.into_iter().filter_map(|text| selector_of(text))), Vec::from_iter(names))
-    };
-    let ((wanted, topics), (unwanted, exclude)) = (split(&args.topics), split(&args.exclude));
-    let mut selection = Selection { topics, exclude };
-    if wanted.is_empty() && unwanted.is_empty() {
-        return Ok(selection);
-    }
-    let mut existing = Vec::new();
-    for cluster in source.into_iter().chain([target]) {
-        existing.extend(selector::topics_of_cluster(cluster).await?);
-    }
-    selector::resolve(&wanted, &existing)?;
-    // A name would have to be a mirror already, so a pattern becomes `*` without the other topics.
-    for name in existing {
-        let matches = |patterns: &[TopicSelector]| patterns.iter().any(|it| it.has_topic(&name));
-        if matches(&unwanted)
-            || !(wanted.is_empty() || matches(&wanted) || selection.names(&TopicName::new(&name)?))
-        {
-            selection.exclude.push(name);
+    let selectors = Vec::from_iter(args.topics.iter().filter_map(|text| text.parse::<TopicSelector>().ok()));
+    if selector::has_pattern(&selectors) {
+        let mut existing = Vec::new();
+        for cluster in source.into_iter().chain([target]) {
+            existing.extend(selector::topics_of_cluster(cluster).await?);
         }
+        selector::resolve(&selectors, &existing)?;
     }
-    if !wanted.is_empty() {
-        selection.topics.push("*".to_owned());
-    }
-    Ok(selection)
+    Ok(Selection {
+        topics: selectors.iter().map(ToString::to_string).collect(),
+        exclude: args.exclude.clone(),
+    })
 }
 
 /// Narrows a topic to the partitions that `topics` name, if they name any.

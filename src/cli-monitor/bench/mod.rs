@@ -65,7 +65,7 @@ enum Bench {
 #[derive(Debug, Clone, clap::Args)]
 struct CommonArgs {
     /// Existing topics; connections are distributed over all their partitions. consume and connect also take
-    /// orders:0,2-4 and ^pattern
+    /// orders:0,2-4, web* and ^regex
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
 

@@ -13,7 +13,7 @@ use klamm_cli_base::listen::parse_listen;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, partition_hint};
 use klamm_cli_base::selector::no_match;
-use klamm_client::{Bootstrap, ClientOptions, Cluster, ClusterMetadata};
+use klamm_client::{Bootstrap, ClientOptions, Cluster, ClusterMetadata, TopicPattern};
 use regex::Regex;
 use scrapes::Scrapes;
 use snapshot::Snapshot;
@@ -48,11 +48,11 @@ pub struct Args {
 /// The topics and groups to export.
 #[derive(Debug, Clone, Default, clap::Args)]
 struct Chosen {
-    /// Only topics whose name matches this pattern, or partitions: orders:0,2-4
+    /// Only these topics or partitions: web*, orders:0,2-4, or a regular expression that matches anywhere in the name
     #[arg(long, value_name = "PATTERN")]
     topics: Option<TopicFilter>,
 
-    /// Exclude topics whose name matches this pattern, or partitions: orders:0,2-4
+    /// Exclude these topics or partitions, written as for --topics
     #[arg(long, value_name = "PATTERN")]
     exclude_topics: Option<TopicFilter>,
 
@@ -72,7 +72,8 @@ struct Chosen {
 #[derive(Debug, Clone)]
 enum TopicFilter {
     /// As in kafka_exporter, it needs no `^`, and matches internal topics too.
-    Pattern(Regex),
+    Regex(Regex),
+    Wildcard(TopicPattern),
     Partitions(Partitions),
 }
 
@@ -80,9 +81,16 @@ impl std::str::FromStr for TopicFilter {
     type Err = regex::Error;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
+        // The filters of kafka_exporter are full of `.*`.
+        if text.contains('*')
+            && !text.contains(".*")
+            && let Ok(pattern) = text.parse()
+        {
+            return Ok(Self::Wildcard(pattern));
+        }
         match text.parse::<Partitions>() {
             Ok(named) if !named.is_whole() => Ok(Self::Partitions(named)),
-            _ => Regex::new(text).map(Self::Pattern),
+            _ => Regex::new(text).map(Self::Regex),
         }
     }
 }
@@ -90,7 +98,8 @@ impl std::str::FromStr for TopicFilter {
 impl TopicFilter {
     fn matches(&self, topic: &str, partition: i32) -> bool {
         match self {
-            Self::Pattern(pattern) => pattern.is_match(topic),
+            Self::Regex(regex) => regex.is_match(topic),
+            Self::Wildcard(pattern) => pattern.is_match(topic),
             Self::Partitions(named) => named.names(topic, partition),
         }
     }
@@ -105,10 +114,12 @@ impl Chosen {
     /// The warning if `--topics` asks for something that the cluster does not have.
     fn missing_in(&self, metadata: &ClusterMetadata) -> Option<String> {
         match self.topics.as_ref()? {
-            TopicFilter::Pattern(pattern) if metadata.topics.keys().any(|name| pattern.is_match(name)) => {
+            TopicFilter::Regex(regex) if metadata.topics.keys().any(|name| regex.is_match(name)) => None,
+            TopicFilter::Regex(regex) => Some(no_match(regex) + &partition_hint(regex.as_str())),
+            TopicFilter::Wildcard(pattern) if metadata.topics.keys().any(|name| pattern.is_match(name)) => {
                 None
             }
-            TopicFilter::Pattern(pattern) => Some(no_match(pattern) + &partition_hint(pattern.as_str())),
+            TopicFilter::Wildcard(pattern) => Some(no_match(pattern)),
             TopicFilter::Partitions(named) => match metadata.topics.get(named.topic.as_str()) {
                 Some(topic) => {
                     named.missing_among(&Vec::from_iter(topic.partitions.iter().map(|it| it.partition)))
@@ -178,5 +189,9 @@ mod tests {
         let names = ["order", "orders", "for", "x"];
         assert_eq!(names.map(|name| chosen.has_partition(name, 0)), [true, false, false, false]);
         assert_eq!(names.map(|name| chosen.has_group(name)), [true; 4]);
+        for (text, expected) in [("or*", [true, true, false, false]), ("or.*", [true, true, true, false])] {
+            let chosen = Chosen { topics: pattern(text), ..Default::default() };
+            assert_eq!(names.map(|name| chosen.has_partition(name, 0)), expected, "{text}");
+        }
     }
 }

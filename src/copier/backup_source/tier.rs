@@ -78,7 +78,7 @@ pub(super) async fn describe(
             }
             Err(PartitionError::Transient(_)) => postpone(description, &partition),
             // Reading the partition reports the error.
-            Ok(false) | Err(PartitionError::Permanent(_)) => {}
+            Ok(false) | Err(_) => {}
         }
     }
     Ok(())

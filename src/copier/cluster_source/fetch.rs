@@ -260,7 +260,7 @@ impl ClusterSource {
                     not_authorized_message(self.cluster.options(), "read", &topic)
                 ))
             }
-            ErrorCode::CorruptMessage => PartitionError::Permanent(format!(
+            ErrorCode::CorruptMessage => PartitionError::Damaged(format!(
                 "the source cannot read its batch at offset {} (CORRUPT_MESSAGE); check its log with {}",
                 cursor.offset,
                 suggest!("verify").at(&self.cluster.options().target_flags)

@@ -2,7 +2,7 @@
 //! error. But they deny a request for such a name whether or not the topic exists.
 
 use klamm_client::denial::not_authorized_message;
-use klamm_client::{ClientError, Cluster, Topics};
+use klamm_client::{ClientError, Cluster, TopicPattern, Topics};
 use klamm_protocol::ErrorCode;
 use klamm_security::authorization::ResourceType;
 use klamm_security::authorization::acl::{PatternType, Permission};
@@ -13,6 +13,20 @@ use crate::{Acl, Selection, SkippedItem, SkippedKind};
 /// Stands for the `*` of a pattern, in a name that no rule is meant for.
 const ANY_TEXT: &str = "klamm-any-topic";
 
+/// The characters of a topic's name with which a regular expression begins.
+fn literal_prefix(expression: &str) -> String {
+    let is_literal = |it: char| it.is_ascii_alphanumeric() || it == '_' || it == '-';
+    let mut prefix = String::new();
+    let mut characters = expression.chars();
+    loop {
+        match characters.next() {
+            Some(character) if is_literal(character) => prefix.push(character),
+            Some('\\') if characters.next() == Some('.') => prefix.push('.'),
+            _ => return prefix,
+        }
+    }
+}
+
 /// A warning if the client may not describe some names that `selection` includes. `acls` are the cluster's, if they are known.
 pub async fn hidden_topics(
     cluster: &Cluster,
@@ -22,7 +36,12 @@ pub async fn hidden_topics(
     let mut patterns =
         if selection.topics.is_empty() { vec!["*".to_owned()] } else { selection.topics.clone() };
     // A topic that is given by its name is reported by its name.
-    patterns.retain(|pattern| pattern.contains('*'));
+    patterns.retain(|pattern| TopicPattern::is_pattern(pattern));
+    for pattern in &mut patterns {
+        if let Some(expression) = pattern.strip_prefix('^') {
+            *pattern = literal_prefix(expression) + "*";
+        }
+    }
     if patterns.is_empty() {
         return Ok(None);
     }

@@ -93,7 +93,7 @@ impl Logs {
                 log.ok_or_else(|| PartitionError::Permanent("it is not in the directory".to_owned()))?;
             let read = self.read(cursor, log, share.min(room)).map_err(|error| {
                 self.is_damaged.fetch_or(error.is_damage(), Ordering::Relaxed);
-                PartitionError::Permanent(match error {
+                let why = match error {
                     ReadError::Batch { source: BatchError::OldMagic { .. }, .. } => {
                         let dir = log.parts().find_map(|(reader, _)| reader.dir().parent());
                         let source = TargetFlags::default().with("-d", dir.unwrap_or(Path::new(".")));
@@ -103,7 +103,8 @@ impl Logs {
                         )
                     }
                     _ => error.to_string(),
-                })
+                };
+                PartitionError::stop(why, error.is_damage())
             })?;
             if let Read::Batches { bytes, .. } = &read {
                 room = room.saturating_sub(bytes.len());

@@ -238,7 +238,7 @@ fn explain_full_disk(error: CopyError, path: &Path) -> CopyError {
 }
 
 fn permanent(error: &CopyError) -> PartitionError {
-    PartitionError::Permanent(error.to_string())
+    PartitionError::stop(error.to_string(), error.is_damage())
 }
 
 impl Target for DirectoryTarget {

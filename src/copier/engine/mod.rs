@@ -327,8 +327,8 @@ impl Engine<'_> {
         partition.describe(bounds);
         let is_reading = matches!(partition.state, State::Reading { .. });
         let why = match (&partition.state, rejection) {
-            (State::Rejected(before), Some(PartitionError::Permanent(why))) if before == why => return,
-            (_, Some(PartitionError::Permanent(why))) => {
+            (State::Rejected(before), Some(why)) if before == why => return,
+            (_, Some(why @ (PartitionError::Permanent(_) | PartitionError::Damaged(_)))) => {
                 partition.set_state(State::Rejected(why.clone()));
                 return self.observer.event(Event::Partition(name, PartitionEvent::Rejected(why)));
             }

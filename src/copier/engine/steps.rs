@@ -229,7 +229,7 @@ impl Engine<'_> {
     pub(super) fn fail(&mut self, name: &TopicPartition, error: PartitionError) {
         let Some(partition) = self.partitions.all.get_mut(name) else { return };
         let why = match error {
-            PartitionError::Permanent(why) => why,
+            PartitionError::Permanent(_) | PartitionError::Damaged(_) => error,
             PartitionError::Transient(why) => {
                 let lasted = partition.back_off(self.clock.elapsed());
                 if self.options.follow.is_some() || lasted < self.options.patience {
@@ -238,7 +238,10 @@ impl Engine<'_> {
                     }
                     return;
                 }
-                format!("{why}; gave up after {}", print_duration(self.options.patience))
+                PartitionError::Permanent(format!(
+                    "{why}; gave up after {}",
+                    print_duration(self.options.patience)
+                ))
             }
         };
         partition.set_state(State::Stopped(why.clone()));

@@ -258,7 +258,7 @@ impl Reading {
             {
                 let why =
                     format!("the source's batch at offset {base} is out of order: offset {next} is expected");
-                return Err(Step::Failed(PartitionError::Permanent(why)));
+                return Err(Step::Failed(PartitionError::Damaged(why)));
             }
             accepted.bytes.end += header.size();
             accepted.first_offset.get_or_insert(base);
@@ -357,16 +357,16 @@ impl Reading {
 }
 
 fn unreadable(topic: &TopicName, source: &TargetFlags, offset: i64, error: &BatchError) -> Step {
-    Step::Failed(PartitionError::Permanent(match error {
-        BatchError::OldMagic { magic } => format!(
+    Step::Failed(match error {
+        BatchError::OldMagic { magic } => PartitionError::Permanent(format!(
             "the record at offset {offset} has message format v{magic}, from before Kafka 0.11, which cannot be copied \
              as it is; {}",
             old_format_remedy(topic, source, &TargetFlags::default().with("-d", "DIR"))
-        ),
-        error => format!(
+        )),
+        error => PartitionError::Damaged(format!(
             "the source's batch at offset {offset} is corrupt: {error}; check the source's log directory with 'klamm verify DIR'"
-        ),
-    }))
+        )),
+    })
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ fn run(step: Option<Step>) -> Run {
 #[track_caller]
 fn error_message(step: Option<Step>) -> String {
     match step {
-        Some(Step::Failed(PartitionError::Permanent(why))) => why,
+        Some(Step::Failed(PartitionError::Permanent(why) | PartitionError::Damaged(why))) => why,
         other => panic!("{other:?}"),
     }
 }
