@@ -50,7 +50,7 @@ Examples:
   klamm configs get topic:orders -d /var/lib/klamm")]
 struct GetArgs {
     /// topic:NAME, broker:ID, broker (all brokers), group:NAME, client:NAME, user:NAME,
-    /// user:NAME/client:NAME, ip:ADDRESS, client-metrics:NAME or broker-logger:ID; topic:^PATTERN for several topics
+    /// user:NAME/client:NAME, ip:ADDRESS, client-metrics:NAME or broker-logger:ID; topic:web* or topic:^REGEX for several topics
     #[arg(value_name = "ENTITY", value_parser = parse_entities)]
     entity: Entities,
 
@@ -78,7 +78,9 @@ enum Entities {
 
 fn parse_entities(text: &str) -> Result<Entities, String> {
     match text.strip_prefix("topic:") {
-        Some(pattern) if pattern.starts_with('^') => pattern.parse().map(Entities::Topics),
+        Some(pattern) if klamm_client::TopicPattern::is_pattern(pattern) => {
+            pattern.parse().map(Entities::Topics)
+        }
         _ => text.parse().map(Entities::One),
     }
 }

@@ -17,7 +17,7 @@ use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Exit, bad_file, block_on, has_failed, is_signalled, usage};
 use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
-use crate::output::{Output, warn_directly};
+use crate::output::{Output, error_directly, warn_directly};
 use crate::providers;
 
 /// Used if neither a flag nor the environment selects a target.
@@ -188,6 +188,7 @@ impl ClientProperties {
         let mut config = ClientConfig::default();
         config.client.bootstrap_timeout = timeout;
         config.client.warn = |message| warn_directly(message);
+        config.client.report_omission = |message| error_directly(message);
         config.client.properties_flag = self.second_cluster.map(|flags| flags.file_flag);
         config.client.is_stopping = is_signalled;
         fn pairs(all: &[(String, String)]) -> impl Iterator<Item = (&str, &str)> {

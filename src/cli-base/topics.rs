@@ -6,7 +6,21 @@ use klamm_client::admin::{ConfigResource, EARLIEST, LATEST};
 use klamm_client::{ClientError, Cluster, ClusterMetadata, IsolationLevel, TopicMetadata};
 use klamm_config::ConfigSource;
 pub use klamm_directory::topics::{PartitionView, TierView, TopicView};
+use klamm_protocol::ErrorCode;
 use klamm_types::{TopicName, TopicPartition, suggest};
+
+use crate::output::error_directly;
+
+/// Leaves a detail unknown. That is an error, unless the cluster lacks the detail or keeps it from this client.
+pub fn or_report<T>(what: &str, result: Result<T, ClientError>) -> Option<T> {
+    if let Err(error) = &result
+        && !error.is_refusal()
+        && !error.code().is_some_and(ErrorCode::is_unknown_topic)
+    {
+        error_directly(format_args!("cannot look up {what}: {error}"));
+    }
+    result.ok()
+}
 
 /// All topics, with only the fields that a Metadata response has.
 pub fn outline(metadata: &ClusterMetadata) -> Vec<TopicView> {
@@ -115,7 +129,7 @@ async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], errors: &mut V
     };
     for configs in described {
         if let Some(error) = configs.error {
-            cluster.or_warn::<()>(&format!("the settings of topic {}", configs.name), Err(error.into()));
+            or_report::<()>(&format!("the settings of topic {}", configs.name), Err(error.into()));
             continue;
         }
         let Some(view) = topics.iter_mut().find(|topic| topic.topic == configs.name) else { continue };
@@ -132,7 +146,7 @@ async fn add_configs(cluster: &Cluster, topics: &mut [TopicView], errors: &mut V
 /// The ELR stays empty if the brokers do not report it.
 async fn add_eligible_leaders(cluster: &Cluster, topics: &mut [TopicView]) {
     let names: Vec<&str> = topics.iter().map(|topic| topic.topic.as_str()).collect();
-    let eligible = cluster.or_warn("the eligible leader replicas", cluster.eligible_leaders(&names).await);
+    let eligible = or_report("the eligible leader replicas", cluster.eligible_leaders(&names).await);
     for (partition, replicas) in eligible.unwrap_or_default() {
         if let Some(view) = find(topics, &partition) {
             view.elr = replicas;

@@ -162,18 +162,7 @@ impl Command {
 pub fn command() -> clap::Command {
     let mut command = Cli::command();
     command.build();
-    let command = NEED_A_CLUSTER.iter().fold(command, |command, path| without_dir(command, path));
-    // Not `mut_subcommand`, which moves the command to the end of the list.
-    command.mut_subcommands(|below| {
-        if below.get_name() == "transactions" { below.mut_subcommands(without_dir_variable) } else { below }
-    })
-}
-
-/// Corrects the help of `-d` for a command that does not read `KLAMM_DIR`.
-fn without_dir_variable(command: clap::Command) -> clap::Command {
-    const HELP: &str =
-        "Use a klamm or Apache Kafka log directory; no running broker is needed. KLAMM_DIR is not read";
-    command.mut_args(|arg| if arg.get_id() == "dir" { arg.help(HELP) } else { arg })
+    NEED_A_CLUSTER.iter().fold(command, |command, path| without_dir(command, path))
 }
 
 /// The commands that cannot work on a directory; a name stands for all commands below it.
@@ -277,6 +266,10 @@ fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output
     }
     if let Some(exit) = error.downcast_ref::<Exit>() {
         return output.verdict(*exit).into();
+    }
+    if klamm_directory::contents::is_damage(error) {
+        output.damage(in_one_line(error));
+        return output.verdict(Exit::Damage).into();
     }
     let is_no_broker = matches!(error.downcast_ref(), Some(ClientError::NoBroker { .. }));
     let remedy =

@@ -9,18 +9,54 @@ use clap::{ArgMatches, CommandFactory};
 use klamm_cli_base::UNOPTIMIZED;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, print_usage};
+use klamm_cli_base::selector::is_like_a_pattern;
 use klamm_directory::paths::split;
 use klamm_observe::printable;
 use klamm_storage::rescue;
 
 use crate::{Cli, command, flag_aliases, help, scripts};
 
+/// The commands whose subcommand `list` may be left out.
+const LISTING: [&str; 7] = ["acls", "groups", "quotas", "schemas", "topics", "transactions", "users"];
+
 /// Parses a command line of klamm, of one of Kafka's scripts, or of kcat.
 pub(crate) fn parse(args: Vec<OsString>, output: &mut Output) -> Result<ArgMatches, clap::Error> {
     let typed = args.clone();
-    let matches = parse_with_aliases(&scripts::expand_script_name(args))?;
+    let line = scripts::expand_script_name(args);
+    let matches = parse_with_aliases(&line).or_else(|error| parse_as_list(&line, error))?;
     scripts::differences::report(&typed, &matches, output);
     Ok(matches)
+}
+
+/// Parses `line`, which has failed with `error`, as the `list` of a command that it names without a subcommand.
+fn parse_as_list(line: &[OsString], mut error: clap::Error) -> Result<ArgMatches, clap::Error> {
+    if error.kind() == ErrorKind::DisplayHelp {
+        return Err(error);
+    }
+    for (at, word) in line.iter().enumerate().skip(1) {
+        let Some(noun) = LISTING.into_iter().find(|noun| word == noun) else { continue };
+        match parse_with_aliases(&[&line[..=at], &["list".into()], &line[at + 1..]].concat()) {
+            Ok(matches) if is_plain_list(&matches, noun) => return Ok(matches),
+            // A flag of `list` has a wrong value.
+            Err(own) if own.kind() == ErrorKind::ValueValidation && is_flag(line.get(at + 1)) => error = own,
+            _ => {}
+        }
+    }
+    Err(error)
+}
+
+fn is_flag(word: Option<&OsString>) -> bool {
+    word.is_some_and(|word| word.as_encoded_bytes().starts_with(b"-"))
+}
+
+/// Whether it is the `list` of `noun`, and its first argument, if any, is a pattern. A name may be a mistyped subcommand.
+fn is_plain_list(matches: &ArgMatches, noun: &str) -> bool {
+    let tree = command();
+    let list = tree.find_subcommand(noun).and_then(|it| it.find_subcommand("list"));
+    let given = matches.subcommand_matches(noun).and_then(|it| it.subcommand_matches("list"));
+    let (Some(list), Some(given)) = (list, given) else { return false };
+    let mut words = list.get_positionals().filter_map(|it| given.get_raw(it.get_id().as_str())).flatten();
+    words.next().is_none_or(|word| is_like_a_pattern(&word.to_string_lossy()))
 }
 
 /// Parses a command line; if that fails, tries again with the flag aliases of other tools translated.

@@ -84,7 +84,7 @@ pub(super) async fn of_cluster(
         }
     }
     if unknown > 0 {
-        output.warn(format_args!("skipped {unknown} ACL(s) with values from a newer Kafka version"));
+        output.error(format_args!("skipped {unknown} ACL(s) with values from a newer Kafka version"));
     }
     Ok(found)
 }

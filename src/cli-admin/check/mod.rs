@@ -42,7 +42,7 @@ Examples:
   klamm check --replace /etc/kafka/server.properties -b kafka1:9092
   klamm check --replace /etc/kafka/server.properties --with kafka -b kafka1:9092")]
 pub struct Args {
-    /// Also check a topic: its leaders, and your permission to read or write it; may be repeated, or be a pattern that begins with ^
+    /// Also check a topic: its leaders, and your permission to read or write it; may be repeated, or be a pattern: web*, ^regex
     #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
     topic: Vec<String>,
 

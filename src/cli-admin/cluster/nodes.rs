@@ -1,10 +1,8 @@
 //! `cluster nodes`, `cluster id` and `cluster unregister`.
 
-use std::collections::BTreeMap;
-
 use klamm_cli_base::args::{Connection, DryRun};
 use klamm_cli_base::exit::{Exit, block_on};
-use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::output::{Output, Severity, Table};
 use klamm_cli_base::programs::{self, Program};
 use klamm_client::admin::{Quorum, QuorumMember, RegisteredBroker, concurrently};
 use klamm_client::{Cluster, ClusterMetadata, Topics};
@@ -21,17 +19,13 @@ Exit code 4: with --fail-if-fenced, a broker is fenced or does not respond.
 
 Examples:
   klamm cluster nodes
-  klamm cluster nodes --programs | grep kafka
+  klamm cluster nodes | grep kafka
   klamm cluster nodes --json | jq 'select(.fenced)'
   klamm cluster nodes --fail-if-fenced || alert")]
 pub(super) struct Args {
     /// Exit with 4 if a broker is fenced or does not respond, and with 1 if the quorum has no leader
     #[arg(long)]
     fail_if_fenced: bool,
-
-    /// Add the column PROGRAM, which a terminal always gets
-    #[arg(long)]
-    programs: bool,
 
     /// Print one JSON object per line: node, host, port, rack, state, fenced, quorum, replicas, leaders, program, version
     #[arg(long)]
@@ -92,7 +86,9 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let quorum = match cluster.retrying_for(args.connection.timeout.time).quorum().await {
             Ok(quorum) => Some(quorum),
             Err(error) => {
-                output.warn(format_args!("cannot describe the quorum: {error}"));
+                // A managed cluster, or one with ZooKeeper, has no quorum to show.
+                let severity = if error.is_refusal() { Severity::Warning } else { Severity::Failure };
+                output.report(severity, format_args!("cannot describe the quorum: {error}"));
                 None
             }
         };
@@ -106,10 +102,8 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let members = quorum.iter().flat_map(|quorum| &quorum.nodes);
         let controllers = members.filter(|node| !registered.contains_key(&node.id)).map(Row::of_controller);
 
-        let shows_programs = args.programs || output.is_terminal();
-        let headings = [">NODE", "ADDRESS", "RACK", "STATE", "QUORUM", ">REPLICAS", ">LEADERS"];
-        let mut table = Table::new(headings.into_iter().chain(shows_programs.then_some("PROGRAM")));
-        let mut by_program: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut table =
+            Table::new([">NODE", "ADDRESS", "RACK", "STATE", "QUORUM", ">REPLICAS", ">LEADERS", "PROGRAM"]);
         for Row { id, mut object, cells } in brokers.chain(controllers) {
             let program = programs.get(&id);
             if args.json {
@@ -119,16 +113,11 @@ pub(super) fn show(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
                 continue;
             }
             let program = program.map_or_else(|| "unknown".to_owned(), ToString::to_string);
-            by_program.entry(program.clone()).or_default().push(id.to_string());
-            table.row(cells.into_iter().chain(shows_programs.then_some(program)));
+            table.row(cells.into_iter().chain([program]));
         }
         output.table(&table)?;
         if !args.json {
             output.info(format_args!("cluster {cluster_id}"));
-        }
-        if !shows_programs && by_program.len() > 1 {
-            let lists = by_program.iter().map(|(program, ids)| format!("{program} on {}", ids.join(",")));
-            output.info(format_args!("programs: {}", lists.collect::<Vec<_>>().join("; ")));
         }
         silent.iter().for_each(|message| output.warn(message));
         let is_any_down = !silent.is_empty() || registered.values().any(|broker| broker.is_fenced);

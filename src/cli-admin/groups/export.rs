@@ -25,7 +25,7 @@ pub(super) struct ExportArgs {
     #[command(flatten)]
     which: GroupSelection,
 
-    /// Only these topics and partitions, or a ^pattern; may be repeated
+    /// Only these topics and partitions: orders:0,2-4, web*, ^regex; may be repeated
     #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
     topic: Vec<TopicSelector>,
 

@@ -42,7 +42,7 @@ pub(super) struct LagArgs {
     #[arg(value_name = "GROUP")]
     groups: Vec<String>,
 
-    /// Only these topics and partitions, or a ^pattern; may be repeated
+    /// Only these topics and partitions: orders:0,2-4, web*, ^regex; may be repeated
     #[arg(long, value_name = "TOPIC[:PARTITIONS]")]
     topic: Vec<TopicSelector>,
 

@@ -22,7 +22,7 @@ pub use offsets_file::parse_file as read_offsets;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm groups list -d data
+  klamm groups -d data                         # the same as groups list
   klamm groups lag billing --watch
   klamm groups lag --fail-above 10000          # exit 4 if any group's lag is larger
   klamm groups reset billing orders --to @-1h  # shows what it would change

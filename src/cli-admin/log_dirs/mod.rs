@@ -30,7 +30,7 @@ pub struct Args {
     #[command(subcommand)]
     action: Option<Action>,
 
-    /// Only these topics and partitions: orders, orders:0,2-4, ^pattern [default: all]
+    /// Only these topics and partitions: orders, orders:0,2-4, web*, ^regex [default: all]
     #[arg(value_name = "TOPIC[:PARTITIONS]")]
     topics: Vec<TopicSelector>,
 

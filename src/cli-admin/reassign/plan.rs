@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::exit::{Exit, block_on, usage};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, Severity};
 use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_client::admin::{Reassignment, RegisteredBroker};
@@ -46,7 +46,7 @@ Examples:
   klamm reassign plan orders --replication-factor 3
   klamm reassign plan orders:0-5 --brokers 4,5,6")]
 pub(super) struct Args {
-    /// Topics and partitions: orders, orders:0,2-4, ^pattern [default: all, including internal topics]
+    /// Topics and partitions: orders, orders:0,2-4, web*, ^regex [default: all, including internal topics]
     #[arg(value_name = "TOPIC[:PARTITIONS]")]
     topics: Vec<TopicSelector>,
 
@@ -174,7 +174,12 @@ async fn assignments(
     let mut ongoing = match cluster.list_reassignments().await {
         Ok(ongoing) => ongoing,
         Err(error) => {
-            output.warn(format_args!("the plan is right only if nothing is being reassigned: {error}"));
+            // A cluster that does not let this client list moves does not let it run the plan either.
+            let severity = if error.is_refusal() { Severity::Warning } else { Severity::Failure };
+            output.report(
+                severity,
+                format_args!("the plan is right only if nothing is being reassigned: {error}"),
+            );
             return Ok((cluster.metadata(Topics::All).await?, Ongoing::new()));
         }
     };

@@ -28,7 +28,7 @@ Examples:
   klamm reassign status plan.json && echo done
   klamm reassign status --json | jq .left_bytes")]
 pub(super) struct Args {
-    /// Show the progress of this plan, or of these topics: orders, orders:0,2-4, ^pattern [default: all reassignments]
+    /// Show the progress of this plan, or of these topics: orders, orders:0,2-4, web*, ^regex [default: all reassignments]
     #[arg(value_name = "FILE|TOPIC[:PARTITIONS][=BROKERS]")]
     sources: Vec<Source>,
 

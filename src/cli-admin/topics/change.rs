@@ -7,6 +7,7 @@ use klamm_cli_base::denial::explain;
 use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, block_on, usage};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::selector::{TopicSelector, is_like_a_pattern};
 use klamm_cli_base::topics::single_replica_warning;
 use klamm_cli_base::topics::{self as view, TopicView};
 use klamm_client::admin::{ConfigResource, CreatedTopic, NewTopic};
@@ -14,9 +15,10 @@ use klamm_client::{BrokerError, Cluster, Topics};
 use klamm_config::without_unit;
 use klamm_protocol::ErrorCode;
 use klamm_types::{ByteSize, TopicName, plural};
+use regex::Regex;
 use serde_json::json;
 
-use super::{Selected, Selection, keep};
+use super::{Selected, Selection, keep, keep_matching, whole_name};
 
 const DELETE_TOPIC_ENABLE: &str = "delete.topic.enable";
 
@@ -70,6 +72,7 @@ pub struct CreateArgs {
 /// Afterwards a key may map to a different partition than before. To change a topic's configuration, use `klamm configs
 /// set topic:NAME`.
 #[derive(Debug, clap::Args)]
+#[command(mut_arg("topics", |topics| topics.required(true).help("Topics: orders, web*, ^regex")))]
 #[command(after_help = "\
 Examples:
   klamm topics alter orders -p 12 -d data
@@ -104,10 +107,14 @@ pub struct AlterArgs {
 Examples:
   klamm topics delete orders -d data      # shows what it would delete
   klamm topics delete orders --execute
-  klamm topics delete -e 'test-.*' --execute")]
+  klamm topics delete --regex 'test-.*' --execute")]
 pub struct DeleteArgs {
     #[command(flatten)]
     selection: Selection,
+
+    /// Topics whose whole name matches this regular expression (RE2 syntax)
+    #[arg(long, value_name = "REGEX", value_parser = whole_name)]
+    regex: Option<Regex>,
 
     /// Delete the topics; without this, only show what would be deleted
     #[arg(long)]
@@ -226,9 +233,14 @@ fn report_created(
 }
 
 pub fn alter(args: &AlterArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    require_selection(&args.selection)?;
+    for text in &args.selection.topics {
+        TopicSelector::of_whole_topics(text, "partitions are added to whole topics").map_err(usage)?;
+    }
     args.connection.for_changing(output, async |cluster, output| {
-        let (topics, missing) = selected_topics(&cluster, &args.selection, false, output).await?;
+        let existing = view::outline(&*cluster.metadata(Topics::All).await?);
+        let (topics, mut selected) = keep_matching(&args.selection, existing)?;
+        selected.find_unauthorized(&cluster).await?;
+        let missing = selected.report_missing(output);
         if topics.is_empty() {
             return Ok(missing);
         }
@@ -272,11 +284,10 @@ fn report_altered(args: &AlterArgs, name: &str, before: usize, output: &mut Outp
 }
 
 pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
-    require_selection(&args.selection)?;
+    let selection = &selection_to_delete(args)?;
     if args.execute {
         return args.connection.for_changing(output, async |cluster, output| {
-            let (topics, missing) =
-                selected_topics(&cluster, &args.selection, args.if_exists, output).await?;
+            let (topics, missing) = selected_topics(&cluster, selection, args.if_exists, output).await?;
             let failed = execute_deletion(args, &cluster, &topics, output).await?;
             Ok(if failed { Exit::Failed } else { missing })
         });
@@ -284,9 +295,8 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
-            let (topics, selected) = keep(&args.selection, directory.topics()?);
-            let (mut topics, missing) =
-                check_selection(topics, selected, &args.selection, args.if_exists, output)?;
+            let (topics, selected) = keep(selection, directory.topics()?);
+            let (mut topics, missing) = check_selection(topics, selected, selection, args.if_exists, output)?;
             let errors = directory.complete(&mut topics);
             show_deletion(args, &topics, &errors, output)?;
             args.connection.confirm_preview_with(missing, output, async |cluster, _| {
@@ -298,8 +308,7 @@ pub fn delete(args: &DeleteArgs, output: &mut Output) -> anyhow::Result<Exit> {
         }
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
-            let (mut topics, missing) =
-                selected_topics(&cluster, &args.selection, args.if_exists, output).await?;
+            let (mut topics, missing) = selected_topics(&cluster, selection, args.if_exists, output).await?;
             let errors = view::complete(&cluster, &mut topics).await;
             show_deletion(args, &topics, &errors, output)?;
             Ok(missing)
@@ -353,13 +362,7 @@ fn show_deletion<E: std::fmt::Display>(
             output.json(&row)?;
         } else {
             let size = ByteSize(u64::try_from(bytes + remote_bytes.unwrap_or(0)).unwrap_or(0));
-            let count = topic.partitions.len();
-            // Scripts may match the form that a pipe gets.
-            let partitions = if output.is_terminal() {
-                plural(count, "partition")
-            } else {
-                format!("{count} partition(s)")
-            };
+            let partitions = plural(topic.partitions.len(), "partition");
             output.line(format_args!(
                 "would delete {}: {partitions}, {records} offsets, {size}",
                 topic.topic
@@ -397,12 +400,17 @@ async fn execute_deletion(
     Ok(failed)
 }
 
-/// Commands that modify topics never default to all topics.
-fn require_selection(selection: &Selection) -> anyhow::Result<()> {
-    if selection.topics.is_empty() && selection.regex.is_none() {
+/// Never all topics by default, and a pattern only by a flag of its own.
+fn selection_to_delete(args: &DeleteArgs) -> anyhow::Result<Selection> {
+    if args.selection.topics.is_empty() && args.regex.is_none() {
         return Err(usage("specify the topics: 'TOPIC…' or '--regex REGEX'"));
     }
-    Ok(())
+    if let Some(text) = args.selection.topics.iter().find(|it| is_like_a_pattern(it) || it.contains(':')) {
+        return Err(usage(format!(
+            "{text}: this command takes the names of whole topics, or '--regex REGEX'"
+        )));
+    }
+    Ok(Selection { regex: args.regex.clone(), ..args.selection.clone() })
 }
 
 /// The selected topics, and a failure if a named topic does not exist.
@@ -418,8 +426,7 @@ async fn selected_topics(
     check_selection(topics, selected, selection, ignore_missing, output)
 }
 
-/// Reports missing topics unless `ignore_missing`. An unauthorized topic may be missing too, so it is then only a
-/// warning.
+/// Reports missing topics unless `ignore_missing`. An unauthorized topic may exist, so it is always reported.
 fn check_selection(
     topics: Vec<TopicView>,
     mut selected: Selected,
@@ -429,9 +436,6 @@ fn check_selection(
 ) -> anyhow::Result<(Vec<TopicView>, Exit)> {
     if ignore_missing {
         selected.missing.clear();
-        for denial in selected.hidden.drain(..) {
-            output.warn(denial);
-        }
     }
     let exit = selected.report_missing(output);
     if topics.is_empty() && selection.topics.is_empty() {

@@ -22,7 +22,7 @@ use regex::Regex;
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
 Examples:
-  klamm topics list -d data
+  klamm topics -d data     # the same as topics list
   klamm topics describe orders --json
   klamm topics create orders -p 6 --config retention.ms=86400000")]
 pub struct Args {
@@ -52,12 +52,12 @@ pub fn run(args: Args, output: &mut Output) -> anyhow::Result<Exit> {
 /// The topics that a command applies to.
 #[derive(Debug, Clone, clap::Args)]
 pub struct Selection {
-    /// Topic names [default: all except internal topics]
+    /// Names of topics
     #[arg(value_name = "TOPIC")]
     topics: Vec<String>,
 
-    /// Topics whose whole name matches this regular expression (RE2 syntax)
-    #[arg(short = 'e', long, value_name = "REGEX", value_parser = whole_name)]
+    /// That of `delete`.
+    #[arg(skip)]
     regex: Option<Regex>,
 
     /// Include internal topics, such as __consumer_offsets
@@ -98,21 +98,13 @@ fn keep(selection: &Selection, mut topics: Vec<TopicView>) -> (Vec<TopicView>, S
     (topics, selected)
 }
 
-/// Like [`keep`], for a command that only reads, which also takes partitions and patterns.
-fn keep_for_reading(
+/// Like [`keep`], for a command that deletes nothing, which also takes partitions and patterns.
+fn keep_matching(
     selection: &Selection,
     existing: Vec<TopicView>,
-    output: &mut Output,
 ) -> anyhow::Result<(Vec<TopicView>, Selected)> {
     let visible =
         || existing.iter().filter(|view| selection.internal || !view.internal).map(|view| &view.topic);
-    if let Some(regex) = &selection.regex
-        && !visible().any(|name| regex.is_match(name))
-    {
-        output.warn(selector::no_match(
-            "'--regex', which must match the whole name; '^PREFIX' without '-e' selects by prefix",
-        ));
-    }
     let mut whole = Selection { topics: Vec::new(), ..selection.clone() };
     let mut partial = Vec::new();
     for text in &selection.topics {
@@ -135,10 +127,7 @@ fn keep_for_reading(
         if let Some(missing) = own.iter().find_map(|named| named.missing_among(&numbers)) {
             anyhow::bail!(missing);
         }
-        if !(own.is_empty()
-            || whole.topics.contains(topic)
-            || whole.regex.as_ref().is_some_and(|it| it.is_match(topic)))
-        {
+        if !own.is_empty() && !whole.topics.contains(topic) {
             partitions.retain(|view| own.iter().any(|named| named.names(topic, view.partition)));
         }
     }
@@ -177,14 +166,8 @@ impl Selected {
     /// Reports each named topic that is missing or unauthorized.
     fn report_missing(&self, output: &mut Output) -> Exit {
         for topic in &self.missing {
-            if let Ok(Some(_)) = TopicSelector::unless_plain(topic) {
-                output.error(format_args!(
-                    "{topic}: this command takes the names of whole topics, or '-e REGEX'"
-                ));
-                continue;
-            }
             let near = if selector::is_like_a_pattern(topic) {
-                "; '-e REGEX' selects topics by a pattern".to_owned()
+                selector::PATTERN_HINT.to_owned()
             } else if takes_hints() {
                 did_you_mean(topic, &self.others)
             } else {

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use klamm_cli_base::configs::configs_in;
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::topics::TopicView;
+use klamm_cli_base::topics::or_report;
 use klamm_cli_base::transactions::hidden;
 use klamm_cli_base::zones;
 use klamm_client::admin::ConfigResource;
@@ -190,7 +191,7 @@ pub(super) fn of_directory(directory: &Arc<Directory>, topics: &[TopicView]) -> 
 pub(super) async fn of_cluster(cluster: &Cluster, topics: &[TopicView]) -> Vec<Overview> {
     let resources: Vec<_> = topics.iter().map(|topic| ConfigResource::topic(&topic.topic)).collect();
     let described = cluster.describe_configs(None, &resources).await;
-    let described = cluster.or_warn("the topics' settings", described).unwrap_or_default();
+    let described = or_report("the topics' settings", described).unwrap_or_default();
     let described: BTreeMap<&str, _> =
         described.iter().map(|configs| (configs.name.as_str(), configs)).collect();
     let all: Vec<Vec<Position>> = topics.iter().map(positions).collect();
@@ -228,14 +229,7 @@ pub(super) fn print(
 ) -> std::io::Result<()> {
     const TIME_FORMAT: &str = "%FT%R";
     let zone = zones::local();
-    let show = |time: Timestamp| {
-        let time = time.to_zoned_datetime(zone.clone());
-        if output.is_terminal() {
-            zones::show(&time, TIME_FORMAT)
-        } else {
-            time.strftime(TIME_FORMAT).to_string()
-        }
-    };
+    let show = |time: Timestamp| zones::show(&time.to_zoned_datetime(zone.clone()), TIME_FORMAT);
     let mut table =
         Table::new(["TOPIC", ">PARTITIONS", ">RECORDS", ">SIZE", "OLDEST", "RETENTION"]).with_whole_names();
     for (topic, overview) in topics.iter().zip(overviews) {

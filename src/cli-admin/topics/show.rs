@@ -12,11 +12,11 @@ use klamm_client::Topics;
 use klamm_types::{BrokerId, ByteSize, TopicName, TopicPartition, duration_of_ms, print_duration};
 
 use super::overview::{self, Overview};
-use super::{Selected, Selection, keep_for_reading};
+use super::{Selected, Selection, keep_matching};
 use crate::disks;
 
 const TOPICS_HELP: &str =
-    "Topics and partitions: orders, orders:0,2-4, ^pattern [default: all except internal topics]";
+    "Topics and partitions: orders, orders:0,2-4, web*, ^regex [default: all except internal topics]";
 
 /// List topics, one per line.
 #[derive(Debug, clap::Args)]
@@ -25,7 +25,7 @@ const TOPICS_HELP: &str =
 Examples:
   klamm topics list -d data
   klamm topics list -l -d /var/lib/klamm
-  klamm topics list -e 'orders\\..*' -b kafka1:9092
+  klamm topics list 'orders-*' -b kafka1:9092
   klamm topics list -d /var/lib/klamm --json")]
 pub struct ListArgs {
     #[command(flatten)]
@@ -91,12 +91,14 @@ pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = Arc::new(open_directory(&dir, output)?);
-            let (mut topics, selected) = keep_for_reading(&args.selection, directory.topics()?, output)?;
+            let (mut topics, selected) = keep_matching(&args.selection, directory.topics()?)?;
             let mut errors = Vec::new();
             let mut overviews = Vec::new();
             if args.long {
                 errors = directory.complete(&mut topics);
-                directory.report_damage(&partitions_of(&topics));
+                let partitions = partitions_of(&topics);
+                directory.report_damage(&partitions);
+                directory.report_unknown_ends(&partitions);
                 overviews = overview::of_directory(&directory, &topics);
             }
             print_list(args, &topics, &overviews, output)?;
@@ -105,7 +107,7 @@ pub fn list(args: &ListArgs, output: &mut Output) -> anyhow::Result<Exit> {
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.cluster(output).await?;
             let topics = view::outline(&*cluster.metadata(Topics::All).await?);
-            let (mut topics, mut selected) = keep_for_reading(&args.selection, topics, output)?;
+            let (mut topics, mut selected) = keep_matching(&args.selection, topics)?;
             selected.find_unauthorized(&cluster).await?;
             let mut errors = Vec::new();
             let mut overviews = Vec::new();
@@ -168,11 +170,12 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
     match args.connection.target()? {
         Target::Dir(dir) => {
             let directory = open_directory(&dir, output)?;
-            let (mut topics, selected) = keep_for_reading(&args.selection, directory.topics()?, output)?;
+            let (mut topics, selected) = keep_matching(&args.selection, directory.topics()?)?;
             let errors = directory.complete(&mut topics);
             let partitions = partitions_of(&topics);
             directory.warn_of_remote(&partitions)?;
             directory.report_damage(&partitions);
+            directory.report_unknown_ends(&partitions);
             for topic in &topics {
                 directory.report_partitions_elsewhere(&topic.topic);
             }
@@ -182,8 +185,7 @@ pub fn describe(args: &DescribeArgs, output: &mut Output) -> anyhow::Result<Exit
         Target::Cluster(_) => block_on(0, async {
             let cluster = args.connection.current_cluster(args.fail_if_any, output).await?;
             let metadata = cluster.metadata(Topics::All).await?;
-            let (mut topics, mut selected) =
-                keep_for_reading(&args.selection, view::outline(&metadata), output)?;
+            let (mut topics, mut selected) = keep_matching(&args.selection, view::outline(&metadata))?;
             selected.find_unauthorized(&cluster).await?;
             let errors = view::complete(&cluster, &mut topics).await;
             args.filter(&mut topics);
@@ -246,7 +248,7 @@ fn print_descriptions<E: std::fmt::Display>(
             if index > 0 {
                 output.line("")?;
             }
-            print_description(topic, output.is_terminal(), output)?;
+            print_description(topic, output)?;
         }
     }
     let exit = report(selected, errors, output);
@@ -255,19 +257,18 @@ fn print_descriptions<E: std::fmt::Display>(
     Ok(if exit == Exit::Done && args.fail_if_any && is_any_shown { Exit::Condition } else { exit })
 }
 
-fn print_description(topic: &TopicView, is_terminal: bool, output: &mut Output) -> std::io::Result<()> {
+fn print_description(topic: &TopicView, output: &mut Output) -> std::io::Result<()> {
     let id = topic.id.as_ref().map(|id| format!("  id {id}")).unwrap_or_default();
     let internal = if topic.internal { "  internal" } else { "" };
     output.line(format_args!("{}{id}{internal}", topic.topic))?;
     for (key, value) in &topic.configs {
         output.line(format_args!("  {key}={}", value.as_deref().unwrap_or_default()))?;
     }
-    // The ELR column is shown only if it has entries.
+    // ELR and OFFLINE are shown only if they have entries.
     let has_elr = topic.partitions.iter().any(|partition| !partition.elr.is_empty());
     let mut headings = vec![">PARTITION", ">LEADER", ">EPOCH", "REPLICAS", "ISR"];
     headings.extend(has_elr.then_some("ELR"));
-    // Scripts count the columns.
-    let shows_offline = is_terminal && topic.partitions.iter().any(|partition| !partition.offline.is_empty());
+    let shows_offline = topic.partitions.iter().any(|partition| !partition.offline.is_empty());
     headings.extend(shows_offline.then_some("OFFLINE"));
     headings.extend([">START", ">END", ">SIZE"]);
     let is_tiered = topic.partitions.iter().any(|partition| partition.tier.is_some());
@@ -348,7 +349,7 @@ mod tests {
             configs: [("retention.ms".to_owned(), Some("1000".to_owned()))].into(),
             ..Default::default()
         };
-        print_description(&topic, true, &mut output).unwrap();
+        print_description(&topic, &mut output).unwrap();
         let expected = "\
 orders  id AAAAAAAAAAAAAAAAAAAAAQ
   retention.ms=1000
@@ -360,15 +361,12 @@ PARTITION  LEADER  EPOCH  REPLICAS  ISR  START      END    SIZE
     }
 
     #[test]
-    fn offline_replicas_have_a_column_only_on_a_terminal() {
+    fn offline_replicas_have_a_column() {
         let partitions = vec![PartitionView { offline: vec![2], ..partition(0, Some(1), &[1]) }];
         let topic = TopicView { partitions, ..Default::default() };
-        let [piped, shown] = [false, true].map(|is_terminal| {
-            let mut output = Output::in_memory();
-            print_description(&topic, is_terminal, &mut output).unwrap();
-            Vec::from_iter(output.text().split_whitespace()).join(" ")
-        });
-        assert!(piped.ends_with("ISR START END SIZE 0 1 3 1,2 1 0 1000000 1.5KiB"), "{piped}");
+        let mut output = Output::in_memory();
+        print_description(&topic, &mut output).unwrap();
+        let shown = Vec::from_iter(output.text().split_whitespace()).join(" ");
         assert!(shown.ends_with("ISR OFFLINE START END SIZE 0 1 3 1,2 1 2 0 1000000 1.5KiB"), "{shown}");
     }
 }

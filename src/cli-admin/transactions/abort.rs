@@ -4,7 +4,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::{Context as _, bail};
-use klamm_cli_base::args::{Connection, DryRun};
+use klamm_cli_base::args::{Connection, DryRun, Target};
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, expand_in_cluster};
@@ -153,8 +153,8 @@ impl FromStr for TransactionStart {
 
 pub(super) fn abort(args: &AbortArgs, output: &mut Output) -> anyhow::Result<Exit> {
     // The start of a directory's broker ends the transactions whose outcomes are proven.
-    let were_open = match &args.connection.dir {
-        Some(dir) if args.execute => open_in_files(dir, &args.transactions),
+    let were_open = match args.connection.target()? {
+        Target::Dir(dir) if args.execute => open_in_files(&dir, &args.transactions),
         _ => Vec::new(),
     };
     with_source(&args.connection, args.execute, output, async |source, output| {

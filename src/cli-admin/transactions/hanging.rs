@@ -35,7 +35,7 @@ Examples:
   klamm transactions find-hanging orders --json
   klamm transactions find-hanging --longer-than 1h || alert")]
 pub(super) struct Args {
-    /// Topics and partitions: orders, orders:0,2-4, ^pattern [default: all, including internal topics]
+    /// Topics and partitions: orders, orders:0,2-4, web*, ^regex [default: all, including internal topics]
     #[arg(value_name = "TOPIC[:PARTITIONS]")]
     partitions: Vec<TopicSelector>,
 

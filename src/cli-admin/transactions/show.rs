@@ -171,7 +171,7 @@ Examples:
   klamm transactions producers orders --open
   klamm transactions producers orders:0 --broker 2     # the producer state of this replica")]
 pub(super) struct ProducersArgs {
-    /// Topics and partitions: orders, orders:0,2-4, ^pattern
+    /// Topics and partitions: orders, orders:0,2-4, web*, ^regex
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]")]
     partitions: Vec<TopicSelector>,
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, anyhow, ensure};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::directory::open_directory;
-use klamm_cli_base::exit::{Exit, block_on, usage};
+use klamm_cli_base::exit::{Exit, block_on};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{expand, expand_in_cluster};
 use klamm_cli_base::preview::is_preview;
@@ -47,9 +47,6 @@ where
     F: AsyncFnOnce(Source, &mut Output) -> anyhow::Result<Exit>,
 {
     let target = connection.target()?;
-    if matches!(target, Target::Dir(_)) && connection.dir.is_none() {
-        return Err(usage("this command does not use KLAMM_DIR: choose with '-b HOST:PORT' or '-d DIR'"));
-    }
     if writes {
         return connection
             .for_changing(output, async |cluster, output| work(Source::Cluster(cluster), output).await);

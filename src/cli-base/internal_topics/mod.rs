@@ -13,13 +13,13 @@ pub use records::{
 };
 use serde_json::{Value, json};
 
-use crate::output::warn_directly;
+use crate::output::error_directly;
 
 /// The sizes of the key and the value of a transaction marker. No coordinator record has both.
 const MARKER_SIZES: (usize, usize) = (4, 6);
 
 /// The topics that have had their warning about records that cannot be decoded.
-static WARNED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+static REPORTED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum InternalTopic {
@@ -46,8 +46,8 @@ impl InternalTopic {
     /// one of a later Kafka version, becomes `{"error":…}` with its bytes, and is reported.
     pub fn decode(self, topic: &str, record: &RecordRef<'_>) -> (Option<Value>, Option<Value>) {
         self.try_decode(record).unwrap_or_else(|why| {
-            if WARNED.lock().insert(topic.to_owned()) {
-                warn_directly(format_args!(
+            if REPORTED.lock().insert(topic.to_owned()) {
+                error_directly(format_args!(
                     "{topic} has records that cannot be decoded; their values have an \"error\" field"
                 ));
             }

@@ -11,7 +11,7 @@ use klamm_protocol::mirror::MirrorState;
 use klamm_record::{BatchBuilder, batches};
 use klamm_replication::{Acks, Partition, Writer};
 use klamm_storage::ActiveProducer;
-use klamm_types::{Offset, ProducerEpoch, TRANSACTION_STATE_TOPIC, TargetFlags, suggest};
+use klamm_types::{Offset, ProducerEpoch, TRANSACTION_STATE_TOPIC, suggest};
 use tracing::{error, warn};
 
 use crate::coordinators::replay_log;
@@ -134,12 +134,7 @@ impl OpenTransaction {
 
     fn warn_of_hanging(&self, core: &Core) {
         let id = self.partition.id();
-        // That command does not use KLAMM_DIR.
-        let target = if core.config().is_command() {
-            TargetFlags::default().with("-d", self.partition.directory().as_path())
-        } else {
-            core.target_flags()
-        };
+        let target = core.target_flags();
         let first = self.first_offset;
         warn!(
             "{id}: the transaction of producer {} from offset {first} has no marker, as after a power failure, and \

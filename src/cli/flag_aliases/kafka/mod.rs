@@ -33,6 +33,18 @@ pub(super) fn translate(path: &str, given: &[Given]) -> Result<Equivalent, Strin
         "consume" => console::formatter(given).map(Equivalent::of_flags),
         "produce" => console::reader(given).map(Equivalent::of_flags),
         "configs get" | "configs set" | "configs unset" => configs::translate(path, given),
+        "topics list" | "topics describe" | "topics alter" => {
+            Ok(Equivalent::of_positionals(given.iter().map(|(_, topic)| topic_or_pattern(topic)).collect()))
+        }
         _ => partitions::translate(given),
+    }
+}
+
+/// The `--topic` of kafka-topics is a regular expression for whole names, so `orders.*` also selects `orders`.
+fn topic_or_pattern(text: &str) -> String {
+    if text.contains(".*") || text.contains(['+', '?', '|', '(', '[']) {
+        format!("^(?:{text})$")
+    } else {
+        text.to_owned()
     }
 }
