@@ -5,9 +5,12 @@
 //! prefix, by GUID    01 | GUID 16 bytes                 | [indexes] | data
 //! headers            __key_schema_id, __value_schema_id have the second form; the record has the data alone
 //! indexes            Protobuf only: which message of the file; a count and the indexes as zigzag varints, 00 for the first
+//! type name          Apicurio's, in place of the indexes: a length-delimited message whose first field is the name
+//! single object      C3 01 | fingerprint of an Avro schema, little-endian int64 | data
 //! ```
 
 use klamm_types::Uuid;
+use prost::Message as _;
 
 /// The header with the schema of a record's key.
 pub const KEY_HEADER: &str = "__key_schema_id";
@@ -16,6 +19,7 @@ pub const VALUE_HEADER: &str = "__value_schema_id";
 
 const BY_ID: u8 = 0;
 const BY_GUID: u8 = 1;
+const SINGLE_OBJECT_MARKER: [u8; 2] = [0xc3, 0x01];
 /// The maximum nesting of Protobuf messages.
 const INDEXES_MAX: i64 = 64;
 
@@ -80,6 +84,19 @@ pub fn split_indexes(bytes: &[u8]) -> Option<(Vec<usize>, &[u8])> {
     }
     let indexes = (0..count).map(|_| usize::try_from(varint(&mut rest)?).ok()).collect::<Option<_>>()?;
     Some((indexes, rest))
+}
+
+/// The name of a Protobuf message that follows Apicurio's schema id, and the rest.
+pub fn split_type_name(mut bytes: &[u8]) -> Option<(String, &[u8])> {
+    let name = String::decode_length_delimited(&mut bytes).ok()?;
+    let is_in_name = |byte: u8| byte.is_ascii_alphanumeric() || b"_.".contains(&byte);
+    (!name.is_empty() && name.bytes().all(is_in_name)).then_some((name, bytes))
+}
+
+/// The fingerprint in Avro's single-object encoding, and the rest.
+pub fn split_fingerprint(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    let (fingerprint, rest) = bytes.strip_prefix(&SINGLE_OBJECT_MARKER)?.split_first_chunk()?;
+    Some((u64::from_le_bytes(*fingerprint), rest))
 }
 
 /// The bytes that name a message of a Protobuf file.

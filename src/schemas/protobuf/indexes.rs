@@ -5,8 +5,6 @@
 
 use std::sync::Arc;
 
-use prost::Message as _;
-
 use super::Document;
 use super::record::Message;
 use super::symbols::Id;
@@ -63,8 +61,8 @@ impl Document {
         self.split_name(data).or_else(|| crate::prefix::split_indexes(data))
     }
 
-    fn split_name<'a>(&self, mut data: &'a [u8]) -> Option<(Vec<usize>, &'a [u8])> {
-        let name = String::decode_length_delimited(&mut data).ok().filter(|name| !name.is_empty())?;
+    fn split_name<'a>(&self, data: &'a [u8]) -> Option<(Vec<usize>, &'a [u8])> {
+        let (name, data) = crate::prefix::split_type_name(data)?;
         Some((self.named_message(&name)?, data))
     }
 

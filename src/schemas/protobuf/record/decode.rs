@@ -10,6 +10,7 @@ use super::well_known::{self, Special};
 use super::wire::{Raw, read_field, read_value, wire_type};
 use super::{DEPTH_MAX, Message, PACKED, TYPE, UNKNOWN, ValueError};
 use crate::Unreadable;
+use crate::avro::decode::{VARIABLE_SCALE_DECIMAL, without_exponent};
 use crate::budget::{Budget, VALUE_BYTES};
 use crate::exact::{Json, Members};
 use crate::protobuf::layout::Member;
@@ -22,12 +23,15 @@ pub enum Form {
     Plain,
     /// For filters: decimals, `NaN` and `Infinity` are numbers.
     Numbers,
+    /// For queries that print JSON: decimals are numbers.
+    Decimals,
 }
 
 pub struct Decoded {
     pub value: Json,
     /// Whether [`Form::Numbers`] gives the same value.
     pub is_comparable: bool,
+    pub has_decimals: bool,
     /// Whether a message has fields that its type does not declare, or declares otherwise.
     pub has_unknown_fields: bool,
     /// The type URL of an `Any` whose content stays encoded, because the schema lacks that type.
@@ -57,6 +61,7 @@ fn decode_with(
         is_lenient,
         budget: Budget::of_record(bytes.len()),
         is_comparable: true,
+        has_decimals: false,
         has_unknown_fields: false,
         unknown_type: None,
     };
@@ -66,10 +71,41 @@ fn decode_with(
     })?;
     Ok(Decoded {
         value,
-        is_comparable: decoder.is_comparable,
+        is_comparable: decoder.is_comparable && !decoder.has_decimals,
+        has_decimals: decoder.has_decimals,
         has_unknown_fields: decoder.has_unknown_fields,
         unknown_type: decoder.unknown_type,
     })
+}
+
+/// Kafka Connect declares Debezium's type within each schema, so only its last name is known.
+fn is_variable_scale_decimal(symbols: &Symbols, id: Id, members: &Members) -> bool {
+    symbols[id].message.as_ref().is_some_and(|message| message.name == VARIABLE_SCALE_DECIMAL)
+        && members.len() == 2
+        && members.contains_key("scale")
+}
+
+impl<'a> Message<'a> {
+    /// The first field on `path` that is called by its declared name although it is printed by another: both names. A step without a
+    /// name is any element.
+    pub fn misnamed_field(self, path: &[Option<String>]) -> Option<(&'a str, &'a str)> {
+        let Self { symbols, mut id } = self;
+        let mut steps = path.iter();
+        while Special::of(symbols, id).is_none() {
+            let name = steps.next()?.as_ref()?;
+            let layout = symbols.layout(id);
+            let member = &layout.members[*layout.by_name.get(name)?];
+            if member.json_name != *name {
+                return Some((&member.name, &member.json_name));
+            }
+            // The next step is a map's key or a list's index.
+            if member.key.is_some() || member.is_list() {
+                steps.next()?;
+            }
+            id = member.target.filter(|_| member.is_message())?;
+        }
+        None
+    }
 }
 
 struct Decoder<'a> {
@@ -78,6 +114,7 @@ struct Decoder<'a> {
     is_lenient: bool,
     budget: Budget,
     is_comparable: bool,
+    has_decimals: bool,
     has_unknown_fields: bool,
     unknown_type: Option<String>,
 }
@@ -99,12 +136,15 @@ impl Decoder<'_> {
                 || Members::from([(UNKNOWN.to_owned(), Json::String(STANDARD.encode(parts.concat())))]);
             return Ok(special.json(members).unwrap_or_else(|| Json::Object(as_bytes())));
         }
-        if well_known::is_decimal(self.symbols, id) {
-            self.is_comparable = false;
-            if self.form == Form::Numbers
+        if well_known::is_decimal(self.symbols, id) || is_variable_scale_decimal(self.symbols, id, &members) {
+            self.has_decimals = true;
+            if self.form != Form::Plain
                 && let Some(number) = well_known::decimal_number(&members)
             {
-                return Ok(number);
+                let Json::Number(text) = number else { return Ok(number) };
+                let text = without_exponent(text);
+                self.spend(text.len())?;
+                return Ok(Json::Number(text));
             }
         }
         Ok(Json::Object(members))

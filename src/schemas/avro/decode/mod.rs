@@ -1,13 +1,21 @@
 //! Decodes Avro's binary encoding to JSON. Decimals have all their digits, and bytes become strings with one character
 //! per byte, as in Avro's JSON encoding.
 
+mod fingerprint;
+
+pub use fingerprint::fingerprint;
 use serde::Serialize;
 
 use super::logical::{self, DECIMAL_BYTES_MAX, DECIMAL_DIGITS_MAX, DecimalType};
-use super::{Body, Document, Field, Schema, Shape, VALUE_DEPTH_MAX};
+use super::{Body, Document, Field, Named, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Unreadable;
 use crate::budget::{Budget, VALUE_BYTES};
-use crate::exact::Members;
+use crate::exact::{Members, with_point};
+
+/// A decimal with a larger power of ten keeps its exponent.
+const PLAIN_SCALE_MAX: u64 = 128;
+/// Debezium's type for a decimal column without a fixed scale, without its namespace.
+pub(crate) const VARIABLE_SCALE_DECIMAL: &str = "VariableScaleDecimal";
 
 /// How a value is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -19,6 +27,16 @@ pub enum Form {
     Branches,
     /// For jq conditions: like `Plain`, but all numbers are without quotes.
     Numbers,
+    /// For queries that print JSON: like `Plain`, but decimals are numbers.
+    Decimals,
+    /// Like `Branches`, but decimals are numbers.
+    BranchesAndDecimals,
+}
+
+impl Form {
+    fn has_numeric_decimals(self) -> bool {
+        !matches!(self, Self::Plain | Self::Branches)
+    }
 }
 
 #[derive(Debug, Default)]
@@ -33,6 +51,7 @@ pub struct Decoded {
     pub json: Vec<u8>,
     /// Whether the text is the same in [`Form::Numbers`].
     pub is_comparable: bool,
+    pub has_decimals: bool,
 }
 
 /// Decodes one value, which must use all of `bytes`.
@@ -45,13 +64,44 @@ pub fn decode(document: &Document, bytes: &[u8], options: &Options) -> Result<De
         reader.value(&document.root)?;
     }
     match reader.rest.len() {
-        0 => Ok(Decoded { json: reader.out, is_comparable: reader.is_comparable }),
+        0 => Ok(Decoded {
+            json: reader.out,
+            is_comparable: reader.is_comparable && !reader.has_decimals,
+            has_decimals: reader.has_decimals,
+        }),
         left => Err(reader.error(&format!("{left} bytes follow the value"))),
     }
 }
 
 pub(super) fn is_big_decimal_encoding(document: &Document, bytes: &[u8]) -> bool {
     Reader::new(document, &[], Form::Plain).big_decimal(bytes).is_some()
+}
+
+/// `2.56` for `256e-2`. That form is an unscaled value and a scale, as decimals are stored.
+pub(crate) fn without_exponent(number: String) -> String {
+    let Some((unscaled, Ok(exponent))) = number.split_once('e').map(|(it, power)| (it, power.parse::<i64>()))
+    else {
+        return number;
+    };
+    if exponent.unsigned_abs() > PLAIN_SCALE_MAX {
+        return number;
+    }
+    let places = exponent.unsigned_abs() as usize;
+    let (sign, digits) = unscaled.split_at(usize::from(unscaled.starts_with('-')));
+    match digits {
+        _ if exponent <= 0 => format!("{sign}{}", with_point(digits.to_owned(), places)),
+        "0" => digits.to_owned(),
+        _ => format!("{unscaled}{}", "0".repeat(places)),
+    }
+}
+
+fn is_variable_scale_decimal(named: &Named) -> bool {
+    let Body::Record { fields, .. } = &named.body else { return false };
+    let has = |name: &str, shape: Shape| fields.iter().any(|it| it.name == name && it.schema.shape == shape);
+    fields.len() == 2
+        && has("scale", Shape::Int)
+        && has("value", Shape::Bytes)
+        && named.short_name() == VARIABLE_SCALE_DECIMAL
 }
 
 struct Reader<'a> {
@@ -65,6 +115,7 @@ struct Reader<'a> {
     budget: Budget,
     out: Vec<u8>,
     is_comparable: bool,
+    has_decimals: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -78,6 +129,7 @@ impl<'a> Reader<'a> {
             budget: Budget::of_record(bytes.len()),
             out: Vec::with_capacity(2 * bytes.len()),
             is_comparable: true,
+            has_decimals: false,
         }
     }
 
@@ -157,15 +209,21 @@ impl<'a> Reader<'a> {
     /// The value of a `bytes` or `fixed`.
     fn binary(&mut self, properties: &Members, bytes: &[u8]) -> Result<(), Unreadable> {
         if let Some(DecimalType { scale, .. }) = DecimalType::of(properties) {
+            self.has_decimals = true;
             let text = self.decimal(bytes, scale)?;
-            self.quoted_number(&text);
+            if self.form.has_numeric_decimals() {
+                self.out.extend_from_slice(text.as_bytes());
+            } else {
+                self.write(text);
+            }
             return Ok(());
         }
         if logical::is_big_decimal(properties) {
-            if self.form != Form::Numbers {
-                self.is_comparable = false;
-            } else if let Some(text) = self.big_decimal(bytes) {
-                self.quoted_number(&text);
+            self.has_decimals = true;
+            if self.form.has_numeric_decimals()
+                && let Some(text) = self.big_decimal(bytes)
+            {
+                self.out.extend_from_slice(text.as_bytes());
                 return Ok(());
             }
         }
@@ -188,7 +246,27 @@ impl<'a> Reader<'a> {
         let mut inner = Reader { rest: bytes, length: bytes.len(), out: Vec::new(), ..*self };
         let unscaled = inner.bytes().ok().filter(|unscaled| !unscaled.is_empty())?;
         let scale = inner.long().ok().filter(|_| inner.rest.is_empty())?;
-        Some(format!("{}e{}", self.decimal(unscaled, 0).ok()?, scale.checked_neg()?))
+        self.scaled(unscaled, scale).ok()
+    }
+
+    fn scaled(&mut self, unscaled: &[u8], scale: i64) -> Result<String, Unreadable> {
+        let text = without_exponent(format!("{}e{}", self.decimal(unscaled, 0)?, -i128::from(scale)));
+        self.spend(text.len())?;
+        Ok(text)
+    }
+
+    fn variable_scale_decimal(&mut self, fields: &[Field]) -> Result<(), Unreadable> {
+        let (mut unscaled, mut scale) = (&[][..], 0);
+        for field in fields {
+            if field.name == "scale" {
+                scale = self.long()?;
+            } else {
+                unscaled = self.bytes()?;
+            }
+        }
+        let text = self.scaled(unscaled, scale)?;
+        self.out.extend_from_slice(text.as_bytes());
+        Ok(())
     }
 
     fn value(&mut self, schema: &Schema) -> Result<(), Unreadable> {
@@ -226,7 +304,7 @@ impl<'a> Reader<'a> {
         let index = self.long()?;
         let branch = usize::try_from(index).ok().and_then(|index| branches.get(index));
         let branch = branch.ok_or_else(|| self.error(&format!("a union has no branch {index}")))?;
-        if self.form != Form::Branches || branch.shape == Shape::Null {
+        if !matches!(self.form, Form::Branches | Form::BranchesAndDecimals) || branch.shape == Shape::Null {
             return self.value(branch);
         }
         self.is_comparable = false;
@@ -247,6 +325,12 @@ impl<'a> Reader<'a> {
         let named = &self.document.types[at];
         match &named.body {
             Body::Record { fields, .. } => {
+                if is_variable_scale_decimal(named) {
+                    self.has_decimals = true;
+                    if self.form.has_numeric_decimals() {
+                        return self.variable_scale_decimal(fields);
+                    }
+                }
                 self.out.push(b'{');
                 for (index, Field { name, schema, .. }) in fields.iter().enumerate() {
                     self.out.extend((index > 0).then_some(b','));
