@@ -8,8 +8,8 @@ use jaq_json::{Error, Val, ValR};
 use jaq_std::ValT as _;
 
 use crate::{
-    Limited, QueryError, builtins, constants, descent, limits, numbers, operators, paths, patterns, print,
-    read,
+    Limited, QueryError, builtins, constants, descent, limits, local_time, numbers, operators, paths,
+    patterns, print, read,
 };
 
 const DEFINITIONS: &str = include_str!("definitions.jq");
@@ -56,6 +56,7 @@ fn own_natives() -> Vec<Fun<Limited>> {
     own.extend(builtins::functions());
     own.extend(descent::functions());
     own.extend(constants::functions());
+    own.extend(local_time::functions());
     own.extend(operators::functions());
     own.extend(paths::functions());
     own.extend(patterns::functions());

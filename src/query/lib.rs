@@ -6,9 +6,11 @@ mod constants;
 mod descent;
 mod diagnosis;
 mod fast_path;
+mod field_paths;
 mod functions;
 mod limits;
 mod lines;
+mod local_time;
 mod mistakes;
 mod numbers;
 mod operators;
@@ -30,6 +32,7 @@ use compile::Compiled;
 use constants::Constants;
 pub use diagnosis::{Diagnosis, Explanation};
 use fast_path::{FastPath, Members, Program};
+pub use field_paths::FieldPath;
 use jaq_core::data::HasLut;
 use jaq_core::{Ctx, DataT, Lut, Vars, unwrap_valr};
 use jaq_json::{Val, ValR};
@@ -38,6 +41,7 @@ use klamm_record::RecordRef;
 use limits::{Budget, on_large_stack, within_budget};
 pub use limits::{DEPTH_MAX, is_deeper};
 pub use lines::LineFormat;
+pub use local_time::system_zone;
 pub use mistakes::is_empty_pattern;
 pub use print::{Printed, tsv_cell};
 pub use results::Input;
@@ -106,13 +110,39 @@ struct Evaluation<'a> {
     mixing: &'a Cell<Mixing>,
 }
 
-/// What the comparisons of an evaluation have met.
+/// The types that the operators of an evaluation have met.
 #[derive(Debug, Clone, Copy, Default)]
 struct Mixing {
-    /// A number, and a string or an object.
-    compares: bool,
-    /// A number and a string, in `<` or its kin.
-    orders_text: bool,
+    /// The comparisons of a number with a string, an array or an object.
+    comparisons: u32,
+    /// Whether it has ordered or computed with something else than a number, where a number was probably meant.
+    lacks_number: bool,
+    /// The first, outside of `try` and `?`.
+    misorder: Option<Misorder>,
+}
+
+/// What `<` or its kin has compared with a number. jq orders such values by their types alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Misorder {
+    String,
+    Array,
+    Object,
+}
+
+impl fmt::Display for Misorder {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (kind, remedy) = match self {
+            Self::String => {
+                ("a string", "'(.FIELD | tonumber?) > N' converts digits, and leaves out other text")
+            }
+            Self::Array => ("an array", "compare its elements, as in '.FIELD[] > N', or its 'length'"),
+            Self::Object => ("an object", "compare one of its fields"),
+        };
+        write!(
+            f,
+            "it has compared {kind} with a number, and in jq that is greater than every number; {remedy}"
+        )
+    }
 }
 
 /// Threads share the flag, so it is written only once.
@@ -144,9 +174,7 @@ pub enum Outcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Verdict {
     pub outcome: Outcome,
-    /// Whether the value has the types that the condition expects: it raised no error, and compared no number with a
-    /// string or an object.
-    pub has_expected_types: bool,
+    pub misorder: Option<Misorder>,
 }
 
 /// The results of a query for one value.
@@ -200,7 +228,9 @@ pub struct Query {
     has_empty_search: bool,
     lines: Option<LineFormat>,
     keeps_bytes: bool,
-    has_ordered_text: Arc<AtomicBool>,
+    field_paths: Arc<[FieldPath]>,
+    /// Whether it calls a function that treats strings of digits otherwise than their numbers, without an error.
+    aggregates: bool,
     /// Compiled when [`Self::find`] first meets an error.
     first_stage: Arc<OnceLock<Option<Self>>>,
 }
@@ -222,7 +252,8 @@ impl fmt::Debug for Query {
 fn variables(topic: &str, partition: i32, record: &RecordRef<'_>) -> [Val; 6] {
     let RecordRef { offset, timestamp_ms, key, value, .. } = *record;
     let headers = &record.headers.iter().collect::<Vec<_>>();
-    Input { topic, partition, offset: offset.0, timestamp_ms, key, value, headers }.variables(false)
+    Input { topic, partition, offset: offset.0, timestamp_ms, key, value, with_numbers: None, headers }
+        .variables(false)
 }
 
 impl Query {
@@ -246,6 +277,8 @@ impl Query {
         Ok(Self {
             tests_assignment: mistakes::tests_assignment(&term),
             has_empty_search: mistakes::has_empty_search(&mut term),
+            field_paths: field_paths::of(&term).into(),
+            aggregates: syntax::aggregates(&mut term),
             required_names: FastPath::of(&mut term, Within::Operators)
                 .map(FastPath::into_names)
                 .unwrap_or_default(),
@@ -274,7 +307,8 @@ impl Query {
             has_empty_search: false,
             lines: None,
             keeps_bytes: false,
-            has_ordered_text: Arc::default(),
+            field_paths: Arc::default(),
+            aggregates: false,
             first_stage: Arc::default(),
         })
     }
@@ -348,6 +382,34 @@ impl Query {
         })
     }
 
+    /// Like [`Self::run`], for a value that has a second form, in which its decimals are numbers. That form counts, unless the
+    /// query is evidently written for the `printed` one, as `.price == "5.00"` and `.price.scale` are.
+    fn run_either<T>(
+        &self,
+        with_numbers: &[u8],
+        printed: &[u8],
+        variables: impl Fn() -> [Val; 6],
+        finish: fn(Results<'_>) -> T,
+        has_failed: fn(&T) -> bool,
+    ) -> Result<(T, Mixing), QueryError> {
+        let run = |json| self.run(json, self.scan(json).as_ref(), &variables, finish);
+        let (first, mixing) = run(with_numbers)?;
+        let may_be_for_printed = if has_failed(&first) { !self.aggregates } else { mixing.comparisons > 0 };
+        if may_be_for_printed {
+            let (second, other) = run(printed)?;
+            let is_better = has_failed(&first) || other.comparisons < mixing.comparisons;
+            if is_better && !has_failed(&second) && !other.lacks_number {
+                return Ok((second, other));
+            }
+        }
+        Ok((first, mixing))
+    }
+
+    /// The fields of a record's JSON that the query names, as far as that shows without running it.
+    pub fn field_paths(&self) -> &[FieldPath] {
+        if self.lines.is_some() { &[] } else { &self.field_paths }
+    }
+
     /// Whether the query, as a condition, has `=` where `==` was probably meant.
     pub fn tests_assignment(&self) -> bool {
         self.tests_assignment
@@ -358,41 +420,33 @@ impl Query {
         self.has_empty_search
     }
 
-    /// Whether [`Self::test`] of the query or of a clone has ordered a string against a number.
-    pub fn has_ordered_text(&self) -> bool {
-        let of_fast_path = self.fast_path.as_ref().map(|fast_path| &fast_path.has_ordered_text);
-        of_fast_path.into_iter().chain([&*self.has_ordered_text]).any(|flag| flag.load(Ordering::Relaxed))
-    }
-
     /// Runs the query as a condition. A null value is never selected. Fails if the value is not JSON or a limit is
-    /// exceeded.
-    pub fn test(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Result<Outcome, QueryError> {
-        let Some(value) = record.value else { return Ok(Outcome::Rejected) };
+    /// exceeded. `with_numbers` is as in [`Input`].
+    pub fn test(
+        &self,
+        topic: &str,
+        partition: i32,
+        record: &RecordRef<'_>,
+        with_numbers: Option<&[u8]>,
+    ) -> Result<Verdict, QueryError> {
+        let plain = |outcome| Ok(Verdict { outcome, misorder: None });
+        let Some(value) = record.value else { return plain(Outcome::Rejected) };
+        let variables = || variables(topic, partition, record);
+        if let (Some(with_numbers), None) = (with_numbers, &self.lines) {
+            let (outcome, mixing) =
+                self.run_either(with_numbers, value, variables, outcome, |it| *it == Outcome::Failed)?;
+            return Ok(Verdict { outcome, misorder: mixing.misorder });
+        }
         self.on_json(value, record.timestamp_ms.into(), |json| {
             let scanned = self.scan(json);
             if let Some(result) =
                 scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, record.key))
             {
-                return Ok(if result.is_true() { Outcome::Selected } else { Outcome::Rejected });
+                return plain(if result.is_true() { Outcome::Selected } else { Outcome::Rejected });
             }
-            let (outcome, mixing) =
-                self.run(json, scanned.as_ref(), || variables(topic, partition, record), outcome)?;
-            if mixing.orders_text {
-                raise(&self.has_ordered_text);
-            }
-            Ok(outcome)
+            let (outcome, mixing) = self.run(json, scanned.as_ref(), variables, outcome)?;
+            Ok(Verdict { outcome, misorder: mixing.misorder })
         })
-    }
-
-    /// Like [`Self::test`], for a value that has another form to try if this one has the wrong types.
-    pub fn judge(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Result<Verdict, QueryError> {
-        let Some(value) = record.value else {
-            return Ok(Verdict { outcome: Outcome::Rejected, has_expected_types: true });
-        };
-        let (outcome, mixing) = self.on_json(value, record.timestamp_ms.into(), |json| {
-            self.run(json, self.scan(json).as_ref(), || variables(topic, partition, record), outcome)
-        })?;
-        Ok(Verdict { outcome, has_expected_types: !mixing.compares && outcome != Outcome::Failed })
     }
 
     /// The error behind [`Outcome::Failed`]. It runs the query again, so that other failures need no formatting.
@@ -403,16 +457,21 @@ impl Query {
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
     /// If the query raises an error instead, the inner result has its message, unless its field is missing or null.
-    pub fn find(
-        &self,
-        value: Option<&[u8]>,
-        context: impl Into<TimeContext>,
-    ) -> Result<Result<Option<Vec<u8>>, String>, QueryError> {
+    /// A [`Misorder`] counts as an error.
+    pub fn find(&self, value: Option<&[u8]>, context: impl Into<TimeContext>) -> Result<Found, QueryError> {
         let Some(value) = value else { return Ok(Ok(None)) };
         self.on_json(value, context.into(), |json| match self.find_in(json) {
             Ok(Err(_)) if self.begins_with_null(json) => Ok(Ok(None)),
             found => found,
         })
+    }
+
+    /// Like [`Self::find`], for a decoded value with decimals. `with_numbers` is as in [`Input`].
+    pub fn find_with_numbers(&self, value: &[u8], with_numbers: &[u8]) -> Result<Found, QueryError> {
+        match self.run_either(with_numbers, value, no_variables, first_text, Result::is_err)? {
+            (Err(_), _) if self.begins_with_null(value) => Ok(Ok(None)),
+            ran => Ok(unless_misordered(ran)),
+        }
     }
 
     /// Whether the first stage of the query's pipeline finds nothing. Most functions fail on that.
@@ -422,23 +481,37 @@ impl Query {
         stage.as_ref().is_some_and(|stage| stage.find_in(json) == Ok(Ok(None)))
     }
 
-    fn find_in(&self, json: &[u8]) -> Result<Result<Option<Vec<u8>>, String>, QueryError> {
+    fn find_in(&self, json: &[u8]) -> Result<Found, QueryError> {
         let scanned = self.scan(json);
         if let Some(text) =
             scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, None)?.text())
         {
             return Ok(Ok(text.map(<[u8]>::to_vec)));
         }
-        let print = |results: Results<'_>| match results.next() {
-            None | Some(Ok(Val::Null)) => Ok(None),
-            Some(Ok(found)) => Ok(Some(text_of(&found))),
-            Some(Err(error)) => Err(message(error)),
-        };
-        match self.run(json, scanned.as_ref(), || [const { Val::Null }; 6], print) {
+        match self.run(json, scanned.as_ref(), no_variables, first_text) {
             Err(QueryError::NotJson) => Ok(Ok(None)),
-            found => found.map(|(text, _)| text),
+            ran => ran.map(unless_misordered),
         }
     }
+}
+
+/// The text of a query's first result, or the message of its error.
+type Found = Result<Option<Vec<u8>>, String>;
+
+fn no_variables() -> [Val; 6] {
+    [const { Val::Null }; 6]
+}
+
+fn first_text(results: Results<'_>) -> Found {
+    match results.next() {
+        None | Some(Ok(Val::Null)) => Ok(None),
+        Some(Ok(found)) => Ok(Some(text_of(&found))),
+        Some(Err(error)) => Err(message(error)),
+    }
+}
+
+fn unless_misordered((found, mixing): (Found, Mixing)) -> Found {
+    mixing.misorder.map_or(found, |misorder| Err(misorder.to_string()))
 }
 
 fn text_of(value: &Val) -> Vec<u8> {

@@ -4,7 +4,9 @@ use jaq_json::Val;
 use klamm_record::HeaderRef;
 
 use crate::fast_path::{FastPath, Scalar};
-use crate::{BUFFER, Outcome, Printed, Query, QueryError, Results, message, outcome, print};
+use crate::{
+    BUFFER, Misorder, Mixing, Outcome, Printed, Query, QueryError, Results, message, outcome, print,
+};
 
 /// What a query sees of a record: its value, and the rest through variables.
 #[derive(Debug, Clone, Copy)]
@@ -15,6 +17,8 @@ pub struct Input<'a> {
     pub timestamp_ms: i64,
     pub key: Option<&'a [u8]>,
     pub value: Option<&'a [u8]>,
+    /// If a schema has decoded the value: the same with its decimals as numbers, unless it has none.
+    pub with_numbers: Option<&'a [u8]>,
     pub headers: &'a [HeaderRef<'a>],
 }
 
@@ -50,6 +54,23 @@ struct Collected {
     error: Option<String>,
 }
 
+/// The message of a query's error. Or else what may have made its results wrong.
+type Evaluated = Result<Option<Misorder>, String>;
+
+impl Collected {
+    fn pass_on(self, mixing: Mixing, each: &mut impl FnMut(Printed<'_>)) -> Evaluated {
+        if let Some(error) = self.error {
+            return Err(error);
+        }
+        let mut start = 0;
+        for (end, is_string) in self.ends {
+            let result = &self.bytes[std::mem::replace(&mut start, end)..end];
+            each(if is_string { Printed::String(result) } else { Printed::Json(result) });
+        }
+        Ok(mixing.misorder)
+    }
+}
+
 fn collect<const KEEPS_BYTES: bool>(results: Results<'_>) -> Collected {
     let mut collected = Collected::default();
     for result in results {
@@ -78,9 +99,17 @@ impl Query {
         &self,
         input: &Input<'_>,
         mut each: impl FnMut(Printed<'_>),
-    ) -> Result<Result<(), String>, QueryError> {
+    ) -> Result<Evaluated, QueryError> {
         match input.value.filter(|_| self.reads_value()) {
-            Some(line) if self.field_of(line, input.timestamp_ms, &mut each) => Ok(Ok(())),
+            Some(line) if self.field_of(line, input.timestamp_ms, &mut each) => Ok(Ok(None)),
+            Some(value) if let (Some(with_numbers), None) = (input.with_numbers, &self.lines) => {
+                let variables = || input.variables(self.keeps_bytes);
+                let (collected, mixing) =
+                    self.run_either(with_numbers, value, variables, self.collector(), |it| {
+                        it.error.is_some()
+                    })?;
+                Ok(collected.pass_on(mixing, &mut each))
+            }
             Some(value) => {
                 self.on_json(value, input.timestamp_ms.into(), |json| self.each_of(json, input, &mut each))
             }
@@ -106,12 +135,12 @@ impl Query {
         json: &[u8],
         input: &Input<'_>,
         each: &mut impl FnMut(Printed<'_>),
-    ) -> Result<Result<(), String>, QueryError> {
+    ) -> Result<Evaluated, QueryError> {
         if self.program.as_ref().is_some_and(|program| program.run(json, input.key, each).is_some()) {
-            return Ok(Ok(()));
+            return Ok(Ok(None));
         }
         if self.selection.as_ref().is_some_and(|condition| condition.rejects(json, input, self.keeps_bytes)) {
-            return Ok(Ok(()));
+            return Ok(Ok(None));
         }
         let scanned = self.scan(json);
         if let Some(only) = scanned
@@ -119,20 +148,15 @@ impl Query {
             .and_then(|(fast_path, members)| fast_path.evaluate(members, input.key)?.printed())
         {
             each(only);
-            return Ok(Ok(()));
+            return Ok(Ok(None));
         }
-        let collect = if self.keeps_bytes { collect::<true> } else { collect::<false> };
-        let (Collected { bytes, ends, error }, _) =
-            self.run(json, scanned.as_ref(), || input.variables(self.keeps_bytes), collect)?;
-        if let Some(error) = error {
-            return Ok(Err(error));
-        }
-        let mut start = 0;
-        for (end, is_string) in ends {
-            let result = &bytes[std::mem::replace(&mut start, end)..end];
-            each(if is_string { Printed::String(result) } else { Printed::Json(result) });
-        }
-        Ok(Ok(()))
+        let (collected, mixing) =
+            self.run(json, scanned.as_ref(), || input.variables(self.keeps_bytes), self.collector())?;
+        Ok(collected.pass_on(mixing, each))
+    }
+
+    fn collector(&self) -> fn(Results<'_>) -> Collected {
+        if self.keeps_bytes { collect::<true> } else { collect::<false> }
     }
 
     /// Whether the members that this condition names prove that it has neither a true result nor an error. `select` repeats
@@ -140,7 +164,7 @@ impl Query {
     fn rejects(&self, json: &[u8], input: &Input<'_>, keeps_bytes: bool) -> bool {
         let Some(scanned) = self.scan(json) else { return false };
         let judged = self.run(json, Some(&scanned), || input.variables(keeps_bytes), outcome);
-        matches!(judged, Ok((Outcome::Rejected, _)))
+        matches!(judged, Ok((Outcome::Rejected, Mixing { misorder: None, .. })))
     }
 }
 
@@ -157,6 +181,7 @@ mod tests {
             timestamp_ms: 0,
             key: Some(b"k"),
             value,
+            with_numbers: None,
             headers: &[],
         };
         let mut lines = Vec::new();

@@ -95,6 +95,20 @@ pub(crate) fn first_stage(mut term: Term<'_>) -> Term<'_> {
     }
 }
 
+/// Whether `term` calls a function that adds or orders values of any type.
+pub(crate) fn aggregates(term: &mut Term<'_>) -> bool {
+    let mut open = vec![term];
+    while let Some(term) = open.pop() {
+        if let Term::Call(name, _) = term
+            && matches!(name.trim_end_matches("_by"), "add" | "min" | "max" | "sort" | "unique" | "group")
+        {
+            return true;
+        }
+        open.extend(children(term));
+    }
+    false
+}
+
 /// The `a` of `.a`.
 pub(crate) fn constant_name(part: &Part<Term<'_>>) -> Option<String> {
     match part {

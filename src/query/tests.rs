@@ -16,7 +16,30 @@ pub(crate) fn with_record<T>(value: &[u8], work: impl FnOnce(&RecordRef<'_>) -> 
 }
 
 fn outcome(query: &str, value: &str) -> Result<Outcome, QueryError> {
-    with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test("orders", 0, record))
+    verdict(query, value).map(|verdict| verdict.outcome)
+}
+
+fn verdict(query: &str, value: &str) -> Result<Verdict, QueryError> {
+    with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test("orders", 0, record, None))
+}
+
+#[test]
+fn ordering_another_type_against_a_number_is_noticed_unless_it_is_tried() {
+    for (query, expected) in [
+        (".text > 1", Some(Misorder::String)),
+        ("1 <= .list", Some(Misorder::Array)),
+        ("any(.[]; objects < 1)", Some(Misorder::Object)),
+        ("try error catch .text > 1", Some(Misorder::String)),
+        ("(.text > 1)?", None),
+        (".text == 1 or .missing > 1 or .text > \"1\"", None),
+        ("(.text | tonumber) > 1", None),
+    ] {
+        assert_eq!(
+            verdict(query, r#"{"text":"5","list":[],"object":{}}"#).unwrap().misorder,
+            expected,
+            "{query}"
+        );
+    }
 }
 
 fn test(query: &str, value: &str) -> Result<bool, QueryError> {

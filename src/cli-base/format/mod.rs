@@ -43,6 +43,8 @@ pub struct RecordView<'a> {
     pub is_decoded: (bool, bool),
     /// The schemas that the key and the value were decoded with.
     pub schemas: [Option<&'a DecodedBy>; 2],
+    /// What queries see in place of a decoded key and value that have decimals.
+    pub with_decimals: [Option<&'a [u8]>; 2],
     /// In order, including duplicate keys.
     pub headers: Vec<HeaderRef<'a>>,
     pub batch: BatchInfo,
@@ -52,8 +54,10 @@ pub struct RecordView<'a> {
 impl<'a> RecordView<'a> {
     #[inline]
     pub fn input(&self) -> Input<'_> {
-        let Self { topic, partition, offset, timestamp_ms, key, value, .. } = *self;
-        Input { topic, partition, offset, timestamp_ms, key, value, headers: &self.headers }
+        let Self {
+            topic, partition, offset, timestamp_ms, key, value, with_decimals: [_, with_numbers], ..
+        } = *self;
+        Input { topic, partition, offset, timestamp_ms, key, value, with_numbers, headers: &self.headers }
     }
 
     /// A record that is not decoded, in a log whose offsets are unknown.
@@ -69,6 +73,7 @@ impl<'a> RecordView<'a> {
             value: record.value,
             is_decoded: (false, false),
             schemas: [None; 2],
+            with_decimals: [None; 2],
             headers: record.headers.iter().collect(),
             batch: BatchInfo {
                 leader_epoch: batch.leader_epoch.0,

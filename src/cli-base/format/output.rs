@@ -24,7 +24,8 @@ use super::escape::unescape;
 use super::highlight::Highlighter;
 use super::terminal::{escape_from, escape_json, escape_text};
 use super::verbs::{NumberForm, Piece, TextForm, pieces};
-use crate::output::{message_time, warn_directly};
+use crate::output::{error_directly, message_time};
+use crate::schemas::{Queries, Side};
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
@@ -52,6 +53,8 @@ pub struct OutputFormat {
     null: Vec<u8>,
     /// Whether control characters in records are escaped.
     is_for_terminal: bool,
+    /// Whether a query's error fails the record, and is not reported: the output may never be printed.
+    pub(crate) is_speculative: bool,
     pub(crate) highlighter: Highlighter,
 }
 
@@ -79,7 +82,7 @@ struct Field {
     /// As it is written in the format.
     directive: String,
     /// Shared by the threads that format records.
-    warnings: Arc<Mutex<MessageLimit>>,
+    errors: Arc<Mutex<MessageLimit>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -159,6 +162,7 @@ impl OutputFormat {
             steps,
             null: if show_null { b"NULL".to_vec() } else { Vec::new() },
             is_for_terminal: false,
+            is_speculative: false,
             highlighter: Highlighter::default(),
         }
     }
@@ -223,7 +227,9 @@ impl OutputFormat {
                 Step::Literal(bytes) => out.extend_from_slice(bytes),
                 Step::Text(text, TextForm::Raw) => self.write_raw(*text, text.of(record), out)?,
                 Step::Text(text, form) => self.write_text(text.of(record), *form, out)?,
-                Step::Field(field) => self.write_raw(field.text, field.find(record)?.as_deref(), out)?,
+                Step::Field(field) => {
+                    self.write_raw(field.text, self.find(field, record)?.as_deref(), out)?
+                }
                 Step::Number(number, form) => form.write(number.of(record, iteration), out)?,
                 Step::Time(form) => form.write(record.timestamp_ms, out)?,
                 Step::HeaderList => self.write_header_list(&record.headers, out)?,
@@ -243,6 +249,29 @@ impl OutputFormat {
             }
         }
         Ok(())
+    }
+
+    /// A query that raises an error gives null, and is reported.
+    fn find(&self, field: &Field, record: &RecordView<'_>) -> Result<Option<Vec<u8>>, FormatError> {
+        let text = field.text.of(record);
+        let found = match (text, field.text.side().and_then(|side| record.with_decimals[side as usize])) {
+            (Some(text), Some(with_decimals)) => field.query.find_with_numbers(text, with_decimals)?,
+            _ => field.query.find(text, record.timestamp_ms)?,
+        };
+        if self.is_speculative {
+            return found.map_err(FormatError::Record);
+        }
+        Ok(found.inspect_err(|why| field.report(record, why)).unwrap_or_default())
+    }
+
+    pub(super) fn add_queries(&self, queries: &mut Queries) {
+        for step in &self.steps {
+            if let Step::Field(field) = step
+                && let Some(side) = field.text.side()
+            {
+                queries.add_output(&field.query, side);
+            }
+        }
     }
 
     fn write_raw(&self, text: Text, bytes: Option<&[u8]>, out: &mut Vec<u8>) -> Result<(), String> {
@@ -319,20 +348,14 @@ impl OutputFormat {
 }
 
 impl Field {
-    /// A query that raises an error gives null, with a warning.
-    fn find(&self, record: &RecordView<'_>) -> Result<Option<Vec<u8>>, QueryError> {
-        let found = self.query.find(self.text.of(record), record.timestamp_ms)?;
-        Ok(found.inspect_err(|why| self.warn(record, why)).unwrap_or_default())
-    }
-
     #[cold]
-    fn warn(&self, RecordView { topic, partition, offset, .. }: &RecordView<'_>, why: &str) {
-        if !self.warnings.lock().admit(message_time()) {
+    fn report(&self, RecordView { topic, partition, offset, .. }: &RecordView<'_>, why: &str) {
+        if !self.errors.lock().admit(message_time()) {
             return;
         }
         // A file outside a partition directory has no partition.
         let log = if *partition < 0 { String::new() } else { format!(" of {topic}-{partition}") };
-        warn_directly(format_args!(
+        error_directly(format_args!(
             "'{}' failed at offset {offset}{log}: {why}; wherever it fails, it is printed like a missing field",
             self.directive
         ));
@@ -349,7 +372,7 @@ impl Step {
             if let Some(query) = argument.filter(|argument| argument.starts_with('.')) {
                 let directive = format!("%{verb}{{{query}}}");
                 let query = Query::compile(query).map_err(|why| format!("{directive}: {why}"))?;
-                return Ok(Self::Field(Field { text, query, directive, warnings: Arc::default() }));
+                return Ok(Self::Field(Field { text, query, directive, errors: Arc::default() }));
             }
             return Ok(Self::Text(text, text_form(verb, argument)?));
         }
@@ -443,6 +466,14 @@ impl Text {
         })
     }
 
+    fn side(self) -> Option<Side> {
+        match self {
+            Self::Topic => None,
+            Self::Key => Some(Side::Key),
+            Self::Value => Some(Side::Value),
+        }
+    }
+
     fn of<'a>(self, record: &RecordView<'a>) -> Option<&'a [u8]> {
         match self {
             Self::Topic => Some(record.topic.as_bytes()),
@@ -525,6 +556,7 @@ mod tests {
         RecordView {
             is_decoded: (false, false),
             schemas: [None; 2],
+            with_decimals: [None; 2],
             topic: "orders",
             partition: 3,
             offset: 42,

@@ -4,6 +4,7 @@ use super::output::{FormatError, OutputFormat};
 use super::terminal::{escape_from, escape_json};
 use super::{JSON, RecordView, has_no_verb, json};
 use crate::exit::usage;
+use crate::schemas::Queries;
 
 #[derive(Debug, Clone)]
 pub enum RecordFormat {
@@ -32,6 +33,12 @@ impl RecordFormat {
         }
         let format = OutputFormat::compile(text, show_null);
         format.map(Self::Format).map_err(|error| usage(format!("'--{flag}': {error}")))
+    }
+
+    pub fn add_queries(&self, queries: &mut Queries) {
+        if let Self::Format(format) = self {
+            format.add_queries(queries);
+        }
     }
 
     /// The same format, with control characters in records escaped.

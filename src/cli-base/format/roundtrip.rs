@@ -16,6 +16,7 @@ fn view(record: &Owned) -> RecordView<'_> {
     RecordView {
         is_decoded: (false, false),
         schemas: [None; 2],
+        with_decimals: [None; 2],
         topic: "t",
         partition: 0,
         offset: 0,

@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klamm_query::{Diagnosis, Explanation, LineFormat, Outcome, Query, QueryError};
+use klamm_query::{Diagnosis, Explanation, LineFormat, Misorder, Outcome, Query, QueryError, Verdict};
 use klamm_record::RecordRef;
 use klamm_types::{MessageLimit, plural};
 
 use crate::exit::usage;
-use crate::output::{Output, message_time, warn_directly};
-use crate::schemas::Decoded;
+use crate::output::{Output, message_time};
+use crate::schemas::{Decoded, Queries};
 
 pub const NOT_JSON_REMEDY: &str = "'--parse json' expects such lines in a JSON log, '-R' and '--parse' read lines of text, \
     and '--schema FILE' and '--schemas' decode Avro and Protobuf";
@@ -27,11 +27,10 @@ pub struct Conditions {
     has_reported_not_json: bool,
     has_reported_failures: bool,
     has_reported_misfits: bool,
-    has_warned_of_types: bool,
-    has_warned_of_order: bool,
+    has_reported_misorders: bool,
 }
 
-/// The records that the conditions could not decide.
+/// The records that the conditions could not decide, or have decided by their types alone.
 #[derive(Debug, Default, Clone, PartialEq, Eq)]
 pub struct Skipped {
     not_json: u64,
@@ -41,6 +40,10 @@ pub struct Skipped {
     /// The lines that do not fit `--parse`, also if the output has found them.
     misfits: u64,
     first_misfit: Option<String>,
+    /// The results that rest on a [`Misorder`], also those of the output.
+    misorders: u64,
+    /// Its flag, its place and its reason.
+    first_misorder: Option<String>,
 }
 
 impl Skipped {
@@ -50,6 +53,14 @@ impl Skipped {
         self.first_failure = self.first_failure.take().or(later.first_failure);
         self.misfits += later.misfits;
         self.first_misfit = self.first_misfit.take().or(later.first_misfit);
+        self.misorders += later.misorders;
+        self.first_misorder = self.first_misorder.take().or(later.first_misorder);
+    }
+
+    #[cold]
+    pub(super) fn add_misorder(&mut self, flag: &str, misorder: Misorder, place: impl FnOnce() -> String) {
+        self.misorders += 1;
+        self.first_misorder.get_or_insert_with(|| format!("that of '{flag}' at {}: {misorder}", place()));
     }
 
     pub(super) fn add_misfit(&mut self, topic: &str, partition: i32, offset: i64) {
@@ -84,10 +95,12 @@ impl Conditions {
                 let tip = tip_for_bare_word(text, &why).unwrap_or_default();
                 usage(format!("'--where {text}': {why}{tip}"))
             })?;
+            if query.tests_assignment() {
+                return Err(usage(format!(
+                    "'--where {text}': '=' assigns, which is always true; '==' compares"
+                )));
+            }
             queries.push(query);
-        }
-        if let Some((text, _)) = texts.iter().zip(&queries).find(|(_, query)| query.tests_assignment()) {
-            warn_directly(format_args!("'--where {text}': '=' assigns, which is always true; '==' compares"));
         }
         Ok(Self { diagnoses: queries.iter().map(Diagnosis::of).collect(), queries, ..Self::default() })
     }
@@ -97,9 +110,12 @@ impl Conditions {
         self.queries.is_empty()
     }
 
-    /// Whether one is an assignment, and so always true.
-    pub fn has_assignment(&self) -> bool {
-        self.queries.iter().any(Query::tests_assignment)
+    pub fn queries(&self) -> Queries {
+        let mut queries = Queries::default();
+        for query in &self.queries {
+            queries.add_condition(query);
+        }
+        queries
     }
 
     /// Whether all conditions match. A value that is not JSON, or on which a condition fails, does not match, and is
@@ -112,15 +128,14 @@ impl Conditions {
         record: &RecordRef<'_>,
     ) -> Result<bool, QueryError> {
         let printed = decoded.over(record);
-        let with_numbers = decoded.with_numbers(record);
+        let with_numbers =
+            decoded.compared.as_deref().map(|value| RecordRef { value: Some(value), ..printed });
         for query in &self.queries {
-            let outcome = match &with_numbers {
-                Some(numbers) => {
-                    test_either(query, topic, partition, numbers, &printed, &mut self.has_warned_of_types)
-                }
-                None => query.test(topic, partition, &printed),
-            };
-            match outcome {
+            let verdict = query.test(topic, partition, &printed, decoded.compared.as_deref());
+            if let Ok(Verdict { misorder: Some(misorder), .. }) = verdict {
+                self.skipped.add_misorder("--where", misorder, || place(topic, partition, record.offset.0));
+            }
+            match verdict.map(|verdict| verdict.outcome) {
                 Ok(Outcome::Selected) => continue,
                 Ok(Outcome::Rejected) => {}
                 Ok(Outcome::Failed) => {
@@ -167,15 +182,15 @@ impl Conditions {
         }
     }
 
-    /// Warns about the records skipped since the last report.
+    /// Reports the records skipped since the last report.
     pub fn report(&mut self, output: &mut Output) {
         self.report_not_json(output);
         self.report_failures(output);
         self.report_misfits(output);
-        self.report_order(output);
+        self.report_misorders(output);
     }
 
-    /// Warns of a new reason at once, and of the others once a minute, for commands that follow a topic indefinitely.
+    /// Reports a new reason at once, and the others once a minute, for commands that follow a topic indefinitely.
     pub fn report_early(&mut self, output: &mut Output) {
         if self.skipped != Skipped::default() && self.early_reports.admit(message_time()) {
             return self.report(output);
@@ -189,17 +204,17 @@ impl Conditions {
         if !self.has_reported_misfits {
             self.report_misfits(output);
         }
-        self.report_order(output);
+        if !self.has_reported_misorders {
+            self.report_misorders(output);
+        }
     }
 
-    fn report_order(&mut self, output: &mut Output) {
-        if !self.has_warned_of_order && self.queries.iter().any(Query::has_ordered_text) {
-            self.has_warned_of_order = true;
-            output.warn(
-                "'--where' has compared a string with a number, and in jq every string is greater, also \"\" and \"5\"; \
-                 write '(.FIELD | tonumber?) > N', or import a table with 'klamm produce --csv --types auto'",
-            );
-        }
+    fn report_misorders(&mut self, output: &mut Output) {
+        let Some(first) = self.skipped.first_misorder.take() else { return };
+        let kind =
+            if std::mem::replace(&mut self.has_reported_misorders, true) { "more result" } else { "result" };
+        let results = plural(std::mem::take(&mut self.skipped.misorders), kind);
+        output.error(format_args!("{results} may be wrong, first {first}"));
     }
 
     fn report_misfits(&mut self, output: &mut Output) {
@@ -228,7 +243,7 @@ impl Conditions {
             count => format!("{count}{more} records on which a condition failed, first"),
         };
         self.has_reported_failures = true;
-        output.warn(format_args!(
+        output.error(format_args!(
             "'--where' skipped {left_out} at {first}; if such records are expected, write '(CONDITION)?'"
         ));
     }
@@ -254,31 +269,4 @@ fn failure(query: &Query, topic: &str, partition: i32, record: &RecordRef<'_>) -
 #[cold]
 pub(super) fn place(topic: &str, partition: i32, offset: i64) -> String {
     if partition < 0 { format!("offset {offset}") } else { format!("offset {offset} of {topic}-{partition}") }
-}
-
-/// Tests a record with its decimals as numbers, or as it is printed if only that has the types that `query` expects.
-fn test_either(
-    query: &Query,
-    topic: &str,
-    partition: i32,
-    with_numbers: &RecordRef<'_>,
-    printed: &RecordRef<'_>,
-    has_warned: &mut bool,
-) -> Result<Outcome, QueryError> {
-    let first = query.judge(topic, partition, with_numbers)?;
-    if first.has_expected_types {
-        return Ok(first.outcome);
-    }
-    let second = query.judge(topic, partition, printed)?;
-    if second.has_expected_types {
-        return Ok(second.outcome);
-    }
-    let differs = (first.outcome == Outcome::Selected) != (second.outcome == Outcome::Selected);
-    if differs && !std::mem::replace(has_warned, true) {
-        warn_directly(
-            "'--where' may miss records: a condition expects other types than a record has, whether its decimals are \
-             numbers or as printed; give each test its own '--where'",
-        );
-    }
-    Ok(first.outcome)
 }

@@ -12,6 +12,7 @@ use klamm_query::{Input, Printed, Query, QueryError};
 
 use super::conditions::{NOT_JSON_REMEDY, place};
 use super::statistics::{Numbers, Statistic};
+use crate::schemas::{Queries, Side};
 
 const DAY_MS: i64 = 86_400_000;
 /// Periods of several days begin here, so that weeks begin on Mondays.
@@ -46,7 +47,7 @@ pub struct Counts {
     /// By the start of the period and the [`Values`]. Such a key can be looked up without an allocation.
     groups: HashMap<Box<[u8]>, Tally, foldhash::fast::RandomState>,
     /// For each query of the groups, and then for each measure.
-    pub failures: Vec<Failures>,
+    pub problems: Vec<Problems>,
 }
 
 #[derive(Debug, Clone)]
@@ -55,7 +56,17 @@ struct Tally {
     numbers: Box<[Numbers]>,
 }
 
-/// The records on which one query has failed, or has given a measure something else than numbers and null.
+/// The records for which one query has no sound result.
+#[derive(Debug, Clone, Default)]
+pub struct Problems {
+    /// It has failed, or has given a measure something else than numbers and null.
+    pub failed: Failures,
+    /// The line does not fit `--parse`, which is expected.
+    pub misfits: Failures,
+    /// It has ordered another type against a number.
+    pub misordered: Failures,
+}
+
 #[derive(Debug, Clone, Default)]
 pub struct Failures {
     pub count: u64,
@@ -112,6 +123,11 @@ impl<'a> Group<'a> {
 }
 
 impl Failures {
+    fn merge(&mut self, later: Self) {
+        self.count += later.count;
+        self.first = self.first.take().or(later.first);
+    }
+
     #[cold]
     fn add(&mut self, input: &Input<'_>, why: impl FnOnce() -> String) {
         self.count += 1;
@@ -130,21 +146,32 @@ impl Counter {
         Self { by, measures, periods, counts: Counts::default(), results, key: Vec::new() }
     }
 
+    pub(super) fn add_queries(&self, queries: &mut Queries) {
+        for query in self.by.iter().chain(self.measures.iter().map(|measure| &measure.query)) {
+            queries.add_output(query, Side::Value);
+        }
+    }
+
     #[inline(never)]
     pub(super) fn count(&mut self, input: &Input<'_>) -> Result<(), QueryError> {
-        if self.counts.failures.is_empty() {
-            self.counts.failures.resize_with(self.results.len(), Failures::default);
+        if self.counts.problems.is_empty() {
+            self.counts.problems.resize_with(self.results.len(), Problems::default);
         }
         let queries = self.by.iter().chain(self.measures.iter().map(|measure| &measure.query));
-        for ((query, results), failures) in queries.zip(&mut self.results).zip(&mut self.counts.failures) {
+        for ((query, results), problems) in queries.zip(&mut self.results).zip(&mut self.counts.problems) {
             results.0.clear();
             match query.each(input, |value| results.push(value)) {
-                Ok(Ok(())) => continue,
-                Ok(Err(why)) => failures.add(input, || why),
-                Err(error @ QueryError::NotJson) => {
-                    failures.add(input, || format!("{error}; {NOT_JSON_REMEDY}"));
+                Ok(Ok(None)) => continue,
+                Ok(Ok(Some(misorder))) => {
+                    problems.misordered.add(input, || misorder.to_string());
+                    continue;
                 }
-                Err(error) if error.is_of_record() => failures.add(input, || error.to_string()),
+                Ok(Err(why)) => problems.failed.add(input, || why),
+                Err(error @ QueryError::NotJson) => {
+                    problems.failed.add(input, || format!("{error}; {NOT_JSON_REMEDY}"));
+                }
+                Err(error @ QueryError::Misfit) => problems.misfits.add(input, || error.to_string()),
+                Err(error) if error.is_of_record() => problems.failed.add(input, || error.to_string()),
                 Err(error) => return Err(error),
             }
             results.push(Printed::NULL);
@@ -153,14 +180,14 @@ impl Counter {
         self.key.clear();
         self.key.extend_from_slice(&start_ms.to_le_bytes());
         let (by, numbers) = self.results.split_at(self.by.len());
-        let Counts { groups, failures } = &mut self.counts;
+        let Counts { groups, problems } = &mut self.counts;
         let mut is_first = true;
         let mut add_to = |tally: &mut Tally| {
             tally.count += 1;
             for (index, measure) in self.measures.iter().enumerate() {
                 let other = add_numbers(&numbers[index], measure, &mut tally.numbers[index]);
                 if let Some(other) = other.filter(|_| is_first) {
-                    failures[by.len() + index].add(input, || not_a_number(other));
+                    problems[by.len() + index].failed.add(input, || not_a_number(other));
                 }
             }
             is_first = false;
@@ -193,7 +220,9 @@ fn not_a_number(result: Printed<'_>) -> String {
     let text = crate::output::cut(&String::from_utf8_lossy(result.bytes()), 40);
     match result {
         Printed::String(_) => format!("\"{text}\" is a string; '.FIELD | tonumber' converts digits"),
-        Printed::Json(_) => format!("{text} is not a number that can be added"),
+        Printed::Json(_) => {
+            format!("{text} is not a number that can be added; '.FIELD | numbers' leaves out others")
+        }
     }
 }
 
@@ -221,10 +250,11 @@ impl Counts {
                 }
             }
         }
-        self.failures.resize_with(self.failures.len().max(later.failures.len()), Failures::default);
-        for (known, later) in self.failures.iter_mut().zip(later.failures) {
-            known.count += later.count;
-            known.first = known.first.take().or(later.first);
+        self.problems.resize_with(self.problems.len().max(later.problems.len()), Problems::default);
+        for (known, later) in self.problems.iter_mut().zip(later.problems) {
+            known.failed.merge(later.failed);
+            known.misfits.merge(later.misfits);
+            known.misordered.merge(later.misordered);
         }
     }
 

@@ -42,7 +42,7 @@ impl Renderer {
     ) -> Result<(), FormatError> {
         let mut margin = self.shows_groups.then(|| role.margin());
         if let Layout::Csv { table, .. } = &mut self.layout {
-            table.rows.margin = margin.take().unwrap_or_default();
+            table.margin = margin.take().unwrap_or_default();
         }
         let start = out.len();
         self.format(record, decoded, iteration, out)?;

@@ -10,13 +10,16 @@ mod record;
 mod required;
 mod rows;
 mod selection;
+mod spool;
 mod statistics;
 mod table;
 mod view;
 
+use std::io;
+
 pub use binary_advice::BinaryAdvice;
 pub use conditions::{Conditions, NOT_JSON_REMEDY, Skipped};
-pub use counts::{Counter, Counts, Group, Measure, Periods};
+pub use counts::{Counter, Counts, Group, Measure, Periods, Problems};
 pub use groups::{CONTEXT_MARGIN, Role};
 use klamm_query::{Query, QueryError};
 pub use record::LogRecord;
@@ -31,7 +34,7 @@ use crate::format::output::FormatError;
 use crate::format::terminal::{escape_from, escape_text};
 use crate::format::{RecordFormat, RecordView};
 use crate::output::Output;
-use crate::schemas::Decoded;
+use crate::schemas::{Decoded, Queries, Side};
 
 /// Each thread that renders records has its own clone.
 #[derive(Clone)]
@@ -102,6 +105,26 @@ impl Renderer {
         std::mem::take(&mut counter.counts)
     }
 
+    /// All that select, format or count records.
+    pub fn queries(&self) -> Queries {
+        let mut queries = self.selection.conditions.queries();
+        match &self.layout {
+            Layout::Format(format) => format.add_queries(&mut queries),
+            Layout::Program { program, .. } => queries.add_output(program, Side::Value),
+            Layout::Csv { table, .. } => table.add_queries(&mut queries),
+            Layout::Counter(counter) => counter.add_queries(&mut queries),
+            Layout::Value(_) | Layout::View(_) | Layout::Nothing => {}
+        }
+        queries
+    }
+
+    /// For a clone whose output may never be printed: a record fails where it would otherwise be reported at once.
+    pub fn speculate(&mut self) {
+        if let Layout::Format(RecordFormat::Format(format)) = &mut self.layout {
+            format.is_speculative = true;
+        }
+    }
+
     /// For [`Self::add_totals`] of the renderer that this is a clone of.
     pub fn take_totals(&mut self) -> Totals {
         Totals { skipped: std::mem::take(&mut self.selection.conditions.skipped), counts: self.take_counts() }
@@ -114,7 +137,7 @@ impl Renderer {
         }
     }
 
-    /// Warns, at a limited rate, of what is left out. For commands that may never end.
+    /// Reports, at a limited rate, what is left out. For commands that may never end.
     pub fn report_early(&mut self, output: &mut Output) {
         self.selection.conditions.report_early(output);
         self.advise(output);
@@ -123,7 +146,7 @@ impl Renderer {
         }
     }
 
-    /// Warns of what was left out since the last report.
+    /// Reports what was left out since the last report.
     pub fn report(&mut self, output: &mut Output) {
         self.selection.conditions.report(output);
         self.selection.conditions.report_mistakes(output);
@@ -144,25 +167,28 @@ impl Renderer {
     pub fn remaining_output(&mut self) -> Vec<u8> {
         let mut out = Vec::new();
         if let Layout::Csv { table, .. } = &mut self.layout {
-            table.write_header(&mut out);
-            table.rows.release(&mut out);
+            table.finish(&mut out);
         }
         out
     }
 
-    /// Lets the rows of an aligned table wait for [`Self::held_output`], so that later rows can widen their columns.
+    /// Lets the rows of a table wait for [`Self::release_output`], so that later records can add and widen columns.
     pub fn hold_output(&mut self) {
         if let Layout::Csv { table, .. } = &mut self.layout {
-            table.rows.hold();
+            table.hold();
         }
     }
 
-    pub fn held_output(&mut self) -> Vec<u8> {
-        let mut out = Vec::new();
-        if let Layout::Csv { table, .. } = &mut self.layout {
-            table.rows.release(&mut out);
-        }
-        out
+    pub fn release_output(&mut self, output: &mut impl io::Write) -> io::Result<()> {
+        let Layout::Csv { table, is_for_terminal } = &mut self.layout else { return Ok(()) };
+        table.release(|rows| {
+            if *is_for_terminal {
+                escape_from(rows, 0, escape_text);
+            }
+            let written = output.write_all(rows);
+            rows.clear();
+            written
+        })
     }
 
     /// Replaces the format that the flags select.
@@ -256,6 +282,7 @@ impl Renderer {
         out: &mut Vec<u8>,
     ) -> Result<(), FormatError> {
         let start = out.len();
+        let mut misorder = None;
         match &mut self.layout {
             Layout::Value(delimiter) => {
                 out.extend_from_slice(record.value.unwrap_or_default());
@@ -274,11 +301,16 @@ impl Renderer {
                     }
                     out.push(b'\n');
                 })?;
-                evaluated.map_err(|why| FormatError::Record(format!("'--jq': {why}")))?;
+                misorder = evaluated.map_err(|why| FormatError::Record(format!("'--jq': {why}")))?;
             }
-            Layout::Csv { table, .. } => table.write(&record.input(), out)?,
+            Layout::Csv { table, .. } => misorder = table.write(&record.input(), out)?,
             Layout::Counter(counter) => counter.count(&record.input())?,
             Layout::Nothing => {}
+        }
+        if let Some(misorder) = misorder {
+            let flag = if matches!(self.layout, Layout::Csv { .. }) { "--columns" } else { "--jq" };
+            let place = || conditions::place(record.topic, record.partition, record.offset);
+            self.selection.conditions.skipped.add_misorder(flag, misorder, place);
         }
         if let Layout::Csv { is_for_terminal: true, .. } = self.layout {
             escape_from(out, start, escape_text);

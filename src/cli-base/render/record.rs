@@ -40,6 +40,7 @@ impl<'a> LogRecord<'a> {
         RecordView {
             is_decoded: (decoded.key.is_some(), decoded.value.is_some()),
             schemas: decoded.schemas.each_ref().map(Option::as_ref),
+            with_decimals: decoded.with_decimals(),
             log: self.log,
             ..RecordView::new(self.topic, self.partition, self.batch, &decoded.over(self.record))
         }

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use klamm_observe::printable;
 
-use super::CONTEXT_MARGIN;
 use crate::csv::cell_between;
 use crate::output::columns_of;
 
@@ -36,14 +35,12 @@ pub(super) struct Rows {
     /// For each aligned column: its width so far, and whether it has had a number.
     columns: Vec<(usize, bool)>,
     /// The aligned rows that wait for the widths of later ones; `None` if rows are written at once.
-    held: Option<Vec<(&'static str, Vec<String>)>>,
-    /// What precedes the next row that is no heading.
-    pub(super) margin: &'static str,
+    held: Option<Vec<(String, Vec<String>)>>,
 }
 
 impl Rows {
     pub(super) fn new(style: TableStyle) -> Self {
-        Self { style, columns: Vec::new(), held: None, margin: "" }
+        Self { style, columns: Vec::new(), held: None }
     }
 
     /// Lets aligned rows wait for [`Self::release`].
@@ -54,16 +51,14 @@ impl Rows {
     /// Writes the rows that have waited. Later ones do not wait.
     pub(super) fn release(&mut self, out: &mut Vec<u8>) {
         for (margin, row) in self.held.take().into_iter().flatten() {
-            self.write_aligned(margin, &row, out);
+            self.write_aligned(&margin, &row, out);
         }
     }
 
-    pub(super) fn write(&mut self, cells: &[Cell<'_>], out: &mut Vec<u8>) {
+    pub(super) fn write(&mut self, margin: &str, cells: &[Cell<'_>], out: &mut Vec<u8>) {
         if std::mem::take(&mut self.style.has_byte_order_mark) {
             out.extend_from_slice("\u{feff}".as_bytes());
         }
-        let is_heading = matches!(cells.first(), Some(Cell::Heading(_)));
-        let margin = if is_heading && !self.margin.is_empty() { CONTEXT_MARGIN } else { self.margin };
         if self.style.is_aligned {
             return self.align(margin, cells, out);
         }
@@ -98,7 +93,7 @@ impl Rows {
         }
     }
 
-    fn align(&mut self, margin: &'static str, cells: &[Cell<'_>], out: &mut Vec<u8>) {
+    fn align(&mut self, margin: &str, cells: &[Cell<'_>], out: &mut Vec<u8>) {
         self.columns.resize(cells.len(), (0, false));
         let text = |cell: &Cell<'_>| match cell {
             Cell::Empty => String::new(),
@@ -111,7 +106,7 @@ impl Rows {
             *has_number |= matches!(cell, Cell::Number(_));
         }
         let Some(held) = &mut self.held else { return self.write_aligned(margin, &row, out) };
-        held.push((margin, row));
+        held.push((margin.to_owned(), row));
         if held.len() > HELD_ROWS_MAX {
             self.release(out);
         }

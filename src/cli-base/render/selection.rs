@@ -82,6 +82,19 @@ impl Selection {
         Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
             && self.conditions.holds(topic, partition, decoded, record)?)
     }
+
+    /// Like [`Self::has_content`], but a pattern may also match the bytes as they are stored, which a schema escapes or encodes.
+    pub fn has_stored_content(
+        &mut self,
+        LogRecord { topic, partition, record, .. }: LogRecord<'_>,
+        decoded: &Decoded,
+    ) -> Result<bool, QueryError> {
+        let holds = |filter: &Filter| {
+            let is_sought = matches!(filter, Filter::Matches { is_negated: false, .. });
+            filter.holds(topic, &decoded.over(record)) || (is_sought && filter.holds(topic, record))
+        };
+        Ok(self.filters.iter().all(holds) && self.conditions.holds(topic, partition, decoded, record)?)
+    }
 }
 
 /// A condition on a record. A record is printed only if it matches all filters.

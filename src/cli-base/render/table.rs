@@ -2,28 +2,44 @@
 
 use std::borrow::Cow;
 use std::collections::HashMap;
+use std::io;
 
 use klamm_json::scan;
-use klamm_query::{DEPTH_MAX, Input, LineFormat, Printed, Query, QueryError};
+use klamm_query::{DEPTH_MAX, Input, LineFormat, Misorder, Printed, Query, QueryError};
 
+use super::CONTEXT_MARGIN;
 use super::rows::{Cell, Rows, TableStyle};
+use super::spool::Spool;
 use crate::exit::usage;
 use crate::format::output::FormatError;
-use crate::output::Output;
+use crate::output::{Output, error_directly};
+use crate::schemas::{Queries, Side};
 
 /// Values that are nested more deeply are rare, and scanning them would take much of the stack.
 const CELL_DEPTH_MAX: usize = DEPTH_MAX / 10;
 /// Further fields without a column are not named.
 const NAMED_FIELDS_MAX: usize = 20;
+/// Later records add columns up to the width of a spreadsheet.
+const COLUMNS_MAX: usize = 16_384;
+/// Rows that have waited are passed on in pieces of this size.
+const CHUNK_BYTES: usize = 128 << 10;
+
+/// The name and the JSON text of each field of a value.
+type Fields<'v> = [(Cow<'v, str>, &'v str)];
 
 #[derive(Clone)]
 pub struct CsvTable {
-    pub(super) rows: Rows,
+    rows: Rows,
+    /// What precedes the next row.
+    pub(super) margin: &'static str,
+    /// The records that wait for the fields of later ones; `None` if the columns are final.
+    waiting: Option<Spool>,
     lines: Option<LineFormat>,
     columns: Vec<Column>,
     /// The index of the column of each field.
     by_name: HashMap<Vec<u8>, usize>,
-    /// Whether the user has chosen the columns. Otherwise they are the fields of the first record.
+    /// Whether the user has chosen the columns. Otherwise they are the fields of the records that have waited, or of the
+    /// first one.
     is_chosen: bool,
     has_header: bool,
     has_rows: bool,
@@ -45,6 +61,8 @@ impl CsvTable {
     pub fn new(columns: Option<&str>, lines: Option<&LineFormat>, style: TableStyle) -> anyhow::Result<Self> {
         let mut table = Self {
             rows: Rows::new(style),
+            margin: "",
+            waiting: None,
             lines: lines.cloned(),
             columns: Vec::new(),
             by_name: HashMap::new(),
@@ -70,45 +88,108 @@ impl CsvTable {
     }
 
     fn add_column(&mut self, name: &str, query: Option<Query>) {
-        if query.is_none() && self.by_name.insert(name.into(), self.columns.len()).is_some() {
-            return;
+        if query.is_none() {
+            self.by_name.insert(name.into(), self.columns.len());
         }
         self.columns.push(Column { name: name.to_owned(), was_found: false, query });
     }
 
-    /// Appends the record's row, after the header if it is the first. A tombstone has no row, unless every column is an
-    /// expression. On an error, appends nothing.
-    pub(super) fn write(&mut self, input: &Input<'_>, out: &mut Vec<u8>) -> Result<(), FormatError> {
-        let mut json = Vec::new();
-        let mut fields = Vec::new();
+    pub(super) fn add_queries(&self, queries: &mut Queries) {
+        let of_fields = self.columns.iter().filter(|column| column.query.is_none() && self.lines.is_none());
+        queries.add_table(of_fields.map(|column| column.name.as_str()));
+        for query in self.columns.iter().filter_map(|column| column.query.as_ref()) {
+            queries.add_output(query, Side::Value);
+        }
+    }
+
+    /// Lets rows wait for [`Self::release`], so that later records can add and widen columns.
+    pub(super) fn hold(&mut self) {
+        self.rows.hold();
+        if !self.is_chosen && !self.has_header {
+            self.waiting.get_or_insert_default();
+        }
+    }
+
+    /// Passes the rows that have waited to `print`, which empties its argument. Later ones do not wait.
+    pub(super) fn release(
+        &mut self,
+        mut print: impl FnMut(&mut Vec<u8>) -> io::Result<()>,
+    ) -> io::Result<()> {
+        let mut out = Vec::new();
+        match self.waiting.take() {
+            Some(_) if self.has_rows && self.columns.is_empty() => {
+                error_directly("the values have no fields to name the columns");
+            }
+            Some(waiting) => waiting.drain(|margin, value| {
+                let cells = self.cells_of_fields(&fields_of(value).map_err(io::Error::other)?);
+                self.write_row(margin, &cells, &mut out);
+                if out.len() >= CHUNK_BYTES { print(&mut out) } else { Ok(()) }
+            })?,
+            None => {}
+        }
+        self.rows.release(&mut out);
+        print(&mut out)
+    }
+
+    /// Appends the record's row, after the header if it is the first, unless it has to wait. A tombstone has no row, unless every
+    /// column is an expression. On an error, appends nothing.
+    pub(super) fn write(
+        &mut self,
+        input: &Input<'_>,
+        out: &mut Vec<u8>,
+    ) -> Result<Option<Misorder>, FormatError> {
+        let mut of_line = Vec::new();
+        let mut json: &[u8] = b"{}";
         if !self.is_chosen || !self.by_name.is_empty() {
-            let Some(value) = input.value else { return Ok(()) };
-            fields = match &self.lines {
-                None => fields_of(value)?,
-                Some(format) if format.write_json(value, input.timestamp_ms.into(), None, &mut json) => {
-                    fields_of(&json)?
+            let Some(value) = input.value else { return Ok(None) };
+            json = match &self.lines {
+                None => input.with_numbers.unwrap_or(value),
+                Some(format) if format.write_json(value, input.timestamp_ms.into(), None, &mut of_line) => {
+                    &of_line
                 }
                 Some(_) => return Err(QueryError::Misfit.into()),
             };
         }
-        if self.columns.is_empty() {
-            if fields.is_empty() {
-                return Err(FormatError::Record("its value has no fields to name the columns".to_owned()));
-            }
-            fields.iter().for_each(|(name, _)| self.add_column(name, None));
+        let fields = fields_of(json)?;
+        if self.waiting.is_some() || self.columns.is_empty() {
+            self.add_columns(&fields);
         }
-        let cells = self.cells(&fields, input)?;
-        self.write_header(out);
-        self.has_rows = true;
-        self.rows.write(&cells, out);
-        Ok(())
+        if let Some(waiting) = &mut self.waiting {
+            self.has_rows = true;
+            return waiting.push(self.margin, json).map(|()| None).map_err(|error| {
+                FormatError::Encoding(format!(
+                    "cannot keep the rows in {} until all columns are known: {error}; set TMPDIR, or give '--columns'",
+                    std::env::temp_dir().display()
+                ))
+            });
+        }
+        if self.columns.is_empty() {
+            return Err(FormatError::Record("its value has no fields to name the columns".to_owned()));
+        }
+        let mut cells = self.cells_of_fields(&fields);
+        let misorder = self.evaluate(input, &mut cells)?;
+        self.write_row(self.margin, &cells, out);
+        Ok(misorder)
     }
 
-    fn cells<'v>(
-        &mut self,
-        fields: &[(Cow<'_, str>, &'v str)],
-        input: &Input<'_>,
-    ) -> Result<Vec<Cell<'v>>, FormatError> {
+    fn add_columns(&mut self, fields: &Fields<'_>) {
+        let columns_max = if self.columns.is_empty() { usize::MAX } else { COLUMNS_MAX };
+        for (index, (name, _)) in fields.iter().enumerate() {
+            let is_in_order = self.columns.get(index).is_some_and(|it| it.name == *name);
+            if !is_in_order && self.columns.len() < columns_max && !self.by_name.contains_key(name.as_bytes())
+            {
+                self.add_column(name, None);
+            }
+        }
+    }
+
+    fn write_row(&mut self, margin: &str, cells: &[Cell<'_>], out: &mut Vec<u8>) {
+        self.write_header(if margin.is_empty() { "" } else { CONTEXT_MARGIN }, out);
+        self.has_rows = true;
+        self.rows.write(margin, cells, out);
+    }
+
+    fn cells_of_fields<'v>(&mut self, fields: &Fields<'v>) -> Vec<Cell<'v>> {
         let mut cells = vec![Cell::Empty; self.columns.len()];
         for (index, (name, json)) in fields.iter().enumerate() {
             let is_in_order =
@@ -123,7 +204,17 @@ impl CsvTable {
                 None => self.left_out.push(name.to_string()),
             }
         }
-        for (column, place) in self.columns.iter_mut().zip(&mut cells) {
+        cells
+    }
+
+    /// Fills the cells of the columns that are expressions.
+    fn evaluate(
+        &mut self,
+        input: &Input<'_>,
+        cells: &mut [Cell<'_>],
+    ) -> Result<Option<Misorder>, FormatError> {
+        let mut misorder = None;
+        for (column, place) in self.columns.iter_mut().zip(cells) {
             let Some(query) = &column.query else { continue };
             let mut count = 0;
             let evaluated = query.each(input, |result| {
@@ -136,31 +227,37 @@ impl CsvTable {
                     _ => Cell::Text(text),
                 };
             })?;
-            let why = evaluated.err().or_else(|| (count > 1).then(|| "it has several results".to_owned()));
-            if let Some(why) = why {
-                return Err(FormatError::Record(format!("the column {}: {why}", column.name)));
+            let failed = |why: &str| FormatError::Record(format!("the column {}: {why}", column.name));
+            misorder = misorder.or(evaluated.map_err(|why| failed(&why))?);
+            if count > 1 {
+                return Err(failed("it has several results"));
             }
         }
-        Ok(cells)
+        Ok(misorder)
     }
 
-    /// Appends the header, once, if the columns are known.
-    pub(super) fn write_header(&mut self, out: &mut Vec<u8>) {
+    /// Appends the header of a table without rows, if the columns are known.
+    pub(super) fn finish(&mut self, out: &mut Vec<u8>) {
+        self.write_header("", out);
+        self.rows.release(out);
+    }
+
+    fn write_header(&mut self, margin: &str, out: &mut Vec<u8>) {
         if self.columns.is_empty() || std::mem::replace(&mut self.has_header, true) {
             return;
         }
         let headings: Vec<_> =
             self.columns.iter().map(|column| Cell::Heading(column.name.as_str().into())).collect();
-        self.rows.write(&headings, out);
+        self.rows.write(margin, &headings, out);
     }
 
-    /// Warns of the fields without a column that have appeared since the last call.
+    /// Reports the fields without a column that have appeared since the last call.
     pub(super) fn report_left_out(&mut self, output: &mut Output) {
         let new = &self.left_out[std::mem::replace(&mut self.reported, self.left_out.len())..];
         if !new.is_empty() {
             let more = if self.left_out.len() > NAMED_FIELDS_MAX { " and perhaps more" } else { "" };
-            output.warn(format_args!(
-                "fields without a column are left out: {}{more}; the first record has named the columns, and \
+            output.error(format_args!(
+                "fields without a column are left out: {}{more}; earlier records have named the columns, and \
                  '--columns' chooses others",
                 new.join(", ")
             ));
@@ -168,7 +265,10 @@ impl CsvTable {
     }
 
     pub(super) fn report_unused_columns(&self, output: &mut Output) {
-        for Column { name, query, .. } in self.columns.iter().filter(|it| self.has_rows && !it.was_found) {
+        if !self.is_chosen || !self.has_rows {
+            return;
+        }
+        for Column { name, query, .. } in self.columns.iter().filter(|it| !it.was_found) {
             if query.is_some() {
                 output.warn(format_args!("'--columns': {name} is null for every record"));
                 continue;

@@ -21,7 +21,9 @@ pub struct Decoded {
     pub schemas: [Option<DecodedBy>; 2],
     /// Whether it has fields or an `Any` that its schema does not define.
     pub is_incomplete: bool,
-    pub(super) compared: Option<Vec<u8>>,
+    /// The value for conditions: decimals are numbers, and unions name no branch. `None` if that makes no difference.
+    pub(crate) compared: Option<Vec<u8>>,
+    pub(super) with_decimals: [Option<Vec<u8>>; 2],
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,8 +44,14 @@ impl fmt::Display for DecodedBy {
 
 impl Decoded {
     /// Nothing is decoded.
-    pub const NONE: &Self =
-        &Self { key: None, value: None, schemas: [None, None], is_incomplete: false, compared: None };
+    pub const NONE: &Self = &Self {
+        key: None,
+        value: None,
+        schemas: [None, None],
+        is_incomplete: false,
+        compared: None,
+        with_decimals: [None, None],
+    };
 
     /// `record` with its decoded parts substituted.
     #[inline]
@@ -53,9 +61,10 @@ impl Decoded {
         RecordRef { key: key.or(record.key), value: value.or(record.value), ..*record }
     }
 
-    /// Like [`Self::over`], but decimals are numbers, and unions name no branch. `None` if that makes no difference.
-    pub(crate) fn with_numbers<'a>(&'a self, record: &RecordRef<'a>) -> Option<RecordRef<'a>> {
-        Some(RecordRef { value: Some(self.compared.as_deref()?), ..self.over(record) })
+    /// The key and the value with their decimals as numbers, if they have any and a query prints or counts them.
+    #[inline]
+    pub fn with_decimals(&self) -> [Option<&[u8]>; 2] {
+        self.with_decimals.each_ref().map(Option::as_deref)
     }
 
     /// Whether a part of `record` that was not decoded looks as if it had a schema.

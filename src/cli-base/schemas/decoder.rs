@@ -14,18 +14,26 @@ use tokio::runtime::Handle;
 use super::client::Registry;
 use super::decoded::{Decoded, DecodedBy};
 use super::decoding_args::{DecodingArgs, SchemaFiles};
+use super::directory::SchemasElsewhere;
 use super::fetch::is_unknown_id;
+use super::files::SchemaFile;
 use super::payload::{Known, Part, Payload, PayloadDecoder};
+use super::prefixes::{Prefix, Prefixes};
+use super::queries::Queries;
 use super::side::{Side, may_have_schema};
 use crate::exit::in_one_line;
-use crate::output::warn_directly;
+use crate::output::{error_directly, warn_directly};
 
 /// Decodes records to JSON. A key or value without a file and without a schema id is left unchanged.
 pub struct Decoder {
     files: SchemaFiles,
     /// For each side, whether the warning about what a file lacks has been given.
     has_warned: [bool; 2],
+    /// For each topic and side, what the records that a file has decoded say about their types.
+    prefixes: HashMap<String, [Prefixes; 2]>,
     registry: Option<Registry>,
+    /// Why the registry was given up, until a record has needed it.
+    lacking_schemas: Option<SchemasElsewhere>,
     runtime: Handle,
     payloads: PayloadDecoder,
     /// Whether a group or a cursor passes the records that are skipped for good.
@@ -55,6 +63,8 @@ pub enum Cause {
     Record,
     /// Later records would fail too.
     Registry,
+    /// A query does not fit the schema that the record names, and so it would not fit later records either.
+    Query,
 }
 
 /// Marks the errors of the registry, as opposed to those of a record.
@@ -75,13 +85,24 @@ fn lack_of(part: &Part, type_name: &str, side: Side) -> Option<String> {
     ))
 }
 
+fn prefix_in_header(record: &RecordRef<'_>, side: Side, file: &SchemaFile) -> Option<Prefix> {
+    let header = record.headers.iter().find(|it| it.key == side.header())?;
+    let (id, rest) = prefix::split(header.value?)?;
+    match file.parsed {
+        Parsed::Protobuf(_) => prefix::split_indexes(rest).map(|(indexes, _)| Prefix::Indexes(indexes)),
+        _ => Some(Prefix::AvroId(id)),
+    }
+}
+
 impl Decoder {
     /// Registry requests run on `runtime`. `has_conditions` says whether records will be tested with `--where`.
     pub fn new(files: SchemaFiles, runtime: Handle, options: &DecodingArgs, has_conditions: bool) -> Self {
         Self {
             files,
             has_warned: [false; 2],
+            prefixes: HashMap::new(),
             registry: None,
+            lacking_schemas: None,
             runtime,
             payloads: options.payload_decoder(has_conditions),
             stores_positions: false,
@@ -91,9 +112,17 @@ impl Decoder {
         }
     }
 
+    /// Decodes records as `queries` need them. Fails with a usage error if they do not fit a file.
+    pub fn prepare_for(&mut self, queries: Queries) -> anyhow::Result<()> {
+        self.files.check(&queries)?;
+        self.payloads.queries = queries;
+        Ok(())
+    }
+
     /// Looks up IDs there from now on.
     pub fn set_registry(&mut self, registry: Option<Registry>) {
         self.registry = registry;
+        self.lacking_schemas = None;
         self.known.clear();
         self.uses_ids.clear();
     }
@@ -115,7 +144,8 @@ impl Decoder {
     /// Whether [`Self::decode`] can change this record.
     #[inline]
     pub fn applies_to(&self, record: &RecordRef<'_>) -> bool {
-        !self.files.is_empty() || (self.registry.is_some() && may_have_schema(record))
+        let reads_ids = self.registry.is_some() || self.lacking_schemas.is_some();
+        !self.files.is_empty() || (reads_ids && may_have_schema(record))
     }
 
     /// Fails if a schema cannot be fetched or the data does not match it.
@@ -134,7 +164,16 @@ impl Decoder {
                     cause: if error.is::<Unavailable>() { Cause::Registry } else { Cause::Record },
                 })?,
             };
-            let Some((by, part)) = found else { continue };
+            let Some((by, part)) = found else {
+                if let Some(why) = self.lacking_schemas.take_if(|_| side.probably_has_id_in(record)) {
+                    error_directly(format_args!("records with a schema ID are not decoded: {why}"));
+                }
+                continue;
+            };
+            if let Some(mistake) = part.query_mistake {
+                return Err(Undecodable { why: format!("{by}: {mistake}"), cause: Cause::Query });
+            }
+            decoded.with_decimals[side as usize] = part.with_decimals;
             decoded.is_incomplete |= part.has_unknown_fields || part.unknown_type.is_some();
             decoded.schemas[side as usize] = Some(by);
             match side {
@@ -154,16 +193,28 @@ impl Decoder {
         bytes: &[u8],
     ) -> Result<Option<(DecodedBy, Part)>, Undecodable> {
         let Some(file) = self.files.of(side) else { return Ok(None) };
-        let part = self.payloads.by_file(file, side, bytes).map_err(|error| Undecodable {
-            why: format!("the {}: {}; check '{}'", side.name(), in_one_line(&error), side.schema_flag()),
+        let misfit = |why: String| Undecodable {
+            why: format!("the {}: {why}; check '{}'", side.name(), side.schema_flag()),
             cause: Cause::File,
-        })?;
+        };
+        let place = || {
+            let of_topic = if topic.is_empty() { String::new() } else { format!("{topic}: ") };
+            format!("{of_topic}offset {}", record.offset)
+        };
+        let mut part =
+            self.payloads.by_file(file, side, bytes).map_err(|error| misfit(in_one_line(&error)))?;
+        if let Some(prefix) = part.prefix.take().or_else(|| prefix_in_header(record, side, file)) {
+            let known = match self.prefixes.get_mut(topic) {
+                Some(known) => known,
+                None => self.prefixes.entry(topic.to_owned()).or_default(),
+            };
+            known[side as usize].check(prefix, file, side, place).map_err(misfit)?;
+        }
         if !self.has_warned[side as usize]
             && let Some(lack) = lack_of(&part, &file.name, side)
         {
             self.has_warned[side as usize] = true;
-            let of_topic = if topic.is_empty() { String::new() } else { format!("{topic}: ") };
-            warn_directly(format_args!("{of_topic}offset {} has {lack}", record.offset));
+            warn_directly(format_args!("{} has {lack}", place()));
         }
         Ok(Some((DecodedBy::File(Arc::clone(&file.name)), part)))
     }
@@ -245,7 +296,14 @@ impl Decoder {
         {
             return Ok(known.clone());
         }
-        if !registry.catch_up()? {
+        let has_schemas = match registry.catch_up() {
+            Ok(has_schemas) => has_schemas,
+            Err(error) => {
+                self.lacking_schemas = Some(error.downcast()?);
+                false
+            }
+        };
+        if !has_schemas {
             self.registry = None;
             return Ok(None);
         }

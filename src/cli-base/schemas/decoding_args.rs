@@ -2,11 +2,13 @@
 
 use std::path::PathBuf;
 
+use klamm_schemas::Parsed;
 use klamm_schemas::exact::Json;
 
 use super::encoder::Encoder;
 use super::files::SchemaFile;
 use super::payload::PayloadDecoder;
+use super::queries::Queries;
 use super::side::Side;
 use crate::exit::usage;
 
@@ -107,6 +109,7 @@ impl DecodingArgs {
             union_branches: self.union_branches,
             legacy_encoding: self.legacy_encoding,
             has_conditions,
+            ..PayloadDecoder::default()
         }
     }
 }
@@ -114,6 +117,18 @@ impl DecodingArgs {
 impl SchemaFiles {
     pub fn is_empty(&self) -> bool {
         self.key.is_none() && self.value.is_none()
+    }
+
+    /// A usage error if a query calls one of their fields by a name that is not printed.
+    pub fn check(&self, queries: &Queries) -> anyhow::Result<()> {
+        for side in Side::BOTH {
+            if let Some(SchemaFile { parsed: Parsed::Protobuf(document), message, name }) = self.of(side)
+                && let Some(mistake) = document.message(message).and_then(|it| queries.mistake(it, side))
+            {
+                return Err(usage(format!("{name}: {mistake}")));
+            }
+        }
+        Ok(())
     }
 
     pub fn has_both(&self) -> bool {

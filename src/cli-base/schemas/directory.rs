@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use serde_json::Value;
 
 use crate::exit::{in_one_line, usage};
-use crate::output::warn_directly;
+use crate::output::{Severity, report_directly};
 
 const READ_BYTES: usize = 1 << 20;
 
@@ -54,6 +54,11 @@ pub fn log_directory_of(path: &Path) -> PathBuf {
     }
 }
 
+/// The directory has no replica of the topic, which matters only to records that have a schema.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct SchemasElsewhere(String);
+
 impl SchemasTopic {
     /// If the topic `is_requested`, fails unless `dir` has it.
     pub(super) fn new(dir: &Path, is_requested: bool) -> anyhow::Result<Self> {
@@ -82,7 +87,7 @@ impl SchemasTopic {
         self.replay.lock().is_some() || is_bucket(&self.dir) || split(&self.dir).iter().any(has_folder)
     }
 
-    /// Reads the topic to its end, and returns whether the directory has it.
+    /// Reads the topic to its end, and returns whether the directory has it. May fail with [`SchemasElsewhere`].
     pub(super) fn catch_up(&self) -> anyhow::Result<bool> {
         let may_exist = self.may_exist();
         let mut replay = self.replay.lock();
@@ -90,13 +95,7 @@ impl SchemasTopic {
             *replay = match self.open() {
                 Ok(log) => log.map(Replay::new),
                 Err(error) if may_exist => return Err(error),
-                Err(error) => {
-                    warn_directly(format_args!(
-                        "records with a schema ID are not decoded: {}",
-                        in_one_line(&error)
-                    ));
-                    None
-                }
+                Err(error) => return Err(SchemasElsewhere(in_one_line(&error)).into()),
             };
         }
         let Some(replay) = &mut *replay else { return Ok(false) };
@@ -147,7 +146,10 @@ impl Replay {
         let mut cursor = self.log.cursor(self.next.max(self.log.log_start_offset()?));
         while let Some(bytes) = cursor.read_intact(READ_BYTES, end, |damage| {
             self.has_damage = true;
-            warn_directly(format_args!("schemas may be missing: {}", damage.description()));
+            report_directly(
+                Severity::Damage,
+                format_args!("schemas may be missing: {}", damage.description()),
+            );
         })? {
             self.apply(&bytes)?;
         }

@@ -10,6 +10,8 @@ mod encoder;
 mod fetch;
 mod files;
 mod payload;
+mod prefixes;
+mod queries;
 mod side;
 
 use anyhow::Context as _;
@@ -23,6 +25,7 @@ pub use encoder::{Encoder, EncodingOptions};
 pub use files::{SchemaFile, has_source_extension};
 pub use klamm_schemas::FieldTypes;
 use klamm_schemas::STACK_BYTES;
+pub use queries::Queries;
 pub use side::{Side, may_have_schema};
 
 /// Runs `work` on a thread whose stack is large enough for deeply nested schemas.

@@ -1,26 +1,27 @@
 //! Decodes one key or value whose schema is known.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 
-use anyhow::{Context as _, anyhow};
+use anyhow::{Context as _, anyhow, ensure};
 use klamm_schemas::avro::decode::{Form, Options};
 use klamm_schemas::exact::Json;
 use klamm_schemas::{Parsed, Unreadable, VALUE_DEPTH_MAX, avro, prefix, protobuf};
 
 use super::files::SchemaFile;
+use super::prefixes::Prefix;
+use super::queries::Queries;
 use super::side::Side;
 use crate::output::warn_directly;
 
-/// Avro's single-object encoding has these bytes, and then a fingerprint of the schema.
-const SINGLE_OBJECT_MARKER: [u8; 2] = [0xc3, 0x01];
-const FINGERPRINT_BYTES: usize = 8;
-
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Default)]
 pub(super) struct PayloadDecoder {
     pub(super) union_branches: bool,
     pub(super) legacy_encoding: bool,
     /// Whether records will be tested with `--where`.
     pub(super) has_conditions: bool,
+    pub(super) queries: Queries,
+    /// That of each side's Avro file, once a record has had one.
+    pub(super) fingerprints: [OnceCell<u64>; 2],
 }
 
 /// A registered schema, as one topic's keys or values use it.
@@ -50,6 +51,12 @@ pub(super) struct Part {
     pub(super) json: Vec<u8>,
     /// The text for `--where`, if that differs.
     pub(super) compared: Option<Vec<u8>>,
+    /// The text for other queries, if it has decimals.
+    pub(super) with_decimals: Option<Vec<u8>>,
+    /// Set if a file has decoded it.
+    pub(super) prefix: Option<Prefix>,
+    /// Why the command's queries do not fit its registered schema.
+    pub(super) query_mistake: Option<String>,
     pub(super) has_unknown_fields: bool,
     /// The type URL of an `Any` that stays encoded.
     pub(super) unknown_type: Option<String>,
@@ -65,24 +72,39 @@ impl<'a> Payload<'a> {
     }
 }
 
+/// Apicurio's serializers write a name with or without its package.
+fn is_name_of(name: &str, full_name: &str) -> bool {
+    let before = full_name.strip_suffix(name.trim_start_matches('.'));
+    before.is_some_and(|before| before.is_empty() || before.ends_with('.'))
+}
+
 impl PayloadDecoder {
-    /// Decodes a whole key or value. If it begins with a schema ID, that is skipped and not looked up.
+    /// Decodes a whole key or value. A schema ID is not looked up, but a prefix must not name another type.
     pub(super) fn by_file(&self, file: &SchemaFile, side: Side, bytes: &[u8]) -> anyhow::Result<Part> {
-        let after_id = prefix::split(bytes).map(|(_, rest)| rest);
         let document = match &file.parsed {
             Parsed::Protobuf(document) => document,
             Parsed::Avro(document) => return self.plain_avro(file, document, side, bytes),
             Parsed::Json(_) => anyhow::bail!("a JSON Schema cannot be read from a file"),
         };
         // No message begins like a prefix, because no field has the number 0.
-        let after_indexes = after_id.and_then(|rest| document.split_message(rest));
-        let payload = Payload::new(side, None, after_indexes.map_or(bytes, |(_, data)| data));
+        let after_id = prefix::split(bytes).map(|(_, rest)| rest);
+        let (prefix, data) = if let Some((name, data)) = after_id.and_then(prefix::split_type_name) {
+            ensure!(is_name_of(&name, &file.name), "its prefix names the type {name}, and not {}", file.name);
+            (None, data)
+        } else if let Some((indexes, data)) = after_id.and_then(prefix::split_indexes) {
+            (Some(Prefix::Indexes(indexes)), data)
+        } else {
+            (None, bytes)
+        };
+        let payload = Payload::new(side, None, data);
         let message = document.message(&file.message).context("the Protobuf schema has no message")?;
-        self.message(message, payload)
-            .or_else(|error| self.message(message, payload.leniently()).map_err(|_| error))
+        let part = self
+            .message(message, payload)
+            .or_else(|error| self.message(message, payload.leniently()).map_err(|_| error))?;
+        Ok(Part { prefix, ..part })
     }
 
-    /// Plain data often begins like a prefix, and may even fit without it, so the whole is tried first.
+    /// Plain data often begins like a schema ID, and may even fit without it, so the whole is tried before that.
     fn plain_avro(
         &self,
         file: &SchemaFile,
@@ -90,18 +112,31 @@ impl PayloadDecoder {
         side: Side,
         bytes: &[u8],
     ) -> anyhow::Result<Part> {
+        let invalid = |error| anyhow!("the data is not a valid {}: {error}", file.name);
+        let own = || *self.fingerprints[side as usize].get_or_init(|| avro::decode::fingerprint(document));
+        let single_object = prefix::split_fingerprint(bytes);
+        if let Some((fingerprint, data)) = single_object
+            && fingerprint == own()
+        {
+            return self.avro(document, data, side, true).map_err(invalid);
+        }
         let error = match self.avro(document, bytes, side, true) {
             Ok(part) => return Ok(part),
             Err(error) => error,
         };
-        let without_prefix = match (prefix::split(bytes), bytes.strip_prefix(&SINGLE_OBJECT_MARKER)) {
-            (Some((_, data)), _) => self.avro(document, data, side, false).ok(),
-            (_, Some(rest)) => {
-                rest.get(FINGERPRINT_BYTES..).and_then(|data| self.avro(document, data, side, true).ok())
-            }
-            _ => None,
-        };
-        without_prefix.ok_or_else(|| anyhow!("the data is not a valid {}: {error}", file.name))
+        if let Some((fingerprint, _)) = single_object {
+            anyhow::bail!(
+                "its prefix has the fingerprint {fingerprint:016x} of another schema or version; {} has {:016x}",
+                file.name,
+                own()
+            );
+        }
+        if let Some((id, data)) = prefix::split(bytes)
+            && let Ok(part) = self.avro(document, data, side, false)
+        {
+            return Ok(Part { prefix: Some(Prefix::AvroId(id)), ..part });
+        }
+        Err(invalid(error))
     }
 
     pub(super) fn registered(&self, schema: &Known, payload: Payload<'_>) -> anyhow::Result<Part> {
@@ -157,10 +192,22 @@ impl PayloadDecoder {
         has_bytes_length: bool,
     ) -> Result<Part, Unreadable> {
         let decode = |form| avro::decode::decode(document, data, &Options { form, has_bytes_length });
-        let shown = decode(if self.union_branches { Form::Branches } else { Form::Plain })?;
+        let (form, decimal_form) = if self.union_branches {
+            (Form::Branches, Form::BranchesAndDecimals)
+        } else {
+            (Form::Plain, Form::Decimals)
+        };
+        let shown = decode(form)?;
         let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
         let compared = differs.then(|| decode(Form::Numbers)).transpose()?;
-        Ok(Part { json: shown.json, compared: compared.map(|decoded| decoded.json), ..Part::default() })
+        let needs_decimals = shown.has_decimals && self.queries.has_output(side);
+        let with_decimals = needs_decimals.then(|| decode(decimal_form)).transpose()?;
+        Ok(Part {
+            json: shown.json,
+            compared: compared.map(|decoded| decoded.json),
+            with_decimals: with_decimals.map(|decoded| decoded.json),
+            ..Part::default()
+        })
     }
 
     fn protobuf(
@@ -186,7 +233,9 @@ impl PayloadDecoder {
                     if is_other { "; if an earlier klamm wrote it, add --legacy-encoding" } else { "" };
                 format!("the Protobuf schema has no message {indexes:?}{remedy}")
             });
-            message.and_then(|message| self.message(message, Payload { data, is_lenient, ..payload }))
+            let message = message?;
+            let part = self.message(message, Payload { data, is_lenient, ..payload })?;
+            Ok(Part { query_mistake: self.queries.mistake(message, payload.side), ..part })
         };
         if current == legacy { read(false) } else { self.either(schema, read) }
     }
@@ -201,12 +250,16 @@ impl PayloadDecoder {
         let shown = decode(protobuf::record::Form::Plain)?;
         let differs = self.has_conditions && side == Side::Value && !shown.is_comparable;
         let compared = differs.then(|| decode(protobuf::record::Form::Numbers)).transpose()?;
+        let needs_decimals = shown.has_decimals && self.queries.has_output(side);
+        let with_decimals = needs_decimals.then(|| decode(protobuf::record::Form::Decimals)).transpose()?;
         let text = |decoded: protobuf::record::Decoded| decoded.value.to_string().into_bytes();
         Ok(Part {
             has_unknown_fields: shown.has_unknown_fields,
             unknown_type: shown.unknown_type.clone(),
             json: text(shown),
             compared: compared.map(text),
+            with_decimals: with_decimals.map(text),
+            ..Part::default()
         })
     }
 }

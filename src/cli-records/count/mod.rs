@@ -11,12 +11,12 @@ use jiff::tz::TimeZone;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::durations::parse_period;
 use klamm_cli_base::exit::{Exit, StdoutClosed, usage};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, Severity, hint};
 use klamm_cli_base::process::explain_lack_of_memory;
-use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Periods, Statistic};
+use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Periods, Problems, Statistic};
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::{self, ZoneFlag};
-use klamm_query::{LineFormat, Printed};
+use klamm_query::{LineFormat, Printed, Query};
 use klamm_types::{Order as _, plural, suggest};
 
 use self::empty::EmptyPeriods;
@@ -45,17 +45,17 @@ Exit codes: 0 success, 1 failure or a record was skipped, 3 damage was found and
 
 Examples:
   klamm count orders -d data
-  klamm count logs --by .level --since 1h
+  klamm count logs --by level --since 1h
   klamm count '^logs-' --where '.level == \"error\"' --per 1m
   klamm count web --parse combined --by .method --by .path --top 10 --sum .bytes
   klamm count logs --per 1h --mean .ms --percentiles 50,99.9=.ms
   klamm count logs --by '$partition' --json -d /var/lib/klamm")]
 pub struct Args {
-    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-)
+    /// Topics (orders), partitions (orders:0,2-4), or patterns (orders-*, ^orders-)
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
 
-    /// Count by a jq expression, such as .level or $key. If repeated, by each combination. The most frequent value comes
+    /// Count by a field or a jq expression: level, .user.id, $key. If repeated, by each combination. The most frequent value comes
     /// first. A record counts once for each result, and as null if the expression fails on it
     #[arg(long, value_name = "FIELD", help_heading = OUTPUT_HEADING)]
     by: Vec<String>,
@@ -144,6 +144,30 @@ fn parse_per(text: &str) -> Result<Duration, String> {
     Ok(period.length)
 }
 
+/// Compiles a jq expression. A bare word that is none is the name of a field.
+fn compile_field(flag: &str, text: &str, lines: Option<&LineFormat>) -> anyhow::Result<Query> {
+    let is_word = text.starts_with(|first: char| first.is_alphabetic() || "_@".contains(first))
+        && text.chars().all(|it| it.is_alphanumeric() || "_@-.".contains(it));
+    if !is_word {
+        return compile_query(flag, text, lines);
+    }
+    let is_filter = Query::compile(text).is_ok();
+    let mut field = format!(".\"{text}\"");
+    if text.contains('.') {
+        // Logs have both nested fields and names with dots.
+        let nested = text.replace('.', "\".\"");
+        field = format!("if has(\"{text}\") then {field} else .\"{nested}\" end");
+        // `log.level` calls a function, as `fromjson.level` does, but none that takes an object.
+        if is_filter {
+            field = format!("if isobject then {field} else {text} end");
+        }
+    } else if is_filter {
+        hint(format_args!("'{flag} {text}' calls jq's function; a field of that name is .{text}"));
+        return compile_query(flag, text, lines);
+    }
+    Query::compile_for(&field, lines).map_err(|why| usage(format!("'{flag} {text}': {why}")))
+}
+
 /// The fields whose numbers are gathered, and what is printed of them.
 fn measures(args: &Args, lines: Option<&LineFormat>) -> anyhow::Result<(Vec<Measure>, Vec<Column>)> {
     let mut wanted: Vec<(&str, &str, Statistic)> = Vec::new();
@@ -171,7 +195,7 @@ fn measures(args: &Args, lines: Option<&LineFormat>) -> anyhow::Result<(Vec<Meas
             .map(|column| column.measure);
         let measure = known.unwrap_or(measures.len());
         if known.is_none() {
-            measures.push(Measure { query: compile_query(flag, field, lines)?, statistics: Vec::new() });
+            measures.push(Measure { query: compile_field(flag, field, lines)?, statistics: Vec::new() });
         }
         measures[measure].statistics.push(statistic);
         columns.push(Column { field: field.to_owned(), measure, statistic });
@@ -197,7 +221,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let by = args
         .by
         .iter()
-        .map(|text| compile_query("--by", text, lines.as_ref()))
+        .map(|text| compile_field("--by", text, lines.as_ref()))
         .collect::<anyhow::Result<Vec<_>>>()?;
     let (measures, columns) = measures(args, lines.as_ref())?;
     let has_fields = !(by.is_empty() && measures.is_empty());
@@ -236,7 +260,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             read
         });
         if is_corrupt {
-            output.error(format_args!(
+            output.damage(format_args!(
                 "the count is incomplete: {} could be read",
                 plural(sink.printed, "selected record")
             ));
@@ -275,7 +299,7 @@ fn print_groups(
     output: &mut Output,
 ) -> std::io::Result<()> {
     let mut groups = counts.sorted();
-    let warnings = warnings(report, counts, &groups);
+    let messages = messages(report, counts, &groups);
     match args.top {
         Some(top) if args.by.is_empty() => {
             groups.order_by_key(|group| std::cmp::Reverse(group.count()));
@@ -288,36 +312,61 @@ fn print_groups(
         None => {}
     }
     report.print(&groups, output)?;
-    warnings.into_iter().for_each(|warning| output.warn(warning));
+    for (severity, message) in messages {
+        output.report(severity, message);
+    }
     Ok(())
 }
 
-fn warnings(report: &Report<'_>, counts: &Counts, groups: &[Group<'_>]) -> Vec<String> {
-    let mut warnings = Vec::new();
-    let failed = |index: usize| {
-        let failures = counts.failures.get(index)?;
-        Some((plural(failures.count, "record"), failures.first.as_ref()?))
-    };
+fn messages(report: &Report<'_>, counts: &Counts, groups: &[Group<'_>]) -> Vec<(Severity, String)> {
+    let mut messages = Vec::new();
     for (index, field) in report.by.iter().enumerate() {
-        let flag = if report.by.len() > 1 { format!("--by {field}") } else { "--by".to_owned() };
-        if let Some((records, first)) = failed(index) {
-            warnings.push(format!("'{flag}' counted {records} as null on which it failed, first at {first}"));
-        } else if !groups.is_empty()
-            && groups.iter().all(|group| group.values().nth(index) == Some(Printed::NULL))
-        {
-            warnings.push(format!(
-                "'--by {field}' is null for every record; {} shows their fields",
-                suggest!("consume TOPIC -c 1")
-            ));
+        let flag = if report.by.len() > 1 { format!("'--by {field}'") } else { "'--by'".to_owned() };
+        let failed = |records: &str| format!("{flag} counted {records} as null on which it failed");
+        let mut own = of_problems(counts.problems.get(index), &flag, failed);
+        let is_null = |group: &Group<'_>| group.values().nth(index) == Some(Printed::NULL);
+        if own.is_empty() && !groups.is_empty() && groups.iter().all(is_null) {
+            let remedy = match field.as_str() {
+                "key" | "topic" | "partition" | "offset" | "timestamp" => {
+                    format!("the record's own is '${field}'")
+                }
+                _ => format!("{} shows their fields", suggest!("consume TOPIC -c 1")),
+            };
+            own.push((Severity::Warning, format!("'--by {field}' is null for every record; {remedy}")));
         }
+        messages.append(&mut own);
     }
     let mut seen = BTreeSet::new();
     for Column { field, measure, .. } in report.columns.iter().filter(|column| seen.insert(column.measure)) {
-        if let Some((records, first)) = failed(report.by.len() + measure) {
-            warnings.push(format!("the statistics of {field} leave out {records}, first at {first}"));
-        } else if !groups.is_empty() && groups.iter().all(|it| it.numbers()[*measure].is_empty()) {
-            warnings.push(format!("{field} is null for every record"));
+        let failed = |records: &str| format!("the statistics of {field} leave out {records}");
+        let mut own = of_problems(counts.problems.get(report.by.len() + measure), field, failed);
+        if own.is_empty() && !groups.is_empty() && groups.iter().all(|it| it.numbers()[*measure].is_empty()) {
+            own.push((Severity::Warning, format!("{field} is null for every record")));
+        }
+        messages.append(&mut own);
+    }
+    messages
+}
+
+/// The messages about the expression `name`. `failed` words what became of some records on which it has failed.
+fn of_problems(
+    problems: Option<&Problems>,
+    name: &str,
+    failed: impl Fn(&str) -> String,
+) -> Vec<(Severity, String)> {
+    let Some(problems) = problems else { return Vec::new() };
+    let doubted = |records: &str| format!("{name} may be wrong for {records}");
+    let kinds: [(_, _, &dyn Fn(&str) -> String); 3] = [
+        (Severity::Failure, &problems.failed, &failed),
+        (Severity::Failure, &problems.misordered, &doubted),
+        (Severity::Warning, &problems.misfits, &failed),
+    ];
+    let mut messages = Vec::new();
+    for (severity, records, words) in kinds {
+        if let Some(first) = &records.first {
+            messages
+                .push((severity, format!("{}, first at {first}", words(&plural(records.count, "record")))));
         }
     }
-    warnings
+    messages
 }

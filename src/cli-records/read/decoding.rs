@@ -4,6 +4,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::internal_topics::InternalTopic;
 use klamm_cli_base::render::LogRecord;
 use klamm_cli_base::schemas::{self, Decoded, Side, Undecodable};
+use klamm_client::TopicPattern;
 use klamm_record::RecordRef;
 
 pub(crate) struct Decoder {
@@ -24,7 +25,10 @@ impl Decoder {
 
     /// Makes `decoder` decode internal topics too. One of `topics` must be such a topic, or a pattern.
     pub(crate) fn with_internal_topics(decoder: Option<Self>, topics: &[String]) -> anyhow::Result<Self> {
-        if !topics.iter().any(|topic| topic.starts_with('^') || InternalTopic::named(topic).is_some()) {
+        if !topics
+            .iter()
+            .any(|topic| TopicPattern::is_pattern(topic) || InternalTopic::named(topic).is_some())
+        {
             let names = InternalTopic::ALL.map(|(name, _)| name).join(", ");
             return Err(usage(format!(
                 "'--decode' applies to the internal topics {names}. For a file outside its partition directory, give the \

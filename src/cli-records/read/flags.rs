@@ -13,7 +13,7 @@ use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::{Output, WhenClosed, warn_directly};
 use klamm_cli_base::render::{Conditions, CsvTable, Filter, PatternFlags, Renderer, Selection, TableStyle};
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{self, DecodingArgs, RegistryArgs, SchemaFiles};
+use klamm_cli_base::schemas::{self, DecodingArgs, Queries, RegistryArgs, SchemaFiles};
 use klamm_client::{ClientConfig, IsolationLevel};
 use klamm_query::{LineFormat, Query, is_empty_pattern};
 
@@ -61,8 +61,9 @@ pub(crate) struct FormatFlags {
           conflicts_with_all = ["csv", "columns", "align"], help_heading = OUTPUT_HEADING)]
     jq: Option<String>,
 
-    /// Print JSON objects as CSV, with a header row. The columns are the fields of the first record. Text that a
-    /// spreadsheet would run as a formula gets an apostrophe, which 'klamm produce --csv' removes
+    /// Print JSON objects as CSV, with a header row. The columns are the fields of all records, or of the first ones if
+    /// the command follows or stores its position. Text that a spreadsheet would run as a formula gets an apostrophe,
+    /// which 'klamm produce --csv' removes
     #[arg(long, group = "tabular", conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
     csv: bool,
 
@@ -149,6 +150,11 @@ impl FormatFlags {
         let is_delimited = self.delimiter != "\\n" || self.key_delimiter.is_some();
         let is_json = self.json || self.json_values;
         !(self.format.is_some() || is_json || is_delimited || self.null || self.raw || self.reads_json())
+    }
+
+    /// Whether each record is printed whole, as a JSON object.
+    pub(crate) fn prints_json(&self) -> bool {
+        self.json || self.json_values || self.format.as_deref() == Some("json")
     }
 
     pub(crate) fn has_program(&self) -> bool {
@@ -302,16 +308,20 @@ impl Setup<'_> {
         output: &mut Output,
         work: impl FnOnce(ClientConfig, &mut Sink, &mut Output) -> anyhow::Result<Exit>,
     ) -> anyhow::Result<Exit> {
+        let queries = sink.renderer.queries();
+        // A usage error comes before any connection.
+        sink.files.check(&queries)?;
         let mut config = self.connection.client_config(output)?;
         if self.is_uncommitted {
             config.consumer.isolation = IsolationLevel::ReadUncommitted;
         }
         // The printing thread fetches schemas between records, on this runtime.
         let registry_runtime = Runtime::new(1)?;
-        sink.decoder = self.decoder(std::mem::take(&mut sink.files), &config, &registry_runtime, output)?;
+        sink.decoder =
+            self.decoder(std::mem::take(&mut sink.files), queries, &config, &registry_runtime, output)?;
         let outcome = work(config, &mut sink, output);
         output.when_closed(WhenClosed::Continue);
-        let released = output.write_all(&sink.renderer.held_output());
+        let released = sink.renderer.release_output(output);
         sink.report(output);
         let exit = outcome?;
         released?;
@@ -323,6 +333,7 @@ impl Setup<'_> {
     fn decoder(
         &self,
         files: SchemaFiles,
+        queries: Queries,
         config: &ClientConfig,
         runtime: &Runtime,
         output: &mut Output,
@@ -343,6 +354,7 @@ impl Setup<'_> {
         }
         let has_conditions = !self.filters.conditions.is_empty();
         let mut schemas = schemas::Decoder::new(files, runtime.handle().clone(), decoding, has_conditions);
+        schemas.prepare_for(queries)?;
         schemas.set_registry(registry);
         Ok(Some(Decoder::of_schemas(schemas)))
     }

@@ -181,6 +181,7 @@ impl Worker {
         let mut reading = ReadState::default();
         reading.shows_control = sink.reading.shows_control;
         reading.prefilter = sink.prefilter(0);
+        renderer.speculate();
         Self { renderer, reading, expects_ids: sink.expects_ids(), spare: Arc::clone(spare) }
     }
 

@@ -10,7 +10,6 @@ mod projection;
 mod search;
 
 use std::cmp::Ordering;
-use std::sync::atomic::AtomicBool;
 
 use jaq_core::load::parse::BinaryOp;
 use jaq_core::ops::Cmp;
@@ -22,7 +21,7 @@ use self::projection::Projection;
 use self::search::Search;
 use crate::limits::SMALL_DEPTH_MAX;
 use crate::syntax::{Term, Within, constant_name, constant_string, named_paths};
-use crate::{Printed, numbers, operators, raise};
+use crate::{Printed, numbers, operators};
 
 const MEMBERS_MAX: usize = 8;
 /// Expressions are evaluated by recursion, on the caller's stack.
@@ -34,8 +33,6 @@ pub(crate) type Members<'a> = [Option<&'a [u8]>; MEMBERS_MAX];
 pub(crate) struct FastPath {
     projection: Projection,
     expression: Option<Expression>,
-    /// Whether it has ordered a string against a number.
-    pub(crate) has_ordered_text: AtomicBool,
 }
 
 enum Expression {
@@ -59,7 +56,6 @@ enum Expression {
 struct Context<'a, 'm> {
     members: &'m Members<'a>,
     key: Option<&'a [u8]>,
-    has_ordered_text: &'m AtomicBool,
 }
 
 #[derive(Clone, Copy)]
@@ -95,7 +91,7 @@ impl FastPath {
         let paths = named_paths(term, within)?;
         let projection = Projection::of(&Vec::from_iter(paths.iter().map(Vec::as_slice)), SMALL_DEPTH_MAX)?;
         let expression = Expression::of(term, &mut projection.names.clone(), EXPRESSION_DEPTH_MAX);
-        Some(Self { projection, expression, has_ordered_text: AtomicBool::new(false) })
+        Some(Self { projection, expression })
     }
 
     pub(crate) fn names(&self) -> &[String] {
@@ -121,11 +117,7 @@ impl FastPath {
     }
 
     pub(crate) fn evaluate<'a>(&'a self, members: &Members<'a>, key: Option<&'a [u8]>) -> Option<Scalar<'a>> {
-        self.expression.as_ref()?.evaluate(&Context {
-            members,
-            key,
-            has_ordered_text: &self.has_ordered_text,
-        })
+        self.expression.as_ref()?.evaluate(&Context { members, key })
     }
 
     /// An object that the query cannot tell from the scanned one.
@@ -253,7 +245,8 @@ impl Expression {
                     (left.scalar(), right.scalar())
                     && operators::is_order(*operator)
                 {
-                    raise(context.has_ordered_text);
+                    // The general way reports it.
+                    return None;
                 }
                 let order = left.scalar().order(right.scalar())?;
                 Scalar::Bool(operator.run(&order, &Ordering::Equal))

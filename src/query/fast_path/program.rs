@@ -1,7 +1,6 @@
 //! Programs that select records and print parts of them: `select(E) | …`, and `.`, `.a` or `{a, b: E}` at the end.
 
 use std::cell::Cell;
-use std::sync::atomic::AtomicBool;
 
 use klamm_json::{scan, write_string};
 
@@ -57,7 +56,7 @@ impl Program {
         each: &mut impl FnMut(Printed<'_>),
     ) -> Option<()> {
         let members = find_members(json, &self.names)?;
-        let context = Context { members: &members, key, has_ordered_text: &AtomicBool::new(false) };
+        let context = Context { members: &members, key };
         for condition in &self.conditions {
             if !condition.evaluate(&context)?.is_true() {
                 return Some(());

@@ -204,10 +204,11 @@ fn printed(query: &Query, value: &[u8]) -> Option<Vec<String>> {
         timestamp_ms: 0,
         key: None,
         value: Some(value),
+        with_numbers: None,
         headers: &[],
     };
     let mut printed = Vec::new();
-    query.each(&input, |result| printed.push(format!("{result:?}"))).ok()?.ok().map(|()| printed)
+    query.each(&input, |result| printed.push(format!("{result:?}"))).ok()?.ok().map(|_| printed)
 }
 
 proptest! {
@@ -251,7 +252,7 @@ proptest! {
         let plain = general(&text);
         for value in values {
             let run = |query: &Query| {
-                (with_record(&value, |record| query.test("t", 0, record)), query.find(Some(&value), 0))
+                (with_record(&value, |record| query.test("t", 0, record, None)), query.find(Some(&value), 0))
             };
             prop_assert_eq!(run(&fast), run(&plain), "{} on {}", text, String::from_utf8_lossy(&value));
         }
@@ -269,7 +270,7 @@ proptest! {
         prop_assume!(fast.reads_value());
         let plain = general(&text);
         for value in values {
-            let input = Input { topic: "t", partition: 0, offset: 0, timestamp_ms: 0, key, value: Some(&value), headers: &[] };
+            let input = Input { topic: "t", partition: 0, offset: 0, timestamp_ms: 0, key, value: Some(&value), with_numbers: None, headers: &[] };
             let run = |query: &Query| {
                 let mut printed = Vec::new();
                 (query.each(&input, |result| printed.push(format!("{result:?}"))), printed)

@@ -89,7 +89,8 @@ def difference(jq: str, directory: Path, topic: str, lines: list[str], text: str
     verdicts = [json.loads(line) for line in judged.stdout.split()]
     expect(f"jq's results for {text}: {judged.stderr}", len(verdicts), len(lines))
     code, out, err = run_klamm("consume", topic, "-e", "-d", directory, "-f", "%o\\n", f"--where={text}")
-    if code != 0:
+    # jq's order of types holds, but a result that rests on it is reported.
+    if code != int("failed" in verdicts or b"with a number, and in jq" in err):
         return f"{text}\n      exit {code}: {err.decode()}"
     selected = set(map(int, out.split()))
     for offset, verdict in enumerate(verdicts):

@@ -4,5 +4,6 @@ mod directories;
 mod files;
 mod limits;
 mod protobuf;
+mod queries;
 pub mod supervised_registry;
 mod values;

@@ -419,6 +419,7 @@ mod tests {
         RecordView {
             is_decoded: (false, false),
             schemas: [None; 2],
+            with_decimals: [None; 2],
             topic: "t",
             partition: 2,
             offset: 7,

@@ -70,10 +70,7 @@ fn count_groups_by_value_and_by_local_time() {
                 .map(|value| json!({"time": "2026-01-01T09:00:00+09:00", "value": value, "count": 1}))
         );
         let failing = count(&["--by", ".level | ascii_upcase"]);
-        assert!(
-            failing.succeeded().ends_with("null\t1\n") && failing.err.contains("offset 3"),
-            "{failing:?}"
-        );
+        assert!(failing.out.ends_with("null\t1\n") && failing.failed(1).contains("offset 3"), "{failing:?}");
     });
 }
 
@@ -112,8 +109,8 @@ fn a_record_without_output_is_named_and_the_others_are_printed() {
         assert!(of_program.failed(1).contains("offset 1: it is not JSON"));
         assert_eq!(of_program.out, "\"=1+1\",\n,3\n");
         let of_table = target.run(&["consume", "t", "-e", "--csv"]);
-        assert!(of_table.failed(1).contains("offset 1") && of_table.err.contains("left out: c;"));
-        assert_eq!(of_table.out, "a,b\n\"'=1+1\",-2\n,\"[1,2]\"\n");
+        assert!(of_table.failed(1).contains("offset 1"));
+        assert_eq!(of_table.out, "a,b,c\n\"'=1+1\",-2,\n,\"[1,2]\",3\n");
         let chosen = target.run(&["consume", "t", "-e", "--grep", "b", "--columns", "$offset,c,typo"]);
         assert_eq!(chosen.succeeded(), "offset,c,typo\n0,,\n2,3,\n");
         assert!(chosen.err.contains("no record has a field typo"), "{chosen:?}");
@@ -126,6 +123,72 @@ fn a_record_without_output_is_named_and_the_others_are_printed() {
             "a\n"
         );
     });
+}
+
+#[test]
+fn a_table_has_the_fields_of_later_records_or_the_command_fails() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(&dir.path().join("data"));
+    target.produce(&["t", "-K", ":"], "j:{\"a\":1}\nk:{\"b\":22,\"a\":3}\n");
+    for command in [
+        &["consume", "t", "-e"][..],
+        &["consume", "t", "-c", "2"],
+        &["tail", "t", "-e"],
+        &["get", "t", "--table"],
+    ] {
+        assert_eq!(target.run(&[command, &["--csv"]].concat()).succeeded(), "a,b\n1,\n3,22\n", "{command:?}");
+    }
+    assert_eq!(target.run(&["consume", "t", "-e", "--align"]).succeeded(), "a   b\n1\n3  22\n");
+    assert_eq!(target.run(&["consume", "t", "-e", "--columns", "a"]).succeeded(), "a\n1\n3\n");
+    // A stored position must not pass rows that wait.
+    for position in [["-g", "g"], ["--cursor", dir.path().join("cursor").to_str().unwrap()]] {
+        let output = target.run(&[&["consume", "t", "-e", "--csv"][..], &position].concat());
+        assert!(output.failed(1).contains("left out: b;") && output.out == "a\n1\n3\n", "{output:?}");
+    }
+    let following = target.start(&["consume", "t", "--csv"]);
+    assert_eq!(following.line(), "a,b");
+    target.produce(&["t"], "{\"c\":4}\n");
+    following.wait_for_log("error: fields without a column are left out: c;");
+}
+
+#[test]
+fn ordering_another_type_against_a_number_fails_in_every_flag() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    for (topic, other) in [("string", "\"5\""), ("array", "[5]"), ("object", "{\"units\":5}")] {
+        target.produce(&[topic], format!("{{\"n\":500}}\n{{}}\n{{\"n\":{other}}}\n"));
+        for (command, flag, query) in [
+            ("count", "--where", ".n > 100"),
+            ("count", "--by", ".n > 100"),
+            ("count", "--sum", "select(.n < 100) | 1"),
+            ("consume", "--jq", "select(.n < 100)"),
+            ("consume", "--columns", ".n > 100"),
+            ("consume", "-f", "%s{.n > 100}"),
+            ("dump-segment", "--where", ".n > 100"),
+        ] {
+            let end = if command == "consume" { &["-e"][..] } else { &[] };
+            let error = target.run(&[&[command, topic, flag, query], end].concat()).failed(1);
+            assert!(
+                error.contains("offset 2") && error.contains(&format!("{topic} with a number")),
+                "{flag}: {error}"
+            );
+        }
+        assert_eq!(target.run(&["count", topic, "--where", "(.n | tonumber?) > 100"]).succeeded(), "1\n");
+        target.run(&["count", topic, "--where", "(.n > 100)?"]).succeeded();
+        let erased = target.run(&["erase", topic, "--where", ".n > 100"]);
+        assert!(erased.code == Some(1) && erased.out.contains("offset 2 (kept"), "{erased:?}");
+    }
+}
+
+#[test]
+fn an_error_in_a_format_counts_only_if_its_record_is_printed() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    // Enough for the threads of `consume`, which run ahead.
+    target.produce(&["t"], "{\"a\":{\"b\":1}}\n".to_owned() + &"{\"a\":1234567890}\n".repeat(20_000));
+    let print = |count| target.run(&["consume", "t", "-e", "-c", count, "-f", "%s{.a.b};"]);
+    assert_eq!(print("1").succeeded(), "1;");
+    assert!(print("2").failed(1).contains("offset 1") && print("2").out == "1;;");
 }
 
 #[test]

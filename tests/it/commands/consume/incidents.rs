@@ -150,7 +150,8 @@ fn a_condition_that_cannot_hold_is_corrected() {
         ("ids --parse logfmt", r#".id == "41730055""#, ".id == 41730055"),
     ] {
         let output = count(topic, wrong);
-        assert_eq!((output.code, &*output.out), (Some(0), "0\n"));
+        // Only a string that is ordered against a number makes the result wrong.
+        assert_eq!((output.code, &*output.out), (Some(wrong.contains('<').into()), "0\n"));
         assert!(
             output.err.ends_with(&format!("--where '{}'\n", right.replace('\'', "'\\''"))),
             "{}",
@@ -233,7 +234,7 @@ fn a_reverse_read_reports_damage_only_when_it_gets_there() {
     std::fs::write(&path, bytes).unwrap();
     assert_eq!(target.run(&words("consume t -r -c 1")).succeeded(), "new\n");
     let all = target.run(&words("consume t -r"));
-    assert_eq!((all.code, &*all.out), (Some(1), "new\nold\n"), "{}", all.err);
+    assert_eq!((all.code, &*all.out), (Some(3), "new\nold\n"), "{}", all.err);
 }
 
 #[test]

@@ -86,11 +86,14 @@ fn a_damaged_log_has_no_count() {
     std::fs::write(segment, bytes).unwrap();
     let output = target.run(&["count", "t"]);
     assert!(output.out.is_empty() && output.failed(3).contains("the count is incomplete"));
-    assert!(target.run(&["verify"]).failed(3).contains("shut down cleanly"));
+    let verified = target.run(&["verify"]);
+    assert!(verified.code == Some(3) && !verified.out.contains("clean"), "{verified:?}");
 }
 
 #[test]
 fn a_bare_key_leads_to_its_variable() {
     let dir = tempfile::tempdir().unwrap();
-    assert!(Target::dir(dir.path()).run(&["count", "t", "--by", "key"]).failed(2).contains("'$key'"));
+    let target = Target::dir(dir.path());
+    target.produce(&["t", "-k", "a"], "{}\n");
+    assert!(target.run(&["count", "t", "--by", "key"]).failed(0).contains("'$key'"));
 }

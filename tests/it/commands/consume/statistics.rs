@@ -22,21 +22,51 @@ fn groups_are_combinations_and_have_statistics() {
         let count =
             |flags: &str| target.run(&[&["count", "t"], &flags.split(' ').collect::<Vec<_>>()[..]].concat());
         let grouped = count("--by .k --by .n --min .x --sum .x --percentiles 50=.x");
-        assert!(grouped.err.contains("leave out 1 record, first at offset 3"), "{grouped:?}");
+        assert!(grouped.failed(1).contains("leave out 1 record, first at offset 3"), "{grouped:?}");
         assert_eq!(
-            grouped.succeeded(),
+            grouped.out,
             "a\t1\t3\t9007199254740993.30\t0.10\t0.2\na\t2\t1\tnull\tnull\tnull\nb\t1\t1\tnull\tnull\tnull\n"
         );
         assert_eq!(
-            count("--by .k --by .n --top 1 --max .x --max .n --mean .n --json").succeeded(),
+            count("--by .k --by .n --top 1 --where .k==\"a\" --max .x --max .n --mean .n --json").succeeded(),
             "{\"values\":[\"a\",1],\"count\":3,\"max(.x)\":9007199254740993,\"max(.n)\":1,\"mean\":1}\n"
         );
         assert_eq!(count("--where false --sum .n").succeeded(), "0\tnull\n");
         assert!(count("--by .stauts").err.contains("null for every record"));
-        assert!(count("--where .x>1").err.contains("compared a string with a number"));
+        assert!(count("--where .x>1").failed(1).contains("compared a string with a number"));
         assert_eq!(count("--where .x==1").err, "");
+        assert_eq!(count("--sum .x|numbers").succeeded(), "5\t9007199254740993.30\n");
         count("--top 3").failed(2);
     });
+}
+
+#[test]
+fn a_bare_word_is_a_field_unless_jq_has_such_a_function() {
+    let home = tempfile::tempdir().unwrap();
+    let target = Target::dir(home.path());
+    let record = r#"{"level":"info","status-code":200,"end":1,"log.level":"a","user":{"id":7},"ms":2}"#;
+    target.produce(&["t"], format!("{record}\n{record}\n"));
+    for (word, value) in [
+        ("level", "info"),
+        ("status-code", "200"),
+        ("end", "1"),
+        ("log.level", "a"),
+        ("user.id", "7"),
+        ("length", "6"),
+    ] {
+        let counted = target.run(&["count", "t", "--by", word, "--sum", "ms", "--percentiles", "50=ms"]);
+        assert_eq!(counted.succeeded(), format!("{value}\t2\t4\t2\n"));
+    }
+}
+
+#[test]
+fn lines_that_are_not_json_fail_a_statistic_unless_they_are_expected() {
+    let home = tempfile::tempdir().unwrap();
+    let target = Target::dir(home.path());
+    target.produce(&["t"], "{\"ms\":2}\npanic\n");
+    assert!(target.run(&["count", "t", "--sum", ".ms"]).failed(1).contains("'--parse json'"));
+    assert_eq!(target.run(&["count", "t", "--sum", ".ms", "--parse", "json"]).succeeded(), "2\t2\n");
+    assert_eq!(target.run(&["count", "t", "--sum", ".ms", "--where", ".ms"]).succeeded(), "1\t2\n");
 }
 
 #[test]

@@ -54,7 +54,7 @@ fn records_are_written_plain_and_read_with_or_without_a_prefix() {
     project.pipe(ANNA, "produce sales --schema ./sale.avsc").succeeded();
     assert_eq!([project.hex("orders"), project.hex("sales")], ["08071204616e6e61 ", "0e08616e6e61 "]);
 
-    let with_id = [b"\0\0\0\0\x09\x02\x04", ANNA_PROTOBUF].concat();
+    let with_id = [b"\0\0\0\0\x09\0", ANNA_PROTOBUF].concat();
     project.store("orders", &[Some(&with_id), Some(b""), None]);
     let orders = project.run("consume orders -e -Z --schema order.proto");
     assert_eq!(
@@ -63,7 +63,7 @@ fn records_are_written_plain_and_read_with_or_without_a_prefix() {
     );
 
     let with_id = [b"\0\0\0\0\x09", ANNA_AVRO].concat();
-    let single_object = [b"\xc3\x0112345678", ANNA_AVRO].concat();
+    let single_object = [b"\xc3\x01\x27\x24\x5b\x5c\x6c\x0c\x9a\xb6", ANNA_AVRO].concat();
     // Its first five bytes would pass for a prefix, and the rest for a record.
     let like_a_prefix = b"\0\x0aabc\x02\0";
     project.store("sales", &[Some(&with_id), Some(&single_object), Some(like_a_prefix)]);

@@ -90,7 +90,7 @@ fn decimals_keep_their_digits_and_are_compared_as_numbers() {
         assert_eq!(shell.consume(&["t", "--where", condition]), lines(expected), "{condition}");
     }
     let mixed = shell.consumed(&["t", "--where", r#".amount > 100 and (.amount | startswith("5"))"#]);
-    assert_eq!(mixed.err.matches("its own '--where'").count(), 1, "{mixed:?}");
+    assert!(mixed.failed(1).contains("a condition failed"), "{mixed:?}");
     let apart = ["t", "--where", ".amount > 100", "--where", r#".amount | startswith("5")"#];
     assert_eq!(shell.consume(&apart), lines(&[large]));
     let named = shell.consume(&["t", "--union-branches", "--where", ".amount < 100"]);
