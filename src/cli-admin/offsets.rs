@@ -7,21 +7,21 @@ use clap::Subcommand;
 use jiff::Timestamp;
 use klamm_cli_base::args::{Connection, DryRun, Target};
 use klamm_cli_base::directory::open_directory;
-use klamm_cli_base::durations::refuse_ambiguous;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
-use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::output::{Output, Severity, Table};
 use klamm_cli_base::partitions::{Partitions, expand, expand_in_cluster};
 use klamm_cli_base::selector::{self, TopicSelector};
-use klamm_cli_base::times::{parse_local, parse_utc};
+use klamm_cli_base::times::{TimeError, parse_time};
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_client::admin::{ConfigResource, EARLIEST, FoundOffset, LATEST, MAX_TIMESTAMP};
 use klamm_client::mirror::Mirrors;
 use klamm_client::{BrokerError, ClientError, Cluster, IsolationLevel, UncheckedOffset, optional};
 use klamm_directory::Directory;
+use klamm_directory::contents::is_damage;
 use klamm_directory::erase::has_trimmed_records;
 use klamm_protocol::ErrorCode;
 use klamm_types::{
-    Clock, FutureRecord, Offset, Order as _, SystemClock, TargetFlags, TopicPartition, UnitError, suggest,
+    Clock, FutureRecord, Offset, Order as _, SystemClock, TargetFlags, TopicPartition, suggest,
 };
 use serde_json::json;
 
@@ -55,11 +55,11 @@ Examples:
   klamm offsets get orders --at 2026-01-01T00:00:00Z --json
   klamm offsets get orders --at -15m -d /var/lib/klamm")]
 struct GetArgs {
-    /// Topics and partitions: orders, orders:0,2-4, ^pattern
+    /// Topics and partitions: orders, orders:0,2-4, web*, ^regex
     #[arg(required = true, value_name = "TOPIC[:PARTITIONS]")]
     partitions: Vec<TopicSelector>,
 
-    /// earliest, latest, max-timestamp, or a time (the first record at or after it); may be repeated
+    /// earliest, latest, max-timestamp, or a local time (the first record at or after it); may be repeated
     #[arg(long, value_name = "POSITION", default_value = "latest", allow_hyphen_values = true)]
     at: Vec<String>,
 
@@ -119,15 +119,21 @@ struct Point {
     timestamp: i64,
 }
 
-fn parse_point(text: &str) -> Result<Point, UnitError> {
+fn parse_point(text: &str) -> Result<Point, String> {
     let timestamp = match text {
         "earliest" | "beginning" => EARLIEST,
         "latest" | "end" => LATEST,
         "max-timestamp" => MAX_TIMESTAMP,
-        time => parse_utc(time, SystemClock::new().now_ms()).map_err(|error| UnitError {
-            expected: "earliest, latest, max-timestamp, ISO 8601, epoch milliseconds, or relative to now (-15m)",
-            ..error
-        })?,
+        time => match parse_time(time, SystemClock::new().now_ms()) {
+            // ListOffsets has other meanings for negative times.
+            Ok(time_ms) => time_ms.max(0),
+            Err(TimeError::Unreadable(_)) => {
+                return Err(format!(
+                    "{text:?} is not a time: earliest, latest, max-timestamp, ISO 8601, epoch milliseconds, or relative to now (-15m)"
+                ));
+            }
+            Err(error) => return Err(error.to_string()),
+        },
     };
     Ok(Point { text: text.to_owned(), timestamp })
 }
@@ -150,9 +156,8 @@ const TRIM_EXPECTED: &str =
     "TOPIC[:PARTITIONS]=OFFSET is expected, OFFSET a number or 'end'; or give '--until TIME' without =OFFSET";
 
 fn parse_until(text: &str) -> Result<i64, String> {
-    refuse_ambiguous(text)?;
     let now_ms = SystemClock::new().now_ms();
-    let until_ms = parse_local(text, now_ms)?;
+    let until_ms = parse_time(text, now_ms).map_err(|error| error.to_string())?;
     if until_ms > now_ms {
         return Err("it is in the future; TOPIC=end deletes all records".to_owned());
     }
@@ -212,7 +217,7 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
             let mut printer = Printer::new(args);
             for point in &points {
                 let (found, unchecked) = cluster.records_at(&partitions, point.timestamp, isolation).await;
-                printer.failed |= report_unchecked(&unchecked, output);
+                report_unchecked(&unchecked, output);
                 // Do not wait again for a partition that timed out.
                 partitions.retain(|one| !matches!(found.get(one), Some(Err(error)) if error.is_retriable()));
                 for (partition, found) in found {
@@ -225,8 +230,8 @@ fn get(args: &GetArgs, output: &mut Output) -> anyhow::Result<Exit> {
     }
 }
 
-/// Returns whether an offset is known to be wrong. A user who may not read the topic still gets the broker's answer.
-fn report_unchecked(unchecked: &[UncheckedOffset], output: &mut Output) -> bool {
+/// A marker's offset is known to be wrong. A user who may not read the topic still gets the broker's answer.
+fn report_unchecked(unchecked: &[UncheckedOffset], output: &mut Output) {
     for offset in unchecked {
         if offset.is_marker {
             output.error(offset);
@@ -234,20 +239,23 @@ fn report_unchecked(unchecked: &[UncheckedOffset], output: &mut Output) -> bool 
             output.warn(offset);
         }
     }
-    unchecked.iter().any(|offset| offset.is_marker)
+}
+
+fn report_failure(error: &anyhow::Error, output: &mut Output) {
+    let severity = if is_damage(error) { Severity::Damage } else { Severity::Failure };
+    output.report(severity, in_one_line(error));
 }
 
 /// Prints JSON rows immediately, and a table at the end.
 struct Printer<'a> {
     args: &'a GetArgs,
     table: Table,
-    failed: bool,
 }
 
 impl<'a> Printer<'a> {
     fn new(args: &'a GetArgs) -> Self {
         let table = Table::new(["TOPIC", ">PARTITION", "AT", ">OFFSET", ">TIMESTAMP", ">EPOCH"]);
-        Self { args, table, failed: false }
+        Self { args, table }
     }
 
     fn add(
@@ -260,8 +268,7 @@ impl<'a> Printer<'a> {
         let found = match found {
             Ok(found) => found,
             Err(error) => {
-                self.failed = true;
-                output.error(in_one_line(&error));
+                report_failure(&error, output);
                 return Ok(());
             }
         };
@@ -292,7 +299,7 @@ impl<'a> Printer<'a> {
 
     fn finish(self, complete: bool, output: &mut Output) -> anyhow::Result<Exit> {
         output.table(&self.table)?;
-        Ok(Exit::failed_if(self.failed || !complete))
+        Ok(Exit::failed_if(!complete))
     }
 }
 
@@ -304,7 +311,7 @@ struct PlannedTrim {
     end: i64,
 }
 
-/// `failed` is set if some partition cannot be trimmed.
+/// `failed` is set if a topic or a partition does not exist.
 #[derive(Default)]
 struct Plan {
     trims: Vec<PlannedTrim>,
@@ -328,9 +335,8 @@ impl Plan {
                 return Ok(());
             }
             Ok(_) => output.error(format_args!("{partition}: its start and end offsets are unknown")),
-            Err(error) => output.error(in_one_line(&error)),
+            Err(error) => report_failure(&error, output),
         }
-        self.failed = true;
         Ok(())
     }
 }
@@ -339,9 +345,6 @@ fn trim(args: &TrimArgs, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     let until_ms = args.until.as_deref().map(parse_until).transpose();
     let until_ms = until_ms.map_err(|error| usage(format!("'--until': {error}")))?;
-    if args.execute {
-        zones::require_known()?;
-    }
     match (args.trims.iter().find(|trim| trim.before.is_none()), until_ms) {
         (Some(trim), None) => {
             return Err(usage(format!("{}: {TRIM_EXPECTED}", trim.partitions.topic)));
@@ -444,7 +447,7 @@ async fn plan(
             Some(until_ms) => {
                 let (found, unchecked) =
                     cluster.records_at(&partitions, until_ms, IsolationLevel::ReadUncommitted).await;
-                plan.failed |= report_unchecked(&unchecked, output);
+                report_unchecked(&unchecked, output);
                 found
             }
             None => BTreeMap::new(),
@@ -635,8 +638,8 @@ mod tests {
     #[test]
     fn points_are_names_or_times() {
         assert_eq!(parse_point("earliest").unwrap().timestamp, EARLIEST);
-        assert_eq!(parse_point("2026-01-01").unwrap().timestamp, 1_767_225_600_000);
-        assert!(parse_point("soon").unwrap_err().to_string().contains("max-timestamp"));
+        assert_eq!(parse_point("2026-01-01T00:00Z").unwrap().timestamp, 1_767_225_600_000);
+        assert!(parse_point("soon").unwrap_err().contains("max-timestamp"));
     }
 
     #[test]

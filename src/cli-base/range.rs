@@ -8,10 +8,7 @@
 //! Timestamps can be out of order, so a record older than an END time can be anywhere in the log. The log is therefore
 //! read to its end and filtered by timestamp ([`Range::window`]).
 
-use klamm_types::UnitError;
-
-use crate::times::{parse_utc, try_utc};
-use crate::zones;
+use crate::times::{TIME_FORMS, TimeError, parse_time};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Start {
@@ -63,7 +60,7 @@ impl Range {
             several => {
                 let mut range = Self::default();
                 for text in several {
-                    let time = |text: &str| parse_utc(text, now_ms).map_err(|error| error.to_string());
+                    let time = |text: &str| marked_time(text, now_ms).map_err(|error| error.to_string());
                     if let Some(start) = text.strip_prefix("s@") {
                         range.start = Start::TimeMs(time(start)?);
                     } else if let Some(end) = text.strip_prefix("e@") {
@@ -79,17 +76,18 @@ impl Range {
 
     /// Parses one `-o`.
     fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
-        // A part that is only tried must not get a warning about its zone.
-        let accept = |start: &str| {
-            if let Some(text) = start.strip_prefix('@')
-                && let Some(time) = try_utc(text, now_ms)
-            {
-                zones::warn_of_utc(text, time);
+        // The first error that says more than that a part is not a time.
+        let mut reason = None;
+        let mut time = |text: &str, now_ms| match marked_time(text, now_ms) {
+            Ok(time_ms) => Some(time_ms),
+            Err(TimeError::Unreadable(_)) => None,
+            Err(error) => {
+                reason.get_or_insert(error);
+                None
             }
         };
         // Times can contain colons, so try the whole text first, then split at each colon from the left.
-        if let Some(start) = parse_start(text, now_ms) {
-            accept(text);
+        if let Some(start) = parse_start(text, now_ms, &mut time) {
             return Ok(Self { start, end: None });
         }
         for (at, _) in text.match_indices(':') {
@@ -98,27 +96,31 @@ impl Range {
             if is_hour_and_minute(before, end) {
                 continue;
             }
-            let start =
-                if before.is_empty() { Some(Start::AfterBeginning(0)) } else { parse_start(before, now_ms) };
+            let start = if before.is_empty() {
+                Some(Start::AfterBeginning(0))
+            } else {
+                parse_start(before, now_ms, &mut time)
+            };
             let Some(start) = start else { continue };
             if end.is_empty() {
-                accept(before);
                 return Ok(Self { start, end: None });
             }
-            if let Some(end) = parse_end(end, start, now_ms) {
-                accept(before);
+            if let Some(end) = parse_end(end, start, now_ms, &mut time) {
                 return Self { start, end: Some(end) }.forward().ok_or_else(|| {
                     format!("{text:?} ends before it begins: expected START:END, with END exclusive")
                 });
             }
         }
-        if let Some(time_ms) = parse_utc(text, now_ms).ok().filter(|_| !text.contains('@')) {
+        if !text.contains('@')
+            && let Some(time_ms) = time(text, now_ms)
+        {
             return Ok(Self::beginning_at(Start::TimeMs(time_ms)));
         }
-        match text.contains('@').then(|| parse_utc("", now_ms)) {
-            Some(Err(UnitError { expected, .. })) => Err(format!("{text:?}: {EXPECTED}; TIME is {expected}")),
-            _ => Err(format!("{text:?}: {EXPECTED}")),
-        }
+        Err(match reason {
+            Some(reason) => reason.to_string(),
+            None if text.contains('@') => format!("{text:?}: {EXPECTED}; TIME is {TIME_FORMS}"),
+            None => format!("{text:?}: {EXPECTED}"),
+        })
     }
 
     /// `None` if the range ends before it starts, regardless of the partition's contents.
@@ -181,14 +183,23 @@ fn is_hour_and_minute(before: &str, behind: &str) -> bool {
         && behind.bytes().take_while(u8::is_ascii_digit).count() == 2
 }
 
-fn parse_start(text: &str, now_ms: i64) -> Option<Start> {
+/// A time that stood after an `@`. Lookups give negative times other meanings.
+fn marked_time(text: &str, now_ms: i64) -> Result<i64, TimeError> {
+    Ok(parse_time(&format!("@{text}"), now_ms)?.max(0))
+}
+
+fn parse_start(
+    text: &str,
+    now_ms: i64,
+    read_time: &mut impl FnMut(&str, i64) -> Option<i64>,
+) -> Option<Start> {
     match text {
         "beginning" | "start" | "earliest" => return Some(Start::AfterBeginning(0)),
         "end" | "latest" => return Some(Start::BeforeEnd(0)),
         _ => {}
     }
     if let Some(time) = text.strip_prefix('@') {
-        return try_utc(time, now_ms).map(|time| Start::TimeMs(time.ms));
+        return read_time(time, now_ms).map(Start::TimeMs);
     }
     if let Some(count) = text.strip_prefix("end-").or_else(|| text.strip_prefix('-')) {
         return number(count).map(Start::BeforeEnd);
@@ -199,7 +210,12 @@ fn parse_start(text: &str, now_ms: i64) -> Option<Start> {
     number(text).map(Start::Offset)
 }
 
-fn parse_end(text: &str, start: Start, now_ms: i64) -> Option<End> {
+fn parse_end(
+    text: &str,
+    start: Start,
+    now_ms: i64,
+    read_time: &mut impl FnMut(&str, i64) -> Option<i64>,
+) -> Option<End> {
     if matches!(text, "end" | "latest") {
         return Some(End::Back(0));
     }
@@ -217,7 +233,7 @@ fn parse_end(text: &str, start: Start, now_ms: i64) -> Option<End> {
         Start::TimeMs(start_ms) if time.starts_with('+') => start_ms,
         _ => now_ms,
     };
-    parse_utc(time, from).ok().map(End::TimeMs)
+    read_time(time, from).map(End::TimeMs)
 }
 
 fn number(text: &str) -> Option<i64> {
@@ -251,7 +267,7 @@ mod tests {
             (":end", range(Start::AfterBeginning(0), Some(End::Back(0)))),
             ("5:end-2", range(Start::Offset(5), Some(End::Back(2)))),
             ("-9:end", range(Start::BeforeEnd(9), Some(End::Back(0)))),
-            ("@2026-01-01", range(Start::TimeMs(NEW_YEAR), None)),
+            ("@2026-01-01T00:00Z", range(Start::TimeMs(NEW_YEAR), None)),
             ("@2026-01-01T00:00:00Z", range(Start::TimeMs(NEW_YEAR), None)),
             ("@-15m", range(Start::TimeMs(NOW - 900_000), None)),
             ("@2026-01-01T00:00:00Z:@-5m", range(Start::TimeMs(NEW_YEAR), Some(End::TimeMs(NOW - 300_000)))),
@@ -260,7 +276,7 @@ mod tests {
                 range(Start::TimeMs(NEW_YEAR), Some(End::TimeMs(NEW_YEAR + 3_600_000))),
             ),
             ("@1767225600000:1767225600005", range(Start::TimeMs(NEW_YEAR), Some(End::TimeMs(NEW_YEAR + 5)))),
-            (":@2026-01-01", range(Start::AfterBeginning(0), Some(End::TimeMs(NEW_YEAR)))),
+            (":@2026-01-01T00:00Z", range(Start::AfterBeginning(0), Some(End::TimeMs(NEW_YEAR)))),
             ("@-1h:end", range(Start::TimeMs(NOW - 3_600_000), Some(End::Back(0)))),
         ];
         for (text, expected) in cases {
@@ -277,7 +293,7 @@ mod tests {
 
     #[test]
     fn colons_in_times_of_day_do_not_end_the_start() {
-        let at = |time: &str| parse_utc(&format!("2027-01-15T{time}"), 0).unwrap();
+        let at = |time: &str| parse_time(time, NOW).unwrap();
         let between = |start, end| range(Start::TimeMs(at(start)), Some(End::TimeMs(at(end))));
         let cases = [
             ("@09:30", range(Start::TimeMs(at("09:30")), None)),
@@ -330,9 +346,9 @@ mod tests {
             ("20:30", (20, Some(30))),
             ("20:500", (20, Some(100))),
             (":end-10", (10, Some(90))),
-            ("@2026-01-01", (50, None)),
+            ("@2026-01-01T00:00Z", (50, None)),
             ("@2027-12-01", (100, None)),
-            ("@2026-01-01:@2026-01-02", (50, Some(100))),
+            ("@2026-01-01T00:00Z:@2026-01-02", (50, Some(100))),
         ];
         for (text, expected) in cases {
             let first_at = |time| Ok::<_, ()>((time == NEW_YEAR).then_some(50));

@@ -5,41 +5,44 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::civil::Time;
 use jiff::fmt::temporal::Pieces;
-use jiff::tz::TimeZone;
-use klamm_query::times::{ParsedTime, Precision, TimeParser, YEARS};
-use klamm_types::UnitError;
+use jiff::tz::{TimeZone, offset};
+use klamm_query::times::{LocalZone, TimeParser, YEARS};
+use klamm_types::Period;
+use thiserror::Error;
 
-use crate::durations::parse_period;
 use crate::exit::usage;
 use crate::output::Output;
 use crate::zones;
 
-const TIME_FORMS: &str = "a date (2026-01-01), a time today (09:30), both (2026-01-01T09:30:00), in UTC unless \
-    an offset follows (+01:00); seconds or milliseconds since 1970; now, or relative to it (-15m)";
-
-const EXPECTED: &str = "expected a duration (15m, 2h, 1d), a time today (09:30), today or yesterday with an optional \
+pub(crate) const TIME_FORMS: &str = "a duration (15m, 2h, 1d), a time today (09:30), today or yesterday with an optional \
     time, a date (2026-01-01) with an optional time, a time from a log, or seconds or milliseconds since 1970";
 
-/// Parses a time that is in UTC by default, with a warning if the user may have meant the local time. A duration needs a sign or
-/// `ago`.
-pub fn parse_utc(text: &str, now_ms: i64) -> Result<i64, UnitError> {
-    let time = try_utc(text, now_ms).ok_or_else(|| UnitError {
-        given: trimmed(text).to_owned(),
-        what: "time",
-        expected: TIME_FORMS,
-    })?;
-    zones::warn_of_utc(trimmed(text), time);
-    Ok(time.ms)
+#[derive(Debug, Clone, PartialEq, Eq, Error)]
+pub enum TimeError {
+    #[error("{0:?} is not a time; expected {TIME_FORMS}")]
+    Unreadable(String),
+    #[error("{0:?} is not a time: {why}", why = Period::AMBIGUOUS_UNIT)]
+    AmbiguousUnit(String),
+    #[error("{given:?} is a local time, but {why}")]
+    UnknownZone { given: String, why: String },
 }
 
-/// [`parse_utc`] without the warning, for text that may turn out to be something else.
-pub fn try_utc(text: &str, now_ms: i64) -> Option<ParsedTime> {
-    parse(trimmed(text), zones::utc_parser(), now_ms)
+/// The parser of every flag that takes a time. A time without a zone is local, and a duration counts backward. A number of up
+/// to seven digits needs an `@` before it.
+pub fn parse_time(text: &str, now_ms: i64) -> Result<i64, TimeError> {
+    static ELSEWHERE: TimeZone = TimeZone::fixed(offset(1));
+    let time_ms = parse_in(zones::local_or_utc, text, now_ms)?;
+    if let Some(why) = zones::unknown()
+        && parse_in(|| &ELSEWHERE, text, now_ms) != Ok(time_ms)
+    {
+        return Err(TimeError::UnknownZone { given: trimmed(text).to_owned(), why });
+    }
+    Ok(time_ms)
 }
 
-/// Parses a time that is local by default. A duration counts backward.
-pub fn parse_local(text: &str, now_ms: i64) -> Result<i64, String> {
-    parse_backward(text, TimeParser { local: zones::local, is_local: true }, now_ms)
+/// Like [`parse_time`], for a flag of Kafka's scripts. Those are in UTC, unless `--time-zone` is given.
+pub fn parse_kafka_time(text: &str, now_ms: i64) -> Result<i64, TimeError> {
+    parse_in(zones::chosen_or_utc, text, now_ms)
 }
 
 /// Parses `--since` and `--until`. A start in the future gets a warning, since it may be a time that was printed before midnight.
@@ -50,7 +53,7 @@ pub fn parse_window(
     output: &mut Output,
 ) -> anyhow::Result<(Option<i64>, Option<i64>)> {
     let parse = |flag: &str, text: Option<&str>| {
-        let parsed = text.map(|text| parse_local(text, now_ms)).transpose();
+        let parsed = text.map(|text| parse_time(text, now_ms)).transpose();
         parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
     };
     let since_ms = parse("since", since)?;
@@ -76,17 +79,26 @@ pub fn is_relative<T: PartialEq>(now_ms: i64, parse: impl Fn(i64) -> T) -> bool 
     parse(now_ms) != parse(now_ms + LATER_MS)
 }
 
-fn parse_backward(given: &str, parser: TimeParser, now_ms: i64) -> Result<i64, String> {
+fn parse_in(zone: LocalZone, given: &str, now_ms: i64) -> Result<i64, TimeError> {
+    let parser = TimeParser { local: zone, is_local: true };
     let text = trimmed(given);
-    let absolute = |text: &str| parse(text, parser, now_ms).map(|time| time.ms);
+    let is_marked = given.trim().starts_with('@');
     let time_ms = match text.len() {
-        _ if !is_digits(text) => absolute(text).or_else(|| before(text, parser, now_ms)),
+        _ if !is_digits(text) => parse(text, parser, now_ms).or_else(|| {
+            // Without a unit, 9.30 is more likely a time of day.
+            before(text, parser, now_ms).filter(|_| text.ends_with(char::is_alphabetic))
+        }),
+        _ if is_marked || text == "0" => parse(text, parser, now_ms),
         // A short number could be seconds or minutes before now, or a time of day.
         ..=7 => None,
-        8 => absolute(&format!("{text}T00")),
-        _ => absolute(text),
+        8 => parse(&format!("{text}T00"), parser, now_ms),
+        _ => parse(text, parser, now_ms),
     };
-    time_ms.ok_or_else(|| format!("{given:?} is not a time; {EXPECTED}"))
+    match time_ms {
+        Some(time_ms) => Ok(time_ms),
+        None if Period::has_ambiguous_unit(text) => Err(TimeError::AmbiguousUnit(text.to_owned())),
+        None => Err(TimeError::Unreadable(text.to_owned())),
+    }
 }
 
 /// `consume -o` puts an @ before a time.
@@ -98,25 +110,23 @@ fn is_digits(text: &str) -> bool {
     text.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-fn parse(text: &str, parser: TimeParser, now_ms: i64) -> Option<ParsedTime> {
+fn parse(text: &str, parser: TimeParser, now_ms: i64) -> Option<i64> {
     static UTC: TimeZone = TimeZone::UTC;
     if let Some(text) = text.strip_suffix(" UTC") {
         return parse(text, TimeParser { local: || &UTC, is_local: true }, now_ms);
     }
     if let Some(duration) = text.strip_prefix('-').or_else(|| text.strip_suffix(" ago")) {
-        return before(duration, parser, now_ms).map(Into::into);
+        return before(duration, parser, now_ms);
     }
     if let Some(duration) = text.strip_prefix('+') {
-        return shifted(duration, 1, parser, now_ms).map(Into::into);
+        return shifted(duration, 1, parser, now_ms);
     }
     match text {
-        "now" => Some(now_ms.into()),
+        "now" => Some(now_ms),
         // ISO 8601's durations.
-        _ if text.starts_with(['P', 'p']) => before(text, parser, now_ms).map(Into::into),
+        _ if text.starts_with(['P', 'p']) => before(text, parser, now_ms),
         // Scripts write "no end" as milliseconds that, read in a finer unit, would be in the past.
-        _ if is_digits(text) && text.len() > 14 && !matches!(text.len(), 16 | 19) => {
-            text.parse::<i64>().ok().map(Into::into)
-        }
+        _ if is_digits(text) && text.len() > 14 && !matches!(text.len(), 16 | 19) => text.parse::<i64>().ok(),
         _ if is_misleading_number(text) => None,
         _ => on_recent_day(text, parser, now_ms).or_else(|| parser.parse(text, now_ms.into())),
     }
@@ -132,32 +142,31 @@ fn is_misleading_number(text: &str) -> bool {
 }
 
 /// `09:30`, `18:00:05+01:00`, `today`, `yesterday 18:00`.
-fn on_recent_day(text: &str, parser: TimeParser, now_ms: i64) -> Option<ParsedTime> {
+fn on_recent_day(text: &str, parser: TimeParser, now_ms: i64) -> Option<i64> {
     let (first, rest) = text.split_once(' ').unwrap_or((text, ""));
     let (is_yesterday, clock) = match first.to_ascii_lowercase().as_str() {
         day @ ("today" | "yesterday") => (day == "yesterday", rest.trim()),
         _ if text.is_empty() => return None,
         _ => (false, text),
     };
-    let (time, offset, precision) = match clock.find(':') {
+    let (time, offset) = match clock.find(':') {
         Some(hour_digits @ (1 | 2)) => {
             let iso = format!("1970-01-01T{}{clock}", "0".repeat(2 - hour_digits));
             let pieces = Pieces::parse(&iso).ok()?;
-            (pieces.time()?, pieces.to_numeric_offset(), Precision::TimeOfDay)
+            (pieces.time()?, pieces.to_numeric_offset())
         }
-        None if clock.is_empty() => (Time::midnight(), None, Precision::Date),
+        None if clock.is_empty() => (Time::midnight(), None),
         _ => return None,
     };
     let now = Timestamp::from_millisecond(now_ms).ok()?;
     let today = match offset {
         Some(offset) => offset.to_datetime(now),
-        None if parser.is_local => (parser.local)().to_datetime(now),
-        None => TimeZone::UTC.to_datetime(now),
+        None => (parser.local)().to_datetime(now),
     };
     let civil = if is_yesterday { today.yesterday().ok()? } else { today }.date().to_datetime(time);
     match offset {
-        Some(offset) => Some(offset.to_timestamp(civil).ok()?.as_millisecond().into()),
-        None => parser.of_civil(civil, precision, now_ms.into()),
+        Some(offset) => Some(offset.to_timestamp(civil).ok()?.as_millisecond()),
+        None => parser.of_civil(civil, now_ms.into()),
     }
 }
 
@@ -168,12 +177,11 @@ fn before(text: &str, parser: TimeParser, now_ms: i64) -> Option<i64> {
 
 /// `direction` is 1 for the future, and -1 for the past. Months are those of the calendar.
 fn shifted(text: &str, direction: i64, parser: TimeParser, now_ms: i64) -> Option<i64> {
-    let period = parse_period(text).ok()?;
+    let period: Period = text.parse().ok()?;
     let Some(span) = period.span else {
         return Some(now_ms.saturating_add(direction * millis(period.length)));
     };
-    let zone = if parser.is_local { zones::local_or_utc().clone() } else { TimeZone::UTC };
-    let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned_datetime(zone);
+    let now = Timestamp::from_millisecond(now_ms).ok()?.to_zoned_datetime((parser.local)().clone());
     Some(now.checked_add(span * direction).ok()?.timestamp().as_millisecond())
 }
 
@@ -189,23 +197,27 @@ mod tests {
 
     static BERLIN: LazyLock<TimeZone> =
         LazyLock::new(|| TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap());
-    const IN_BERLIN: TimeParser = TimeParser { local: || &BERLIN, is_local: true };
+    static UTC: TimeZone = TimeZone::UTC;
+
+    fn in_utc(text: &str, now_ms: i64) -> Result<i64, TimeError> {
+        parse_in(|| &UTC, text, now_ms)
+    }
 
     /// At noon on the day after the clocks were put forward.
-    fn in_berlin(text: &str) -> Result<i64, String> {
-        parse_backward(text, IN_BERLIN, parse_utc("2026-03-30T10:00Z", 0).unwrap())
+    fn in_berlin(text: &str) -> Result<i64, TimeError> {
+        parse_in(|| &BERLIN, text, in_utc("2026-03-30T10:00Z", 0).unwrap())
     }
 
     #[test]
     fn a_shown_time_is_read_back_at_any_hour_of_the_days_when_the_clocks_change() {
         for eve in ["2026-03-28T21:30Z", "2026-10-24T21:30Z"] {
-            let start_ms = parse_utc(eve, 0).unwrap();
+            let start_ms = in_utc(eve, 0).unwrap();
             let hours = || (0..28).map(|hour| start_ms + hour * 3_600_000);
             for time_ms in hours() {
                 let time = Timestamp::from_millisecond(time_ms).unwrap().to_zoned_datetime(BERLIN.clone());
                 for now_ms in hours() {
                     let shown = zones::show_recent(&time, now_ms, "%T%.3f");
-                    assert_eq!(parse_backward(&shown, IN_BERLIN, now_ms), Ok(time_ms), "{shown} at {now_ms}");
+                    assert_eq!(parse_in(|| &BERLIN, &shown, now_ms), Ok(time_ms), "{shown} at {now_ms}");
                 }
             }
         }
@@ -248,18 +260,6 @@ mod tests {
     }
 
     #[test]
-    fn only_a_time_without_an_offset_is_assumed_to_be_utc() {
-        let assumed = |text| try_utc(text, 1_767_225_600_000).unwrap().assumed_utc;
-        for text in ["22:10", "2026-01-01T22:10:05", "202601012210", "yesterday 9:00"] {
-            assert_eq!(assumed(text), Some(Precision::TimeOfDay), "{text}");
-        }
-        assert_eq!(assumed("2026-01-01"), Some(Precision::Date));
-        for text in ["22:10Z", "22:10 UTC", "2026-01-01T22:10+09:00", "-15m", "now", "1767225600"] {
-            assert_eq!(assumed(text), None, "{text}");
-        }
-    }
-
-    #[test]
     fn times_parse_in_every_form() {
         let now = 1_800_000_000_000;
         let cases = [
@@ -274,14 +274,13 @@ mod tests {
             ("2026-01-01T01:00:00+01:00", 1_767_225_600_000),
         ];
         for (text, expected) in cases {
-            assert_eq!(parse_utc(text, now), Ok(expected), "{text}");
+            assert_eq!(in_utc(text, now), Ok(expected), "{text}");
         }
-        assert!(parse_utc("15m", now).is_err());
     }
 
     #[test]
     fn times_of_day_and_dates_without_separators_are_not_1970() {
-        let now = parse_utc("2027-01-15T23:30:00Z", 0).unwrap();
+        let now = in_utc("2027-01-15T23:30:00Z", 0).unwrap();
         let cases = [
             ("09:30", "2027-01-15T09:30:00Z"),
             ("9:30", "2027-01-15T09:30:00Z"),
@@ -294,31 +293,34 @@ mod tests {
             ("202701011230", "2027-01-01T12:30:00Z"),
             ("20270101123005", "2027-01-01T12:30:05Z"),
             ("0", "1970-01-01T00:00:00Z"),
-            ("2000", "1970-01-01T00:33:20Z"),
+            ("@2000", "1970-01-01T00:33:20Z"),
         ];
         for (text, meant) in cases {
-            assert_eq!(parse_utc(text, now), parse_utc(meant, 0), "{text}");
+            assert_eq!(in_utc(text, now), in_utc(meant, 0), "{text}");
         }
-        for bad in ["25:00", "09:61", "09:30pm", "2027", "202701", "20271301", "0930"] {
-            assert_eq!(parse_utc(bad, now).unwrap_err().expected, TIME_FORMS, "{bad}");
+        for bad in ["25:00", "09:61", "09:30pm", "2027", "202701", "20271301", "0930", "@2027", "9.30"] {
+            assert_eq!(in_utc(bad, now), Err(TimeError::Unreadable(trimmed(bad).to_owned())), "{bad}");
         }
     }
 
     #[test]
     fn a_time_is_relative_by_its_meaning() {
-        let now = parse_utc("2027-03-28T12:00Z", 0).unwrap();
+        let now = in_utc("2027-03-28T12:00Z", 0).unwrap();
         for text in ["-1h", "@-1h", "1 hour ago", "PT1H", "-1mo", "now", "yesterday", "09:30Z"] {
-            assert!(is_relative(now, |now| parse_utc(text, now).unwrap()), "{text}");
+            assert!(is_relative(now, |now| in_utc(text, now).unwrap()), "{text}");
         }
         for text in ["2027-01-01", "2027-01-01T09:30-01:00", "1767225600"] {
-            assert!(!is_relative(now, |now| parse_utc(text, now).unwrap()), "{text}");
+            assert!(!is_relative(now, |now| in_utc(text, now).unwrap()), "{text}");
         }
     }
 
     #[test]
     fn ambiguous_times_are_rejected() {
         for text in ["", "15", "0930", "25:00", "25:00:00", "soon", "yesterday noon", "2026-13-01", "1e99d"] {
-            assert!(in_berlin(text).is_err_and(|error| error.contains("yesterday with")), "{text}");
+            assert!(
+                in_berlin(text).is_err_and(|error| error.to_string().contains("yesterday with")),
+                "{text}"
+            );
         }
     }
 }

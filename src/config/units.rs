@@ -52,10 +52,6 @@ fn counts_bytes(key: &str) -> bool {
 fn duration(key: &str, value: &str) -> Option<u64> {
     let (_, unit) = time_unit(key)?;
     let period: Period = value.parse().ok()?;
-    // A user who means a month or a million must not get a retention of one minute.
-    if period.is_ambiguous {
-        return None;
-    }
     let count = period.length.div_duration_f64(*unit);
     let is_whole = (count - count.round()).abs() < 1e-9 * count.max(1.0);
     is_whole.then_some(count.round() as u64)

@@ -87,11 +87,17 @@ pub struct Period {
     pub length: Duration,
     /// The units, for a time that is counted on the calendar. `None` for a number with one of the short, fixed units.
     pub span: Option<Span>,
-    /// Its unit is a capital `M`, which is read as minutes, but may mean months or millions.
-    pub is_ambiguous: bool,
 }
 
 impl Period {
+    pub const AMBIGUOUS_UNIT: &str = "M is ambiguous; m is minutes, and mo is months";
+
+    /// Whether `text` has a capital `M` as a unit, which may mean minutes, months or millions. ISO 8601 has its own rule.
+    pub fn has_ambiguous_unit(text: &str) -> bool {
+        let has_unit = text.split(|it: char| !it.is_alphabetic()).any(|word| word == "M");
+        has_unit && text.contains(|it: char| it.is_ascii_digit()) && !text.contains(['P', 'p'])
+    }
+
     /// Whether it has months or years, whose real lengths vary.
     pub fn has_months(&self) -> bool {
         self.span.is_some_and(|span| span.get_months() != 0 || span.get_years() != 0)
@@ -109,14 +115,17 @@ impl FromStr for Period {
             expected: "a number with ms, s, m, h, d or w, or a whole one with mo or y; without a unit, seconds",
         };
         let text = given.trim();
+        if Self::has_ambiguous_unit(text) {
+            return Err(UnitError { expected: Self::AMBIGUOUS_UNIT, ..error() });
+        }
         if let Some(length) = fixed_length(text) {
-            return Ok(Self { length, span: None, is_ambiguous: text.ends_with('M') });
+            return Ok(Self { length, span: None });
         }
         if text.contains([':', '+', '-']) {
             return Err(error());
         }
         let span = text.replace('Y', "y").parse().map_err(|_| error())?;
-        Ok(Self { length: length_of(span).ok_or_else(error)?, span: Some(span), is_ambiguous: false })
+        Ok(Self { length: length_of(span).ok_or_else(error)?, span: Some(span) })
     }
 }
 
@@ -195,14 +204,14 @@ mod tests {
             ("P6M", 186.0 * DAY),
             ("1y", 366.0 * DAY),
             ("1Y", 366.0 * DAY),
-            ("6M", 360.0),
-            ("6 M", 360.0),
         ] {
             let period: Period = text.parse().unwrap();
             assert_eq!(period.length.as_secs_f64(), seconds, "{text}");
-            assert_eq!(period.is_ambiguous, ["6M", "6 M"].contains(&text), "{text}");
         }
-        for bad in ["", "-1s", "soon", "1y6M", "1h ago", "1mo ago", "01:30:00", "1e99d"] {
+        for ambiguous in ["6M", "6 M", "1.5M", "1y6M", "6M2d"] {
+            assert_eq!(ambiguous.parse::<Period>().unwrap_err().expected, Period::AMBIGUOUS_UNIT);
+        }
+        for bad in ["", "-1s", "soon", "1h ago", "1mo ago", "01:30:00", "1e99d"] {
             assert!(bad.parse::<Period>().is_err(), "{bad}");
         }
         assert_eq!(print_duration(Duration::from_millis(250)), "250ms");

@@ -1,8 +1,11 @@
 //! The targets of `groups reset`, and the resulting change for each partition.
 
-use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::times::{TimeError, parse_time};
 use klamm_types::TopicPartition;
 use serde::Serialize;
+
+const EXPECTED: &str =
+    "earliest, latest, current, an offset, or @TIME (@2026-01-01T00:00:00Z, @-15m) is expected";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Target {
@@ -26,15 +29,17 @@ impl Target {
             "current" => return Ok(Self::Current),
             _ => {}
         }
-        if let Some(time) = text.strip_prefix('@') {
-            return parse_utc(time, now_ms).map(Self::TimeMs).map_err(|error| error.to_string());
+        if let Ok(offset @ 0..) = text.parse::<i64>() {
+            return Ok(Self::Offset(offset));
         }
-        let offset = text.parse().ok().filter(|&offset: &i64| offset >= 0);
-        let time = || parse_utc(text, now_ms).ok().filter(|_| text.parse::<f64>().is_err()).map(Self::TimeMs);
-        offset.map(Self::Offset).or_else(time).ok_or_else(|| {
-            "earliest, latest, current, an offset, or @TIME (@2026-01-01T00:00:00Z, @-15m) is expected"
-                .to_owned()
-        })
+        if text.parse::<f64>().is_ok() {
+            return Err(EXPECTED.to_owned());
+        }
+        match parse_time(text, now_ms) {
+            Ok(time_ms) => Ok(Self::TimeMs(time_ms)),
+            Err(TimeError::Unreadable(_)) if !text.starts_with('@') => Err(EXPECTED.to_owned()),
+            Err(error) => Err(error.to_string()),
+        }
     }
 }
 

@@ -11,7 +11,7 @@ use klamm_cli_base::groups::view::GroupView;
 use klamm_cli_base::output::{Output, Table};
 use klamm_cli_base::partitions::{Partitions, expand};
 use klamm_cli_base::text_file;
-use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::times::parse_kafka_time;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::{Committed, ConsumerGroupMetadata, Group};
 use klamm_protocol::ErrorCode;
@@ -84,7 +84,7 @@ pub(super) struct ResetArgs {
 #[derive(Debug, clap::Args)]
 #[group(multiple = false)]
 struct ResetOptions {
-    /// New position: earliest, latest, current, an offset, or a time such as @2026-01-01T00:00:00Z or @-15m
+    /// New position: earliest, latest, current, an offset, or a local time such as @2026-01-01T09:30 or 15m
     #[arg(long, value_name = "POSITION", allow_hyphen_values = true)]
     to: Option<String>,
 
@@ -130,7 +130,7 @@ impl ResetOptions {
         } else if let Some(offset) = self.to_offset {
             Target::parse(&offset.to_string(), now_ms).map_err(|error| wrong("to-offset", &error))?
         } else if let Some(time) = &self.to_datetime {
-            Target::TimeMs(parse_utc(time, now_ms).map_err(|error| wrong("to-datetime", &error))?)
+            Target::TimeMs(parse_kafka_time(time, now_ms).map_err(|error| wrong("to-datetime", &error))?)
         } else if let Some(text) = &self.by_duration {
             Target::TimeMs(now_ms - duration_ms(text).map_err(|error| wrong("by-duration", &error))?)
         } else if let Some(file) = &self.from_file {
@@ -237,7 +237,8 @@ async fn plan(
     let (bounds, some_failed) = source.bounds(&partitions, output).await?;
     failed |= some_failed;
     let times = match spec {
-        ResetSpec::Target(Target::TimeMs(time)) => source.offsets(&partitions, *time).await,
+        // ListOffsets has other meanings for negative times.
+        ResetSpec::Target(Target::TimeMs(time)) => source.offsets(&partitions, (*time).max(0)).await,
         _ => BTreeMap::new(),
     };
     let mut changes = Vec::new();

@@ -1,7 +1,7 @@
 //! The range of records to show, by offset or by time. The end is exclusive.
 
 use klamm_cli_base::partitions::split_position;
-use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::times::{TimeError, parse_time};
 use klamm_record::{BatchHeader, BatchRef, LegacyMessage, Scratch};
 use klamm_types::Offset;
 
@@ -20,10 +20,12 @@ impl Bound {
         if let Ok(offset) = split_position(text).map_or(text, |(_, offset)| offset).parse() {
             return Ok(Self::Offset(Offset(offset)));
         }
-        match parse_utc(text, now_ms) {
+        match parse_time(text, now_ms) {
             Ok(time_ms) => Ok(Self::TimeMs(time_ms)),
-            Err(error) if text.starts_with('@') => Err(error.to_string()),
-            Err(_) => Err(format!("{text:?} is neither an offset nor @TIME")),
+            Err(TimeError::Unreadable(_)) if !text.starts_with('@') => {
+                Err(format!("{text:?} is neither an offset nor @TIME"))
+            }
+            Err(error) => Err(error.to_string()),
         }
     }
 

@@ -196,15 +196,15 @@ pub struct Args {
     #[arg(long, value_name = "FIELD", conflicts_with = "key_delimiter", help_heading = RECORDS)]
     pub(super) key_field: Option<String>,
 
-    /// The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, 09:30 (UTC) or -15m.
+    /// The timestamp for records that have none. It is ISO 8601, epoch seconds or milliseconds, a local time such as 09:30, or -15m.
     /// All of them get the same time, also with 'now'
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, help_heading = RECORDS)]
     pub(super) timestamp: Option<String>,
 
     /// Take the timestamp from this field. It is ISO 8601, the time of a common server's log, or a number since 1970,
-    /// in UTC unless it or --time-zone names a zone. With --parse, --resume or --follow, a line without a usable time gets that of
-    /// the line before, plus the wait for it, or else that of the first dated line. Otherwise it is an error, unless it has a
-    /// timestamp of its own or --timestamp is given
+    /// local unless it or --time-zone names a zone; a shipper keeps the zone of its first run. With --parse, --resume or --follow,
+    /// a line without a usable time gets that of the line before, plus the wait for it, or else that of the first dated line.
+    /// Otherwise it is an error, unless it has a timestamp of its own or --timestamp is given
     #[arg(long, value_name = "FIELD", help_heading = RECORDS)]
     pub(super) timestamp_field: Option<String>,
 
@@ -262,8 +262,9 @@ pub struct Args {
     #[arg(long, value_name = "DURATION", value_parser = parse_duration, help_heading = RECORDS)]
     pub(super) delay: Option<Duration>,
 
-    /// Like --delay, but until a given time: ISO 8601 (UTC by default), epoch milliseconds, +2h
-    #[arg(long, value_name = "TIME", conflicts_with = "delay", hide_short_help = true, help_heading = RECORDS)]
+    /// Like --delay, but until a given time: 09:30 or 2026-01-01T09:30, which are local, epoch milliseconds, +2h
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, conflicts_with = "delay", hide_short_help = true,
+          help_heading = RECORDS)]
     pub(super) at: Option<String>,
 
     /// Compress with gzip, snappy, lz4 or zstd. A level may follow, as in zstd:9; the default is none

@@ -39,6 +39,7 @@ use inputs::CheckedInput;
 use interrupt::{CommittingSignals, Drain, Interrupt};
 use klamm_cli_base::args::Target;
 use klamm_cli_base::csv;
+use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::embedded::Embedded;
 use klamm_cli_base::exit::{BadFile, Exit, Usage, has_failed, in_one_line, usage};
 use klamm_cli_base::format::escape::unescape;
@@ -47,7 +48,7 @@ use klamm_cli_base::format::{JSON, has_no_verb};
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::Partitions;
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::times::parse_time;
 use klamm_client::{Acks, ClientConfig, Cluster, InvalidRecords, InvalidTimestamp, ProducerOptions};
 use klamm_record::Codec;
 use klamm_storage::disk::RunningWriter;
@@ -112,7 +113,7 @@ fn preview(
         Err(error) if error.is::<BadFile>() || error.is::<Usage>() => return Err(error),
         Err(error) => {
             output
-                .warn(format_args!("{}; the lines are not checked against the schema", in_one_line(&error)));
+                .error(format_args!("{}; the lines are not checked against the schema", in_one_line(&error)));
         }
     }
     let exit = ship::dry_run(args, shipping, syntax, &options, limit, config, output)?;
@@ -436,12 +437,20 @@ fn invalid_records(args: &Args, fields: &Fields) -> InvalidRecords {
 
 fn fixed(args: &Args, has_topic: bool) -> anyhow::Result<Fixed> {
     let now_ms = SystemClock::new().now_ms();
-    let time = |text: &Option<String>, flag: &str| {
-        let parsed = text.as_ref().map(|text| parse_utc(text, now_ms)).transpose();
-        parsed.map_err(|error| usage(format!("'--{flag}': {error}")))
+    let time = |text: &str, flag: &str| {
+        parse_time(text, now_ms).map_err(|error| usage(format!("'--{flag}': {error}")))
     };
-    let timestamp_ms = time(&args.timestamp, "timestamp")?;
-    let due = args.delay.map(Due::After).or(time(&args.at, "at")?.map(Due::AtMs));
+    // Here, a short number can only be a timestamp.
+    let timestamp_ms =
+        args.timestamp.as_ref().map(|text| time(&format!("@{text}"), "timestamp")).transpose()?;
+    let due = match args.at.as_deref() {
+        // It would count backward, and the job would run at once.
+        Some(text) if text.trim().ends_with(char::is_alphabetic) && parse_duration(text).is_ok() => {
+            return Err(usage(format!("'--at {text}' is in the past; write '--delay {text}'")));
+        }
+        Some(text) => Some(Due::AtMs(time(text, "at")?)),
+        None => args.delay.map(Due::After),
+    };
     if due.is_some() && !has_topic {
         return Err(usage("'--delay' and '--at' require a topic on the command line"));
     }

@@ -1,10 +1,8 @@
 //! `--since` and `--until`, which `consume`, `tail`, `count` and `erase` share.
 
-use klamm_cli_base::durations::refuse_ambiguous;
-use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Filter;
-use klamm_cli_base::times::{is_relative, parse_local, parse_window};
+use klamm_cli_base::times::{is_relative, parse_time, parse_window};
 use klamm_types::{Clock as _, SystemClock};
 
 use super::flags::SELECTION_HEADING;
@@ -36,13 +34,7 @@ impl TimeFlags {
 
     pub(crate) fn is_relative(&self, now_ms: i64) -> bool {
         let mut given = [&self.since, &self.until].into_iter().flatten();
-        given.any(|text| is_relative(now_ms, |now_ms| parse_local(text, now_ms)))
-    }
-
-    /// For a command that deletes what it selects.
-    pub(crate) fn refuse_ambiguous(&self) -> anyhow::Result<()> {
-        let until = self.until.as_deref().unwrap_or_default();
-        refuse_ambiguous(until).map_err(|why| usage(format!("'--until': {why}")))
+        given.any(|text| is_relative(now_ms, |now_ms| parse_time(text, now_ms)))
     }
 
     pub(crate) fn parse(&self, output: &mut Output) -> anyhow::Result<Times> {

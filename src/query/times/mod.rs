@@ -19,7 +19,7 @@ const SKEW_MS_MAX: i64 = 60_000;
 /// Lines can be this far out of order without the clocks having been put back.
 const DISORDER_MS_MAX: i64 = 600_000;
 
-/// Looks up the local zone. It is called only for a time that needs it, because an unknown zone gets a warning.
+/// Looks up the local zone. It is called only for a time that needs it, because an unknown zone is an error.
 pub type LocalZone = fn() -> &'static TimeZone;
 
 /// What is known of a line's time before it is read. That gives the year to a time that has none, and tells apart the two passes
@@ -41,39 +41,19 @@ impl From<i64> for TimeContext {
 #[derive(Debug, Clone, Copy)]
 pub struct TimeParser {
     pub local: LocalZone,
-    /// Whether a time without a zone is local, and not UTC. One without a year always is.
+    /// False for a log that an earlier release began to ship: a time without a zone is then UTC, unless it has no year.
     pub is_local: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ParsedTime {
-    /// Since 1970.
-    pub ms: i64,
-    /// Set if the text has no zone, and was taken as UTC.
-    pub assumed_utc: Option<Precision>,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Precision {
-    Date,
-    TimeOfDay,
-}
-
-impl From<i64> for ParsedTime {
-    fn from(ms: i64) -> Self {
-        Self { ms, assumed_utc: None }
-    }
-}
-
 impl TimeParser {
-    /// Reads no form that depends on the current day, such as `09:30`, because a replay of lines would then be wrong.
-    pub fn parse(self, text: &str, context: TimeContext) -> Option<ParsedTime> {
+    /// Returns milliseconds since 1970. Reads no form that depends on the current day, such as `09:30`, because a replay of lines would then be wrong.
+    pub fn parse(self, text: &str, context: TimeContext) -> Option<i64> {
         let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
         let text = text.trim();
         let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
         match whole.len() {
             8 | 12 | 14 if is_digits(text) => self.parse_date_or_number(text, context),
-            1.. if is_digits(whole) && is_digits(fraction) => since_epoch_ms(whole, fraction).map(Into::into),
+            1.. if is_digits(whole) && is_digits(fraction) => since_epoch_ms(whole, fraction),
             _ => match text.parse::<f64>() {
                 // With an exponent. Printing gives plain digits.
                 Ok(number) if number.is_finite() && number.is_sign_positive() => {
@@ -86,15 +66,14 @@ impl TimeParser {
     }
 
     /// A date and time that has no zone.
-    pub fn of_civil(self, time: DateTime, precision: Precision, context: TimeContext) -> Option<ParsedTime> {
-        let time_of_day = (precision == Precision::TimeOfDay).then_some(time.time());
-        self.complete(&Written::of(time.date(), time_of_day, WrittenZone::None), context)
+    pub fn of_civil(self, time: DateTime, context: TimeContext) -> Option<i64> {
+        self.complete(&Written::of(time.date(), Some(time.time()), WrittenZone::None), context)
     }
 
     /// Digits that may be a date without separators.
-    fn parse_date_or_number(self, digits: &str, context: TimeContext) -> Option<ParsedTime> {
+    fn parse_date_or_number(self, digits: &str, context: TimeContext) -> Option<i64> {
         let year: i16 = digits[..4].parse().ok()?;
-        let number = || since_epoch_ms(digits, "").map(Into::into);
+        let number = || since_epoch_ms(digits, "");
         match digits.split_at(8) {
             (date, "") if YEARS.contains(&year) => self.parse_text(date, context),
             (date, "") if (1970..3000).contains(&year) => self.parse_text(date, context).or_else(number),
@@ -106,18 +85,14 @@ impl TimeParser {
         }
     }
 
-    fn parse_text(self, text: &str, context: TimeContext) -> Option<ParsedTime> {
+    fn parse_text(self, text: &str, context: TimeContext) -> Option<i64> {
         let text = text.strip_prefix('[').and_then(|text| text.strip_suffix(']')).unwrap_or(text);
-        let of_mail =
-            || Some(rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond().into());
+        let of_mail = || Some(rfc2822::DateTimeParser::new().parse_timestamp(text).ok()?.as_millisecond());
         Written::parse(text).and_then(|written| self.complete(&written, context)).or_else(of_mail)
     }
 
-    fn complete(self, written: &Written<'_>, context: TimeContext) -> Option<ParsedTime> {
-        let is_utc = matches!(written.zone, WrittenZone::None) && written.year.is_some() && !self.is_local;
-        let precision = if written.time.is_some() { Precision::TimeOfDay } else { Precision::Date };
-        let ms = self.resolve(written, context)?.as_millisecond();
-        Some(ParsedTime { ms, assumed_utc: is_utc.then_some(precision) })
+    fn complete(self, written: &Written<'_>, context: TimeContext) -> Option<i64> {
+        Some(self.resolve(written, context)?.as_millisecond())
     }
 
     pub(crate) fn resolve(self, written: &Written<'_>, context: TimeContext) -> Option<Timestamp> {
@@ -205,7 +180,7 @@ mod tests {
     const NOW: TimeContext = TimeContext { now_ms: 1_710_000_000_000, previous_ms: None };
 
     fn time_ms(text: &str) -> Option<i64> {
-        IN_UTC.parse(text, NOW).map(|time| time.ms)
+        IN_UTC.parse(text, NOW)
     }
 
     #[test]
@@ -306,12 +281,8 @@ mod tests {
             "14/Nov/2023:22:13:20.250",
         ] {
             let ms = 1_700_000_000_250;
-            assert_eq!(
-                IN_UTC.parse(text, NOW),
-                Some(ParsedTime { ms, assumed_utc: Some(Precision::TimeOfDay) }),
-                "{text}"
-            );
-            assert_eq!(IN_BERLIN.parse(text, NOW), Some((ms - 3_600_000).into()), "{text}");
+            assert_eq!(IN_UTC.parse(text, NOW), Some(ms), "{text}");
+            assert_eq!(IN_BERLIN.parse(text, NOW), Some(ms - 3_600_000), "{text}");
         }
     }
 
@@ -332,8 +303,8 @@ mod tests {
         ] {
             let text = format!("Oct 29 {local}");
             let ms = time_ms(&format!("2023-10-29T{utc}Z")).unwrap();
-            assert_eq!(IN_UTC.parse(&text, context), Some(ms.into()), "{text} after the line before");
-            assert_eq!(IN_UTC.parse(&text, ms.into()), Some(ms.into()), "{text} in a stored record");
+            assert_eq!(IN_UTC.parse(&text, context), Some(ms), "{text} after the line before");
+            assert_eq!(IN_UTC.parse(&text, ms.into()), Some(ms), "{text} in a stored record");
             context.previous_ms = Some(ms);
         }
         assert_eq!(time_ms("2023-10-29 02:30:00 CEST"), time_ms("2023-10-29T00:30Z"));

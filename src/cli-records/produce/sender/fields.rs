@@ -133,7 +133,7 @@ impl Fields {
         self.key.is_none() && self.timestamp.is_none()
     }
 
-    pub(super) fn keeps_lines(&self) -> bool {
+    pub(in crate::produce) fn keeps_lines(&self) -> bool {
         self.keeps_lines && !self.is_empty()
     }
 
@@ -175,6 +175,7 @@ impl Fields {
         let own_ms = record.timestamp_ms;
         let no_key = self.fill_key(record, fixed, context, lines)?;
         let no_time = self.fill_time(record, fixed, context, lines)?;
+        zones::require_known().map_err(|error| FieldError::OfQuery(error.to_string()))?;
         let rejection =
             record.timestamp_ms.and_then(|time_ms| self.replaces_times.then(|| check_time(time_ms))?.err());
         if no_time.is_some() || rejection.is_some() {
@@ -385,11 +386,10 @@ fn describe_default_time(record: &InputRecord<'_>) -> &'static str {
 }
 
 fn parse_time(field: &Field, text: &str, context: TimeContext) -> Found<i64> {
-    let Some(time) = zones::utc_parser().parse(text, context).filter(|time| time.ms >= 0) else {
-        return Found::Unusable(not_a_time(field, text));
-    };
-    zones::warn_of_utc(text, time);
-    Found::Value(time.ms)
+    match zones::line_parser().parse(text, context) {
+        Some(time_ms @ 0..) => Found::Value(time_ms),
+        _ => Found::Unusable(not_a_time(field, text)),
+    }
 }
 
 fn not_a_time(field: &Field, text: &str) -> Lack {

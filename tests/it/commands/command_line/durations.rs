@@ -5,7 +5,7 @@ use clap::Arg;
 use super::shell::Shell;
 use crate::support::tree::commands;
 
-fn accepts(flag: &Arg, value: &str) -> bool {
+pub(super) fn accepts(flag: &Arg, value: &str) -> bool {
     let alone = Arg::new("value").value_parser(flag.get_value_parser().clone());
     clap::Command::new("klamm").arg(alone).try_get_matches_from(["klamm", value]).is_ok()
 }
@@ -25,7 +25,7 @@ fn every_flag_for_a_duration_has_all_units() {
             for value in ["6mo", "1y", "P1M"] {
                 assert_eq!(accepts(flag, value), name != "count --per", "{name} {value}");
             }
-            assert_eq!(accepts(flag, "6M"), name != "backup --keep", "{name}");
+            assert!(!accepts(flag, "6M"), "{name}");
             count += 1;
         }
     }
@@ -33,7 +33,7 @@ fn every_flag_for_a_duration_has_all_units() {
 }
 
 #[test]
-fn a_capital_m_is_refused_where_minutes_delete_more_than_months() {
+fn a_capital_m_is_refused_with_the_units_that_it_may_mean() {
     let shell = Shell::new();
     shell.out("seq 5 | klamm produce t --timestamp -20d -d d");
     for line in [
@@ -43,17 +43,15 @@ fn a_capital_m_is_refused_where_minutes_delete_more_than_months() {
         "erase t --until=-6M",
         "erase t -o :@-6M",
         "erase t -o e@-6M",
+        "count t --since 6M",
+        "count t --per 6M",
+        "groups reset g t --by-duration 6M",
     ] {
         let error = shell.run(&format!("klamm {line} -d d")).failed(2);
         assert!(error.contains("M is ambiguous") && !error.contains("warning"), "{line}: {error}");
     }
     assert!(shell.run("klamm configs set topic:t retention.ms=6M -d d").err.contains("mo (31 days)"));
-    for line in ["count t --since 6M", "count t --per 6M", "erase t --since 6M", "groups lag --fail-above 6M"]
-    {
-        let output = shell.run(&format!("klamm {line} -d d"));
-        assert_eq!(output.failed(0).matches("6M is read as minutes").count(), 1, "{line}: {output:?}");
-    }
-    assert_eq!(shell.out("klamm count t --since 6M -d d; klamm count t --since 6mo -d d"), "0\n5");
+    assert_eq!(shell.out("klamm count t --since 6m -d d; klamm count t --since 6mo -d d"), "0\n5");
 }
 
 #[test]

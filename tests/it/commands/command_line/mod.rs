@@ -6,6 +6,7 @@ mod durations;
 mod previews;
 mod shell;
 mod suggestions;
+mod times;
 
 use std::io::Read;
 use std::net::TcpListener;

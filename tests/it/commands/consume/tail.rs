@@ -213,7 +213,7 @@ fn the_last_records_of_kafkas_transactions_are_the_last_that_consume_prints() {
 fn a_terminal_gets_time_position_key_and_colors() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
-    target.produce(&["t", "-K", "|", "--timestamp", "2026-01-01"], "k\x1b[2J|{\"a\":1}\n");
+    target.produce(&["t", "-K", "|", "--timestamp", "2026-01-01T00:00Z"], "k\x1b[2J|{\"a\":1}\n");
     let show = |flags: &[&str], variables: BTreeMap<&str, &str>| {
         let mut command = target.command(&[&["tail", "t", "-e"], flags].concat());
         command.env("TZ", "JST-9").env("TERM", "xterm").env_remove("NO_COLOR").envs(variables);
