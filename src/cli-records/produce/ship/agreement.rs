@@ -114,7 +114,7 @@ impl Destination<'_> {
             sequels = self.sequels(stored.written(id), &ends).await?;
         }
         for (number, (offset, count)) in sequels.iter().filter_map(|(number, it)| Some((number, it.lines?))) {
-            notices.push(Notice::Warning(format!(
+            notices.push(Notice::Failure(format!(
                 "{}: the stored positions are older than {} from offset {offset} on, as after a restore or a repair, so \
                  those are sent twice",
                 self.partition(*number),

@@ -267,6 +267,7 @@ impl Found {
             line_time_ms: None,
             waited_ms: None,
             is_appended: false,
+            zone: None,
             evidence: Evidence::default(),
         })
     }

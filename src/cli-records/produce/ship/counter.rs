@@ -3,7 +3,7 @@
 use anyhow::anyhow;
 use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
-use klamm_cli_base::output::warn_directly;
+use klamm_cli_base::output::{Severity, report_directly, warn_directly};
 use klamm_client::{NewRecord, ProducerOptions};
 use klamm_record::{BatchBuilder, Compression, HeaderRef, Scratch, validate};
 
@@ -97,6 +97,13 @@ impl<'a> Counter<'a> {
     }
 }
 
+impl Counter<'_> {
+    fn report(&self, severity: Severity, place: Place, message: &str) {
+        let line = if place == Place::NextLine { format!(":{}", self.file.line + 1) } else { String::new() };
+        report_directly(severity, format_args!("{}{line}: {message}", self.file.name));
+    }
+}
+
 impl Receiver for Counter<'_> {
     fn is_stopped(&self) -> bool {
         self.remaining == 0
@@ -122,8 +129,8 @@ impl Receiver for Counter<'_> {
             Err(FieldError::OfRecord(why)) => Err(why),
             Err(FieldError::OfQuery(why)) => return Err(anyhow!("{}: {why}", self.file.name).into()),
         };
-        while let Some(warning) = self.lines.take_warning() {
-            self.warn(Place::NextLine, &warning);
+        while let Some((severity, message)) = self.lines.take_message(fields.keeps_lines()) {
+            self.report(severity, Place::NextLine, &message);
         }
         if let Err(why) | Ok(Err(why)) = checked {
             self.reject(why, false);
@@ -164,8 +171,11 @@ impl Receiver for Counter<'_> {
     }
 
     fn warn(&mut self, place: Place, warning: &str) {
-        let line = if place == Place::NextLine { format!(":{}", self.file.line + 1) } else { String::new() };
-        warn_directly(format_args!("{}{line}: {warning}", self.file.name));
+        self.report(Severity::Warning, place, warning);
+    }
+
+    fn misread(&mut self, place: Place, why: &str) {
+        self.report(Severity::Failure, place, why);
     }
 
     fn compressed_line(&mut self, place: Place, format: Compressed) {

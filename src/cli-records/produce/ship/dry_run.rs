@@ -72,6 +72,7 @@ pub(in crate::produce) fn run(
         Counter::new(options, rules.unwrap_or_else(TopicRules::of_new_topic), limit, &producer, now_ms)?;
     let mut rows = Vec::new();
     for family in &families {
+        family.family.enter_zone();
         counter.begin_log();
         for index in 0..family.entries.len() {
             rows.push(row_of(family, index, shipping, format, &mut counter, &mut notices, output)?);
@@ -86,7 +87,7 @@ pub(in crate::produce) fn run(
     counter.print_summary();
     print(&rows, args.json, output)?;
     output.info("nothing was sent (--dry-run)");
-    Ok(notices.exit(false))
+    Ok(Exit::Done)
 }
 
 async fn load(
@@ -160,7 +161,9 @@ fn row_of(
         counter.use_first_time(|search| first_time(family, &family.family, index, shipping, format, search));
         let mut reading = Reading::open(&entry.file, &position, ending, format)?;
         while !counter.is_stopped() && reading.step(&mut position, counter)? {}
-        reading.content_warning.iter().for_each(|warning| output.warn(warning));
+        if let Some((severity, message)) = &reading.content_message {
+            output.report(*severity, message);
+        }
         reading.notices.into_iter().for_each(|notice| notices.report(notice, output));
         Ok(())
     };

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use klamm_cli_base::zones::LogZone;
+
 use super::content::Found;
 use super::evidence::Basis;
 use super::position::Family;
@@ -43,6 +45,20 @@ impl FamilyLook {
             Turn::ByTime
         };
         Some((turn, file.stamp.modified_ns))
+    }
+
+    /// Gives all its positions the zone that the log has had, also if its files are new.
+    pub(super) fn settle_zone(&mut self, stored: &Stored) {
+        let mut own =
+            std::iter::once(&self.root).chain(&self.replaces).filter_map(|it| stored.families.get(it));
+        let earlier = own
+            .find_map(Family::zone)
+            .or_else(|| self.family.zone())
+            .or_else(|| self.family.patterns.iter().find_map(|pattern| stored.zone_of(pattern)));
+        let zone = LogZone::continued(earlier);
+        for position in self.family.positions.values_mut().filter(|it| it.zone.as_ref() != Some(&zone)) {
+            position.zone = Some(zone.clone());
+        }
     }
 
     /// Moves its positions into `stored`.

@@ -102,6 +102,9 @@ pub(super) fn take(
     }
     looking.add_siblings(&listing, &mut unlisted);
     looking.add_archives(&listing);
+    for family in &mut looking.look.families {
+        family.settle_zone(stored);
+    }
     if changed.is_empty() {
         return Ok(Some(looking.look));
     }
@@ -278,10 +281,10 @@ impl<'a> Looking<'a> {
             return Ok(Position { id: stored.id, ..file.start()? });
         }
         if let Some(bytes) = position.skipped_bytes.take_if(|_| file.is_named) {
-            self.warn(format!(
+            self.look.notices.push(Notice::Failure(format!(
                 "{path}: the first run left out its first {bytes} bytes, and later lines have been sent; 'head -c {bytes}' \
                  prints the rest for 'klamm produce'"
-            ));
+            )));
         }
         let is_rewritten = !file.is_rotated
             && file.stamp.is_same_file(stored.stamp)

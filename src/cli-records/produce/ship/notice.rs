@@ -1,14 +1,13 @@
-//! What a shipper has to say about its files, and the exit code that follows from it.
+//! What a shipper has to say about its files.
 
 use std::collections::BTreeSet;
 
-use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Notice {
     Warning(String),
-    /// A file cannot be sent at the moment.
+    /// A file cannot be sent at the moment, or lines arrive twice, in parts or not at all although their file has them.
     Failure(String),
     /// Lines will never arrive, or have been lost from the topic.
     Loss(String),
@@ -19,8 +18,6 @@ pub(super) enum Notice {
 pub(super) struct Notices {
     of_last_look: BTreeSet<Notice>,
     of_this_look: BTreeSet<Notice>,
-    has_failure: bool,
-    has_loss: bool,
 }
 
 impl Notices {
@@ -29,18 +26,13 @@ impl Notices {
     }
 
     pub(super) fn report(&mut self, notice: Notice, output: &mut Output) {
-        self.has_failure |= matches!(notice, Notice::Failure(_));
-        self.has_loss |= matches!(notice, Notice::Loss(_));
         if !self.of_last_look.contains(&notice) && !self.of_this_look.contains(&notice) {
             match &notice {
                 Notice::Warning(text) => output.warn(text),
-                Notice::Failure(text) | Notice::Loss(text) => output.error(text),
+                Notice::Failure(text) => output.error(text),
+                Notice::Loss(text) => output.damage(text),
             }
         }
         self.of_this_look.insert(notice);
-    }
-
-    pub(super) fn exit(&self, has_bad_lines: bool) -> Exit {
-        if self.has_loss { Exit::Damage } else { Exit::failed_if(self.has_failure || has_bad_lines) }
     }
 }

@@ -6,6 +6,7 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
 
+use klamm_cli_base::zones::LogZone;
 use klamm_client::shipping::Evidence;
 use klamm_types::random;
 use serde::{Deserialize, Serialize};
@@ -133,9 +134,17 @@ pub(super) struct Position {
     /// Whether its unsent lines were all added after it had been read to its end.
     #[serde(default, skip_serializing_if = "is_false")]
     pub(super) is_appended: bool,
+    /// That of its log's times. `None` until the look that has found the file is complete.
+    #[serde(default = "unstored_zone", skip_serializing_if = "Option::is_none")]
+    pub(super) zone: Option<LogZone>,
     /// It is stored beside the position, where a restore finds it.
     #[serde(skip)]
     pub(super) evidence: Evidence,
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "the default of an optional field")]
+fn unstored_zone() -> Option<LogZone> {
+    Some(LogZone::UNSTORED)
 }
 
 fn is_false(flag: &bool) -> bool {
@@ -300,6 +309,18 @@ pub(super) struct Family {
     pub(super) links: BTreeSet<PathBuf>,
     /// By their ids.
     pub(super) positions: BTreeMap<u64, Position>,
+}
+
+impl Family {
+    /// A look gives all positions of a log the same zone.
+    pub(super) fn zone(&self) -> Option<&LogZone> {
+        self.positions.values().find_map(|position| position.zone.as_ref())
+    }
+
+    /// Reads the following lines in the zone of this log.
+    pub(super) fn enter_zone(&self) {
+        LogZone::continued(self.zone()).enter();
+    }
 }
 
 /// Whether the file had the name of its FILE at the last look.

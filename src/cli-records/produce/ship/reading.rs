@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 
 use klamm_cli_base::format::input::Resume;
+use klamm_cli_base::output::Severity;
 use klamm_cli_base::schemas::Encoder;
 use klamm_cli_base::text_file::ByteOrderMark;
 use klamm_types::plural;
@@ -13,7 +14,7 @@ use super::new_files::cannot_be_compared;
 use super::notice::Notice;
 use super::position::{Fingerprint, Position, WINDOW_BYTES};
 use crate::produce::decompress::{Unsupported, reject_nested};
-use crate::produce::encoding::{not_lines, reject_tar, reject_utf16};
+use crate::produce::encoding::{examine_lines, reject_tar, reject_utf16};
 use crate::produce::error::SendError;
 use crate::produce::parser::{Parser, Place, Receiver, Syntax, line_end};
 use crate::produce::signatures::ZSTD;
@@ -58,7 +59,7 @@ pub(super) struct Reading<'a> {
     /// The line endings that have been passed before the first block.
     passed_lines: u64,
     /// Why the file does not seem to be lines of text.
-    pub(super) content_warning: Option<String>,
+    pub(super) content_message: Option<(Severity, String)>,
     pub(super) notices: Vec<Notice>,
 }
 
@@ -76,7 +77,7 @@ impl<'a> Reading<'a> {
             return Err(FileError::Changed);
         }
         let name = &content.source.name;
-        let mut content_warning = None;
+        let mut content_message = None;
         if format.syntax.splitter.reads_text() {
             reject_nested(name, file.head()?).map_err(|error| FileError::Malformed(error.to_string()))?;
             reject_utf16(name, file.head()?).map_err(|error| FileError::Malformed(error.to_string()))?;
@@ -86,8 +87,7 @@ impl<'a> Reading<'a> {
             }
             let text = without_zeros(file.head()?);
             let text = &text[..hole_in(text).unwrap_or(text.len())];
-            content_warning =
-                not_lines(name, text, format.syntax.terminator()).filter(|_| position.sent_bytes == 0);
+            content_message = examine_lines(name, text, format.syntax).filter(|_| position.sent_bytes == 0);
         }
         let mut parser = Parser::new(format.syntax, format.schema, true);
         if let Some(layout) = &position.csv {
@@ -111,7 +111,7 @@ impl<'a> Reading<'a> {
             content,
             parser,
             passed_lines: 0,
-            content_warning,
+            content_message,
             notices: Vec::new(),
         };
         reading.continue_flushed_line(position)?;
@@ -137,7 +137,7 @@ impl<'a> Reading<'a> {
             self.passed_lines = line_count(ending);
             self.content.consume(ending.len());
         } else if !rest.is_empty() && !has_return {
-            self.notices.push(Notice::Warning(format!(
+            self.notices.push(Notice::Failure(format!(
                 "{}: line {} was sent before it was complete, and its rest is sent as another record",
                 self.content.source.name,
                 position.sent_lines + 1

@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
+use klamm_cli_base::zones::LogZone;
 use klamm_client::shipping::Evidence;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use serde::{Deserialize, Serialize};
@@ -58,6 +59,9 @@ pub(super) struct Value {
     /// Of a pattern: the latest modification time of its files whose positions have expired.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) expired_ns: Option<i64>,
+    /// Of a pattern: the zone for the logs that it names later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) zone: Option<LogZone>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     family: Option<FamilyValue>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -111,7 +111,7 @@ pub(in crate::produce) fn run<'a>(
     if session.interrupt.ends_input() && !(shipping.follows && session.interrupt.is_termination()) {
         return Ok(Exit::Interrupted);
     }
-    Ok(shipper.notices.exit(shipper.sender.has_errors()))
+    Ok(Exit::failed_if(shipper.sender.has_errors()))
 }
 
 impl<'a> Shipper<'a> {
@@ -425,6 +425,9 @@ impl<'a> Shipper<'a> {
     /// Returns false if a file has changed its name or was truncated meanwhile.
     fn send_family(&mut self, family: &FamilyLook, positions: &mut Positions<'_>) -> Result<bool, SendError> {
         let root = &family.root;
+        if let Some(log) = positions.stored.families.get(root) {
+            log.enter_zone();
+        }
         // The last time carries over a rotation, but never to another log.
         *self.sender.line_time() = LineTime::default();
         let mut continues_earlier_run = false;
@@ -515,8 +518,8 @@ impl<'a> Shipper<'a> {
         if position.sent_bytes == 0 {
             self.sender.separate_file(entry.file.stamp.size);
         }
-        if let Some(warning) = reading.content_warning.take() {
-            self.sender.warn_of_content(warning);
+        if let Some((severity, message)) = reading.content_message.take() {
+            self.sender.report_content(severity, &message);
         }
         self.waits.take(entry.id);
         let mut synced_bytes = position.sent_bytes;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::{Path, PathBuf};
 
+use klamm_cli_base::zones::LogZone;
 use klamm_client::shipping::Evidence;
 
 use super::listing::{Listed, Listing, unlisted_files};
@@ -156,7 +157,19 @@ impl Stored {
     }
 
     pub(super) fn set_pattern(&mut self, pattern: &str, topic_id: Option<String>) {
-        self.others.entry(Subject::Pattern(pattern.to_owned())).or_default().topic_id = topic_id;
+        let zone = LogZone::continued(self.zone_of(pattern));
+        let value = self.others.entry(Subject::Pattern(pattern.to_owned())).or_default();
+        value.topic_id = topic_id;
+        value.zone = Some(zone);
+    }
+
+    /// The zone for a new log that `pattern` names. A new pattern may name logs that have been shipped before.
+    pub(super) fn zone_of(&self, pattern: &str) -> Option<&LogZone> {
+        static UNSTORED: LogZone = LogZone::UNSTORED;
+        match self.others.get(&Subject::Pattern(pattern.to_owned())) {
+            Some(value) => Some(value.zone.as_ref().unwrap_or(&UNSTORED)),
+            None => self.families.values().filter(|it| it.patterns.contains(pattern)).find_map(Family::zone),
+        }
     }
 
     /// See [`Value::expired_ns`].

@@ -312,7 +312,9 @@ impl World {
         let line = format!("as host{} klamm produce t --resume {}{name} -d data", self.host, self.arguments);
         let output = self.shell.run(&line)?;
         self.has_moved = false;
-        if output.code != 0 && !(output.code == 3 && self.is_in_doubt) {
+        let is_explained =
+            output.code == 3 || (output.code == 1 && output.stderr.contains("left out its first"));
+        if output.code != 0 && !(is_explained && self.is_in_doubt) {
             return Err(Violation::new("the shipper fails without a reason", &output));
         }
         let count = self.files.len();

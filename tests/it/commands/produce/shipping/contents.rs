@@ -91,11 +91,11 @@ fn bytes_that_have_waited_long_are_reported_and_a_flag_sends_them() {
     assert_eq!(site.ship_after(":", "a.log --flush", 0), "");
     assert_eq!(site.ship_after(r"printf '\nthr' >> a.log", "a.log --flush=0", 0), "");
     assert!(
-        site.ship_after("echo ee >> a.log", "a.log", 0).contains("line 3 was sent before it was complete")
+        site.ship_after("echo ee >> a.log", "a.log", 1).contains("line 3 was sent before it was complete")
     );
     assert_eq!(site.shipped(), "one\ntwo\nthr\nee\n");
     assert!(site.ship_after(r"printf 'a\0b1\0' > nul.log", "nul.log -K :", 0).contains("NUL"));
-    assert!(site.ship_after(r"printf 'a\rb\r' > mac.log", "mac.log", 0).contains(r"end in \r alone"));
+    assert!(site.ship_after(r"printf 'a\rb\r' > mac.log", "mac.log", 1).contains(r"end in \r alone"));
 }
 
 #[test]

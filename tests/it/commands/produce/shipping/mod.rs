@@ -6,6 +6,7 @@ mod contents;
 mod files;
 mod runs;
 mod times;
+mod zones;
 
 use std::fs::File;
 use std::io::Write as _;

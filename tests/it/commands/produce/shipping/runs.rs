@@ -394,7 +394,7 @@ fn lines_that_may_be_missing_or_misread_are_pointed_out() {
     };
     warnings("echo 1 > a.1; echo 3 > a", "a");
     assert!(warnings("echo 2 >> a.1", "a").contains("a.1 is sent because it has the name of a rotated file"));
-    assert!(warnings(":", "a*").contains("left out its first 2 bytes"));
+    assert!(site.ship_after(":", "a*", 1).contains("left out its first 2 bytes"));
     assert_eq!(warnings(r"printf 'h,i\nx,1\n' > c", "c --csv"), "");
     assert_eq!(warnings(r"mv c c.1; printf 'h,i\ny,2\n' > c", "c --csv"), "");
     assert!(warnings(r"mv c.1 c.2; mv c c.1; printf 'z,a\nw,b\n' > c", "c --csv").contains("needs a header"));
