@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use klamm_cli_base::args::Target;
 use klamm_cli_base::exit::Exit;
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, Severity};
 use klamm_client::admin::concurrently;
 use klamm_client::mirror::Mirrors;
 use klamm_copier::cluster_target::ClusterTarget;
@@ -129,7 +129,8 @@ impl<'a> Execution<'a> {
 
     fn fail(&mut self, topic: &TopicName, error: &CopyError) {
         let message = error.to_string();
-        self.output.error(format_args!("topic {topic}: {message}"));
+        let severity = if error.is_damage() { Severity::Damage } else { Severity::Failure };
+        self.output.report(severity, format_args!("topic {topic}: {message}"));
         self.outcome.is_damaged |= error.is_damage();
         self.outcome.errors.insert(topic.clone(), message);
     }

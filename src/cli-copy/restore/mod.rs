@@ -19,8 +19,9 @@ use klamm_cli_base::buckets::require_local;
 use klamm_cli_base::embedded::Purpose;
 use klamm_cli_base::exit::{Exit, block_on, in_one_line, usage};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::times::{is_relative, parse_utc};
+use klamm_cli_base::times::{is_relative, parse_time};
 use klamm_cli_base::zones::ZoneFlag;
+use klamm_client::TopicPattern;
 use klamm_copier::cluster_target::settings::Settings;
 use klamm_copier::directory_source::StoredTopic;
 use klamm_copier::producing_target::Inspection;
@@ -49,7 +50,7 @@ const WORKER_THREADS: usize = 2;
 #[derive(Debug, Clone, clap::Args)]
 #[command(mut_arg("topics", |topics| topics.value_parser(parse_topic_or_directory)))]
 #[command(after_help = "\
-Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the source is damaged.
+Exit codes: 0 restored, or the plan can be executed; 1 refused or incomplete; 3 the source is damaged, or incomplete with --partial.
 
 Examples:
   klamm restore safe -d data-restored
@@ -66,7 +67,7 @@ pub struct Args {
     #[command(flatten)]
     selection: SelectionArgs,
 
-    /// End each partition before its first batch with a later timestamp, as in 2026-03-01T09:30Z or -2h
+    /// End each partition before its first batch with a later timestamp, as in 2026-03-01T09:30, which is local, or 2h
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     until: Option<String>,
 
@@ -136,8 +137,8 @@ struct Until {
 
 fn parse_until(text: &str) -> anyhow::Result<Until> {
     let now_ms = SystemClock::new().now_ms();
-    let time_ms = parse_utc(text, now_ms).map_err(|error| usage(format!("'--until': {error}")))?;
-    Ok(Until { time_ms, is_relative: is_relative(now_ms, |now_ms| parse_utc(text, now_ms)) })
+    let time_ms = parse_time(text, now_ms).map_err(|error| usage(format!("'--until': {error}")))?;
+    Ok(Until { time_ms, is_relative: is_relative(now_ms, |now_ms| parse_time(text, now_ms)) })
 }
 
 fn how_to_continue(until: Option<Until>) -> String {
@@ -165,31 +166,29 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     args.zone.apply();
     let until = args.until.as_deref().map(parse_until).transpose()?;
     klamm_cli_base::buckets::reject_misspelled(&args.directory)?;
-    let is_one_topic = matches!(args.selection.topics.as_slice(), [only] if !only.contains('*'));
+    let is_one_topic = matches!(args.selection.topics.as_slice(), [only] if !TopicPattern::is_pattern(only));
     if args.name.is_some() && !is_one_topic {
-        return Err(usage("'--as' renames one topic: give exactly one TOPIC, without '*'"));
+        return Err(usage("'--as' renames one topic: give exactly one TOPIC, and no pattern"));
     }
     let is_bucket = klamm_bucket::is_bucket(&args.directory);
     if is_bucket {
         // Cached blocks would fragment the heap.
         klamm_cli_base::process::return_allocations_from(1);
     }
+    let mut download = None;
     if let Target::Dir(dir) = args.connection.target()? {
         check_target(&args.directory, &dir)?;
+        if is_bucket {
+            download = Some((output.findings().locate(&args.directory), dir));
+        }
     }
-    let download = args
-        .connection
-        .dir
-        .as_ref()
-        .filter(|_| is_bucket)
-        .map(|dir| (output.findings().locate(&args.directory), dir));
     let outcome = match download.filter(|(source, dir)| download::applies(args, source, dir)) {
-        Some((source, dir)) => download::run(args, &source, dir, output),
+        Some((source, dir)) => download::run(args, &source, &dir, output),
         None => block_on(WORKER_THREADS, restore(args, until, output)),
     };
     let exit = match outcome {
         Err(error) if contents::is_damage(&error) => {
-            output.error(in_one_line(&error));
+            output.damage(in_one_line(&error));
             Exit::Damage
         }
         outcome => outcome?,

@@ -42,6 +42,10 @@ pub(super) struct Plan {
     /// What is the same in every restore of this backup, and no loss.
     pub(super) notes: Vec<String>,
     pub(super) warnings: Vec<String>,
+    /// What the source lacks, if `--partial` accepts that.
+    pub(super) defects: Vec<String>,
+    /// What the source has, and the target cannot take.
+    pub(super) omissions: Vec<String>,
     /// What prevents the restore, besides the reasons of single topics.
     pub(super) rejections: Vec<String>,
 }
@@ -92,6 +96,8 @@ impl Plan {
             shipped_topics: BTreeSet::new(),
             notes: std::mem::take(&mut contents.notes),
             warnings: std::mem::take(&mut contents.warnings),
+            defects: Vec::new(),
+            omissions: Vec::new(),
             rejections: Vec::new(),
         };
         plan.choose_actions(args, topics).await?;

@@ -19,7 +19,7 @@ use super::plan::Plan;
 impl Plan {
     pub(super) fn check_defects(&mut self, args: &Args, defects: Vec<String>, is_of_broker: bool) {
         if args.partial {
-            return self.warnings.extend(defects);
+            return self.defects.extend(defects);
         }
         let again = if is_of_broker {
             ""
@@ -95,7 +95,7 @@ impl Plan {
             let entity = QuotaEntity::new(quota.entity.clone());
             let Err(error) = self.cluster.alter_quotas(&entity, &values, true).await else { continue };
             if let ClientError::Connection(ConnectionError::UnsupportedVersion { .. }) = error {
-                self.warnings.push(
+                self.omissions.push(
                     "the quotas are left out: the target is too old to take them from a client".to_owned(),
                 );
                 return self.access.quotas.clear();

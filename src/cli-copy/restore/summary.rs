@@ -21,7 +21,7 @@ pub(super) fn announce(plan: &Plan, output: &mut Output) {
         ));
     }
     if let Some(until) = plan.until {
-        output.info(format_args!("'--until' is {} (UTC)", time_text(until.time_ms)));
+        output.info(format_args!("'--until' is {}", time_text(until.time_ms)));
     }
     plan.notes.iter().for_each(|note| output.info(note));
     if let Some(why) = &plan.produce_reason {
@@ -31,7 +31,12 @@ pub(super) fn announce(plan: &Plan, output: &mut Output) {
         ));
     }
     plan.warnings.iter().for_each(|warning| output.warn(warning));
-    plan.rejections.iter().for_each(|rejection| output.error(rejection));
+    for defect in &plan.defects {
+        output.damage(defect);
+    }
+    for failure in plan.omissions.iter().chain(&plan.rejections) {
+        output.error(failure);
+    }
     for step in plan.steps.iter().filter(|step| step.action == Action::Reject) {
         let reason = step.reason.as_deref().unwrap_or_default();
         output.error(format_args!("topic {} cannot be restored: {reason}", step.stored.name()));
@@ -160,7 +165,7 @@ fn json_of(plan: &Plan, outcome: Option<&Outcome>) -> Value {
         "quotas": plan.access.quotas.len(),
         "records": outcome.map_or(0, |outcome| outcome.records),
         "bytes": outcome.map_or(0, |outcome| outcome.bytes),
-        "warnings": plan.warnings.iter().chain(outcome.into_iter().flat_map(|it| &it.warnings)).collect::<Vec<_>>(),
+        "warnings": plan.warnings.iter().chain(&plan.defects).chain(&plan.omissions).chain(outcome.into_iter().flat_map(|it| &it.warnings)).collect::<Vec<_>>(),
         "notes": plan.notes,
         "refusals": plan.rejections,
         "omissions": outcome.map(|outcome| outcome.skipped.as_slice()).unwrap_or_default(),

@@ -16,10 +16,10 @@ use jiff::Timestamp;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::{Exit, block_on, usage};
-use klamm_cli_base::output::{Output, Table};
+use klamm_cli_base::output::{Output, Severity, Table};
 use klamm_cli_base::partitions::partition_hint;
 use klamm_cli_base::selector::{TopicSelector, no_match};
-use klamm_cli_base::times::parse_utc;
+use klamm_cli_base::times::parse_time;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_record::BatchError;
@@ -62,10 +62,10 @@ Examples:
   klamm audit audit -d data
   klamm audit audit --topic orders --from -1h --json")]
 pub struct Args {
-    /// The topic that contains the audit counts, or a ^pattern
+    /// The topic that contains the audit counts, or a pattern
     topic: String,
 
-    /// Show only counts for this topic or ^pattern; may be repeated
+    /// Show only counts for this topic or pattern, such as web* or ^web; may be repeated
     #[arg(long = "topic", value_name = "TOPIC", value_parser = parse_topics)]
     topics: Vec<TopicSelector>,
 
@@ -73,11 +73,11 @@ pub struct Args {
     #[arg(long = "consumer", value_name = "NAME")]
     consumers: Vec<String>,
 
-    /// Show only minutes from this time on: ISO 8601, 09:30 (today, UTC), epoch milliseconds, -15m
+    /// Show only minutes from this local time on. Examples: 15m, 09:30, yesterday, 2026-01-01
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     from: Option<String>,
 
-    /// Show only minutes before this time
+    /// Show only minutes before this local time
     #[arg(long, value_name = "TIME", allow_hyphen_values = true)]
     until: Option<String>,
 
@@ -124,7 +124,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let topic = parse_topics(&args.topic).map_err(usage)?;
     let now_ms = SystemClock::new().now_ms();
     let time = |flag: &str, text: &Option<String>, otherwise: i64| match text {
-        Some(text) => parse_utc(text, now_ms).map_err(|error| usage(format!("'--{flag}': {error}"))),
+        Some(text) => parse_time(text, now_ms).map_err(|error| usage(format!("'--{flag}': {error}"))),
         None => Ok(otherwise),
     };
     let from = time("from", &args.from, i64::MIN)?;
@@ -144,11 +144,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let filter = RowFilter { args, from, until };
         let mut rows = ledger.rows(now_ms, grace_ms);
         for unused in args.topics.iter().filter(|it| !rows.iter().any(|row| it.has_topic(&row.topic))) {
-            output.warn(format_args!(
-                "{} in the audit counts{}",
-                no_match(unused),
-                partition_hint(&unused.to_string())
-            ));
+            let severity = if unused.named().is_some() { Severity::Failure } else { Severity::Warning };
+            let hint = partition_hint(&unused.to_string());
+            output.report(severity, format_args!("{} in the audit counts{hint}", no_match(unused)));
         }
         rows.retain(|row| filter.holds(row));
         show(&rows, args, output)
@@ -162,25 +160,24 @@ async fn read(connection: &Connection, topic: &TopicSelector, output: &mut Outpu
     let mut invalid = 0u64;
     while let Some(event) = consumer.next().await {
         match event {
-            ConsumerEvent::Data(fetched) => invalid += take(&mut ledger, &fetched)?,
+            ConsumerEvent::Data(fetched) => invalid += take(&mut ledger, &fetched, output),
             // A read with an end offset is never restarted or delayed.
             ConsumerEvent::Ended(_)
             | ConsumerEvent::TopicRecreated { .. }
             | ConsumerEvent::Delayed(..)
             | ConsumerEvent::Blocked(..) => {}
-            ConsumerEvent::PositionReset { partition, from, to } => output.warn(format_args!(
+            ConsumerEvent::PositionReset { partition, from, to } => output.damage(format_args!(
                 "{partition}: the counts at offsets {from}-{} are already deleted",
                 to.saturating_sub(1)
             )),
             ConsumerEvent::Warning(partition, text) => output.warn(format_args!("{partition}: {text}")),
-            ConsumerEvent::Damage(partition, loss) | ConsumerEvent::Failure(partition, loss) => {
-                anyhow::bail!("{partition}: {loss}")
-            }
+            ConsumerEvent::Damage(partition, loss) => output.damage(format_args!("{partition}: {loss}")),
+            ConsumerEvent::Failure(partition, loss) => anyhow::bail!("{partition}: {loss}"),
             ConsumerEvent::Failed(partition, error) => anyhow::bail!("{partition}: {error}"),
         }
     }
     if invalid > 0 {
-        output.warn(format_args!(
+        output.error(format_args!(
             "ignored {invalid} records of {topic} that are not audit counts of version {VERSION}"
         ));
     }
@@ -188,7 +185,7 @@ async fn read(connection: &Connection, topic: &TopicSelector, output: &mut Outpu
 }
 
 /// Adds the counts in `fetched`. Returns the number of records that are not valid counts.
-fn take(ledger: &mut Ledger, fetched: &Fetched) -> anyhow::Result<u64> {
+fn take(ledger: &mut Ledger, fetched: &Fetched, output: &mut Output) -> u64 {
     let mut invalid = 0;
     let read = fetched.read(&mut ReadState::default(), |_, record| {
         let count = record.value.and_then(|value| serde_json::from_slice::<Count>(value).ok());
@@ -198,10 +195,10 @@ fn take(ledger: &mut Ledger, fetched: &Fetched) -> anyhow::Result<u64> {
         }
         Ok::<_, (i64, BatchError)>(ControlFlow::Continue(()))
     });
-    let _ = read.map_err(|(offset, error)| {
-        anyhow::anyhow!("{}-{}: offset {offset}: {error}", fetched.topic, fetched.partition)
-    })?;
-    Ok(invalid)
+    if let Err((offset, error)) = read {
+        output.damage(format_args!("{}-{}: offset {offset}: {error}", fetched.topic, fetched.partition));
+    }
+    invalid
 }
 
 fn show(rows: &[Row], args: &Args, output: &mut Output) -> anyhow::Result<Exit> {

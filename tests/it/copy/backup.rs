@@ -340,7 +340,7 @@ fn records_that_a_repair_has_dropped_are_reported_and_copied_again() {
         run(klamm().args(["verify", "--repair", dir])).succeeded();
         let invoke = |line: &str| scene.source.run(&words(&line.replace("DIR", dir)));
         assert!(invoke("restore DIR u --as v").failed(1).contains("offsets 4 to"));
-        invoke("restore DIR u --as v --partial").succeeded();
+        invoke("restore DIR u --as v --partial").failed(3);
         assert!(invoke("backup DIR u").failed(1).contains("'--cut'"));
         invoke("backup DIR u --cut").succeeded();
         invoke("backup DIR u").succeeded();

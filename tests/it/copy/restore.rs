@@ -430,7 +430,7 @@ fn what_no_run_has_finished_is_restored_only_on_request() {
     plan(copy.path(), &target, &["t"]).succeeded();
     forget(1);
     assert!(restore(copy.path(), &target, &[], &["t"]).failed(1).contains("--partial"));
-    restore(copy.path(), &target, &[], &["t", "--partial"]).succeeded();
+    restore(copy.path(), &target, &[], &["t", "--partial"]).failed(3);
     assert_eq!(consume(&target, "t", "%s"), ["c", "d", "e", "f"]);
     let opened = run(klamm().args(["topics", "create", "v", "-d"]).arg(copy.path()));
     assert!(opened.err.contains("may lack records and group offsets"), "{opened:?}");

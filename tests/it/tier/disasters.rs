@@ -288,6 +288,7 @@ fn a_directory_with_a_damaged_metadata_log_is_restored_with_its_tier() {
     scene.bucket.recover();
     fs::remove_dir_all(scene.dir().join("t-0")).unwrap();
     let said = scene.offline("restore DIR -d DIR-lost --execute --partial").err;
-    scene.offline(said.split('\'').find_map(|part| part.strip_prefix("klamm ")).unwrap()).succeeded();
+    let suggested = said.split('\'').find(|part| part.starts_with("klamm restore ")).unwrap();
+    scene.offline(&suggested["klamm ".len()..]).succeeded();
     assert!(scene.offline("consume t-tier -e -d DIR-lost").succeeded().starts_with(&lines(0..200)));
 }

@@ -64,7 +64,7 @@ fn a_transaction_whose_marker_is_in_a_gap_is_a_defect_until_the_partition_is_cop
     let target = broker("");
     assert!(backup.restore(&target, "").failed(1).contains("--partial"));
     backup.restore(&target, "t --run 1 --as earlier").succeeded();
-    backup.restore(&target, "--partial --produce").succeeded();
+    backup.restore(&target, "--partial --produce").failed(3);
     assert_eq!(values(&target, "t"), "kept later");
 
     backup.run(&source, "--cut").succeeded();
@@ -116,8 +116,8 @@ fn copies_stop_at_a_marker_that_the_source_has_lost_until_it_is_repaired() {
     let backup = Backup::new();
     let target = broker("");
     for _ in 0..2 {
-        assert!(backup.run(&source, "").failed(1).contains("offset 2"));
-        assert!(mirror(&source, &target, "run --once").failed(1).contains("offset 2"));
+        assert!(backup.run(&source, "").failed(3).contains("offset 2"));
+        assert!(mirror(&source, &target, "run --once").failed(3).contains("offset 2"));
         assert_eq!([backup.values("t"), values(&target, "t")], ["kept"; 2]);
     }
     source.stop();
@@ -232,7 +232,7 @@ fn a_time_between_two_copies_of_a_partition_is_a_defect() {
     backup.run(&source, "").succeeded();
 
     assert!(backup.restore(&target, &between).failed(1).contains("'--run 1'"));
-    backup.restore(&target, &format!("{between} --partial")).succeeded();
+    backup.restore(&target, &format!("{between} --partial")).failed(3);
     assert_eq!(values(&target, "t"), "good");
 }
 

@@ -46,7 +46,7 @@ fn a_partial_restore_passes_over_a_replaced_disk() {
     for (dirs, survivor) in [("empty,b", "b"), ("a,empty", "a")] {
         let restore = format!("restore {dirs} --execute -d from-{survivor}");
         assert!(home.run(&restore).failed(1).contains("'--partial'"));
-        assert!(home.run(&format!("{restore} --partial")).failed(0).contains("empty is empty"));
+        assert!(home.run(&format!("{restore} --partial")).failed(3).contains("empty is empty"));
         let restored = home.values(&format!("t -d from-{survivor}"));
         for number in ["0", "1", "2", "3"] {
             assert_eq!(restored.contains(number), home.path(&format!("{survivor}/t-{number}")).exists());

@@ -65,7 +65,8 @@ fn the_advice_for_several_disks_creates_no_folder_that_may_be_on_another_and_res
 
     let said = user.run("klamm verify a empty", 1).stderr;
     assert!(said.contains("--partial") && !said.contains("before both"), "{said}");
-    user.run("klamm restore a -d new --execute --partial && klamm verify --repair new --from safe", 0);
+    user.run("klamm restore a -d new --execute --partial", 3);
+    user.run("klamm verify --repair new --from safe", 0);
     user.sees("klamm consume t -e -d new | sort", "new0 old0 old1");
 
     // Without the metadata log, nothing shows that the topic had a further partition.

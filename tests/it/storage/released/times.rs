@@ -102,7 +102,7 @@ fn the_time_range_index_of_the_sixth_release_lets_a_search_skip_other_days() {
         .unwrap();
     assert_eq!(sample.search("data", DAYS[1]).succeeded(), second_hour(1));
     fs::remove_file(segment.with_extension("timerange")).unwrap();
-    sample.search("data", DAYS[1]).failed(1);
+    sample.search("data", DAYS[1]).failed(3);
 }
 
 #[test]

@@ -436,7 +436,7 @@ impl World {
             self.klamm(&format!("topics delete {} --execute {target}", self.topics()))?;
             output = self.shell.run(&line)?;
         }
-        if output.code != 0 {
+        if output.code != if line.ends_with("--partial") { 3 } else { 0 } {
             return Err(Violation::new("a restore fails without a reason", &output));
         }
         if is_stopped {

@@ -75,11 +75,13 @@ impl World {
         let line =
             format!("restore {place} {} -r {} {settings} --execute", name(topic), self.model.cluster.nodes);
         let mut output = self.shell.run(&format!("klamm {line} $at {TIMEOUT}"))?;
+        let mut expected = 0;
         // A backup that failed leaves its topics unfinished.
         if output.code == 1 && output.stderr.contains("--partial") && self.has_had_trouble() {
             output = self.shell.run(&format!("klamm {line} --partial $at {TIMEOUT}"))?;
+            expected = 3;
         }
-        if output.code != 0 {
+        if output.code != expected {
             return Err(Violation::new("a restore fails without a reason", &output));
         }
         if tiers {
