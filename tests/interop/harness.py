@@ -368,10 +368,10 @@ def wait_until(what: str, holds: Callable[[], Any], seconds: float = 30) -> None
 class World:
     """Where suites live: a temporary folder, the broker under test, drivers that are started once."""
 
-    def __init__(self, target: str) -> None:
+    def __init__(self, target: str, parent: Path | None = None) -> None:
         self.target = target
         self.sample: random.Random | None = None
-        self.folder = Path(tempfile.mkdtemp(prefix="klamm-interop-"))
+        self.folder = Path(tempfile.mkdtemp(prefix="klamm-interop-", dir=parent))
         self.running: list[Any] = []
         self.kept: dict[str, Any] = {}
 
