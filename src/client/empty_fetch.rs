@@ -115,7 +115,7 @@ impl Cluster {
             let partition = partition.to_string();
             return Err(ClientError::Undelivered { partition, offset: start, after, is_remote });
         }
-        (options.warn)(&format!(
+        (options.report_omission)(&format!(
             "{partition}: skipping offsets {start} to {}, because the broker has sent no records for them within {}. If the \
              topic was never compacted, they may be missing from the result",
             end - 1,

@@ -113,6 +113,7 @@ struct Known {
     claimed: HashMap<Key, HashSet<TopicPartition>>,
     worst: Option<Severity>,
     bucket_failure: Option<BucketFailure>,
+    is_following: bool,
 }
 
 impl Findings {
@@ -141,6 +142,15 @@ impl Findings {
         known.worst = known.worst.max(Some(Severity::Warning));
         let key = finding.key();
         !known.added.contains(&key) && known.claimed.entry(key).or_default().insert(partition.clone())
+    }
+
+    /// Notes that the command follows its logs, so that the records after their present ends are not missing from its result.
+    pub fn note_following(&self) {
+        self.known.lock().is_following = true;
+    }
+
+    pub(crate) fn is_following(&self) -> bool {
+        self.known.lock().is_following
     }
 
     pub fn worst(&self) -> Option<Severity> {

@@ -259,7 +259,7 @@ fn millis(text: &str) -> Result<Duration, String> {
     // librdkafka takes fractions of a millisecond for linger.
     let length = match (text.parse::<f64>(), text.parse::<Period>()) {
         (Ok(millis), _) => Duration::try_from_secs_f64(millis / 1e3).ok(),
-        (_, Ok(period)) if !period.is_ambiguous => Some(period.length),
+        (_, Ok(period)) => Some(period.length),
         _ => None,
     };
     length.ok_or_else(|| "expected a number of milliseconds, or a duration such as 30s or 5m".to_owned())

@@ -32,7 +32,7 @@ impl Steps {
 
 impl Required {
     #[inline]
-    fn find(&self, bytes: &[u8]) -> Option<usize> {
+    pub fn find(&self, bytes: &[u8]) -> Option<usize> {
         match self {
             Self::Bytes(finder) => finder.find(bytes),
             Self::Pattern(pattern) => pattern.find(bytes).map(|found| found.start()),

@@ -63,6 +63,8 @@ pub struct ClientOptions {
     pub target_flags: TargetFlags,
     /// Tells the user of what no call reports as an error.
     pub warn: fn(&str),
+    /// Tells the user that a result may lack records, although no call fails.
+    pub report_omission: fn(&str),
     pub wait_reports: WaitReports,
     /// Whether the process has been asked to stop.
     pub is_stopping: fn() -> bool,
@@ -96,6 +98,7 @@ impl Default for ClientOptions {
             tls: None,
             target_flags: TargetFlags::of_process(),
             warn: |_| {},
+            report_omission: |_| {},
             wait_reports: WaitReports::default(),
             is_stopping: || false,
             clock: SystemClock::new(),

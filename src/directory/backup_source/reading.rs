@@ -41,7 +41,13 @@ pub(super) fn classified(
         }
         _ => !directory.has_partition_dir(partition),
     };
-    (if may_pass { PartitionError::Transient } else { PartitionError::Permanent })(in_one_line(error))
+    if may_pass {
+        PartitionError::Transient(in_one_line(error))
+    } else if crate::contents::is_damage(error) {
+        PartitionError::Damaged(in_one_line(error))
+    } else {
+        PartitionError::Permanent(in_one_line(error))
+    }
 }
 
 impl SourceLog {

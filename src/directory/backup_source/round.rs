@@ -92,7 +92,7 @@ impl Round {
             Ok(Some(log)) => Some(log.bounds),
             Err(PartitionError::Transient(_)) => None,
             // Reading the partition reports the error.
-            Ok(None) | Err(PartitionError::Permanent(_)) => Some(Bounds::default()),
+            Ok(None) | Err(_) => Some(Bounds::default()),
         };
         self.logs.insert(partition.clone(), log);
         bounds
@@ -103,8 +103,8 @@ impl Round {
         let mut reasons = Vec::new();
         if let Some(beyond) = self.directory.uncommitted(partition, &log.reader) {
             reasons.push(format!(
-                "offsets {} to {} are beyond the checkpointed high watermark; if the cluster is lost, 'klamm restore' with \
-                 '--to-log-end' takes them from the node's directory",
+                "offsets {} to {} are beyond the checkpointed high watermark; back up from a broker with -b. If the cluster \
+                 is lost, 'klamm restore' with '--to-log-end' takes them from the node's directory",
                 beyond.start,
                 beyond.end.previous()
             ));
@@ -112,7 +112,10 @@ impl Round {
         if self.directory.is_out_of_sync(partition) {
             reasons.push("this node is not among its in-sync replicas, and may be behind".to_owned());
         }
-        reasons.iter().map(|why| SkippedItem::warning(SkippedKind::Records, partition, why)).collect()
+        let is_failure = !self.directory.findings.is_following();
+        let item =
+            |why| SkippedItem { is_failure, ..SkippedItem::warning(SkippedKind::Records, partition, why) };
+        reasons.iter().map(item).collect()
     }
 
     /// Warns of lost records, also of those that the backup has. Those that it lacks become gaps, if their offsets are known.

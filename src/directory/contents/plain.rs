@@ -143,11 +143,11 @@ fn note_replicas(directory: &Directory, choice: Choice<'_>, contents: &mut Conte
         let Ok(Some(log)) = directory.log(&partition) else { continue };
         if directory.is_out_of_sync(&partition) {
             contents
-                .warnings
+                .defects
                 .push(format!("{partition} may be behind: this node was not among its in-sync replicas"));
         }
         if let Some(beyond) = directory.uncommitted(&partition, &log) {
-            contents.warnings.push(format!(
+            contents.defects.push(format!(
                 "{partition}: offsets {} to {} are beyond the checkpointed high watermark, and only '--to-log-end' restores them",
                 beyond.start,
                 beyond.end.previous()
@@ -168,7 +168,7 @@ fn note_remote(directory: &Directory, stored: &StoredTopic, choice: Choice<'_>, 
     let text = format!("the records of topic {} that are only in remote storage are left out", stored.name());
     // Unlike Apache Kafka's tier, klamm's own may be within reach next time.
     if matches!(directory.named_tier(), Ok(None)) {
-        contents.warnings.push(text);
+        contents.defects.push(text);
     } else if choice.is_partial {
         causes.into_iter().for_each(|cause| directory.report(cause));
         contents.defects.push(format!(
@@ -199,7 +199,7 @@ fn note_only_in_tier(directory: &Directory, choice: Choice<'_>, contents: &mut C
     };
     let topics: BTreeSet<&TopicName> = absent.iter().map(|it| &it.topic).collect();
     for name in topics.into_iter().filter(|name| choice.selection.includes(name)) {
-        contents.warnings.push(format!(
+        contents.defects.push(format!(
             "the tier has partitions of topic {name} that have no folder here, and they are left out; {} restores the \
              tier's records beside it",
             suggest!("restore {} {} --as {}-tier --execute", url, name, name)

@@ -1,7 +1,6 @@
 //! Checks that a log directory has the partitions a command needs, and explains missing ones: lost, in another log
 //! directory, or on another broker.
 
-use std::ops::Range;
 use std::path::Path;
 
 use anyhow::bail;
@@ -88,14 +87,15 @@ impl Directory {
         }
     }
 
-    /// Like [`Self::report_damage`], for commands that report absent partitions themselves.
+    /// Like [`Self::report_damage`], for commands that need the logs' ends, and report absent partitions themselves.
     pub fn report_damage_in_logs(&self, partitions: &[TopicPartition]) {
         for partition in partitions.iter().filter(|partition| self.has_partition_dir(partition)) {
             self.report_damage(std::slice::from_ref(partition));
+            self.report_unknown_ends(std::slice::from_ref(partition));
         }
     }
 
-    /// Reports damage that makes the `EARLIEST` or `LATEST` offset wrong.
+    /// Reports what makes the `EARLIEST` or `LATEST` offset wrong.
     pub fn report_damage_at(&self, partition: &TopicPartition, point: i64) {
         let Ok(Some(log)) = self.log(partition) else { return };
         let damage = match point {
@@ -105,6 +105,9 @@ impl Directory {
         };
         let damage = damage.iter().flatten().filter(|damage| !self.is_left_out(partition, damage));
         damage.for_each(|damage| self.report(self.finding_of(damage)));
+        if point == LATEST {
+            self.report_unknown_ends(std::slice::from_ref(partition));
+        }
     }
 
     /// Fails if the partition's directory belongs to another topic, or to an earlier one of this name. A salvage reads
@@ -134,11 +137,7 @@ impl Directory {
         let found = self.log(partition).and_then(|log| match log {
             Some(log) => {
                 let damage = log.damage_from(from)?;
-                Ok(damage
-                    .iter()
-                    .map(Finding::of)
-                    .chain(self.unknown_high_watermark(partition, &log))
-                    .collect())
+                Ok(damage.iter().map(Finding::of).chain(self.lost_high_watermark(partition, &log)).collect())
             }
             None => Ok(match self.absence_reason(partition) {
                 AbsenceReason::Lost | AbsenceReason::OtherDirectory => vec![self.absence(partition)],
@@ -185,51 +184,6 @@ impl Directory {
             self.report(Finding::new(Severity::Warning, text));
         }
         Ok(recovered)
-    }
-
-    /// The offsets of a replica that are not known to be committed, if it has any.
-    pub(crate) fn uncommitted(&self, partition: &TopicPartition, log: &LogReader) -> Option<Range<Offset>> {
-        if !self.is_replicated(partition) {
-            return None;
-        }
-        Some(self.end_offset(partition, log).ok()?..log.log_end_offset().ok()?).filter(|it| !it.is_empty())
-    }
-
-    /// A broker checkpoints its high watermarks every few seconds, so the last records of a replica may well be committed.
-    pub(crate) fn beyond_high_watermark(
-        &self,
-        partition: &TopicPartition,
-        log: &LogReader,
-    ) -> Option<Finding> {
-        self.high_watermarks.get(partition)?;
-        let Range { start, end } = self.uncommitted(partition, log)?;
-        let text = format!(
-            "offsets {start} to {} are beyond the checkpointed high watermark, and are skipped; a broker, with -b, knows \
-             whether they are committed",
-            end.previous()
-        );
-        Some(Finding::new(Severity::Warning, text))
-    }
-
-    /// Without a checkpointed high watermark, no record of a replicated partition is known to be committed.
-    pub(crate) fn unknown_high_watermark(
-        &self,
-        partition: &TopicPartition,
-        log: &LogReader,
-    ) -> Option<Finding> {
-        if self.high_watermarks.contains_key(partition) {
-            return None;
-        }
-        let Range { start, end } = self.uncommitted(partition, log)?;
-        let severity = if self.reader.is_clean().ok()? { Severity::Damage } else { Severity::Warning };
-        let text = format!(
-            "{}: no high watermark for {partition}, so offsets {start} to {} are not known to be committed \
-             and are skipped. Read from a broker with -b, or read the files with {}",
-            self.reader_of(partition).path().join(HIGH_WATERMARK_FILE).display(),
-            end.previous(),
-            suggest!("dump-segment {}", self.path_of(partition).display()).without_target()
-        );
-        Some(Finding::new(severity, text))
     }
 
     /// The partitions of the selected topics that are in this directory, or should be.
@@ -292,7 +246,8 @@ impl Directory {
         let not_here = format!("{partition} is not in {}", self.named_path().display());
         match self.absence_reason(partition) {
             AbsenceReason::OtherBrokers => Finding::new(
-                Severity::Warning,
+                // A copy reports what it leaves out.
+                if self.copy.is_some() { Severity::Warning } else { Severity::Failure },
                 format!("{not_here}, but on other brokers: connect to the cluster with -b"),
             ),
             AbsenceReason::OtherDirectory => Finding::new(
@@ -420,21 +375,26 @@ impl Directory {
     }
 
     /// For commands that need a whole topic. Without the metadata log, a gap in the partition numbers shows that a
-    /// partition is elsewhere.
+    /// partition is elsewhere, and the last ones may be there without a gap.
     pub fn report_partitions_elsewhere(&self, topic: &str) {
-        let here = self
-            .current_partition_dirs()
-            .filter(|partition_dir| partition_dir.partition.topic.as_str() == topic);
-        let absent =
-            (0..).zip(here).find(|(number, partition_dir)| partition_dir.partition.partition != *number);
-        if let Some((number, _)) = absent.filter(|_| self.image.is_none()) {
+        if self.image.is_some() {
+            return;
+        }
+        // Without `meta.properties`, the user has probably chosen these folders.
+        let is_of_node = self.meta.is_some() && self.copy.is_none();
+        let path = self.named_path().display();
+        let here = self.current_partition_dirs().map(|partition_dir| &partition_dir.partition);
+        let here = Vec::from_iter(here.filter(|partition| partition.topic.as_str() == topic));
+        let absent = (0..).zip(&here).find(|(number, partition)| partition.partition != *number);
+        if let Some((number, _)) = absent {
+            let text = format!("{topic}-{number} is not in {path}: the result is incomplete");
+            self.report(Finding::new(if is_of_node { Severity::Failure } else { Severity::Warning }, text));
+        } else if is_of_node && !here.is_empty() && !self.is_metadata_damaged && !self.uses_zookeeper() {
             let text = format!(
-                "{topic}-{number} is not in {}: the result is incomplete",
-                self.named_path().display()
+                "{path} alone does not show whether topic {topic} has more than {}, so the result may be incomplete",
+                plural(here.len(), "partition")
             );
-            // Without `meta.properties`, the user has probably chosen these folders.
-            let is_failure = self.meta.is_some() && self.copy.is_none();
-            self.report(Finding::new(if is_failure { Severity::Failure } else { Severity::Warning }, text));
+            self.report(Finding::new(Severity::Failure, text));
         }
     }
 

@@ -17,6 +17,7 @@ mod log_dirs;
 mod metadata;
 mod prefix;
 mod records;
+mod replicas;
 mod salvage;
 mod skipped;
 mod stream;
@@ -70,7 +71,7 @@ pub struct Directory {
     directory_ids: Vec<Uuid>,
     /// Set for a backup or a restore, which do without the files that are damaged.
     copy: Option<CopyOptions>,
-    findings: Findings,
+    pub(crate) findings: Findings,
     meta: Option<MetaProperties>,
     partition_dirs: Vec<PartitionDir>,
     image: Option<Image>,

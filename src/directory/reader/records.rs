@@ -186,7 +186,7 @@ impl PartitionReader {
             let damage = self.log.damage_at_start().map(|damage| damage.filter(is_loss));
             self.note(damage);
         }
-        self.notices.extend(self.directory.unknown_high_watermark(&self.assignment.partition, &self.log));
+        self.notices.extend(self.directory.lost_high_watermark(&self.assignment.partition, &self.log));
     }
 
     fn check_end(&mut self) {
@@ -195,8 +195,9 @@ impl PartitionReader {
         let log_end = self.directory.end_offset(&self.assignment.partition, &self.log);
         if self.assignment.end.is_none_or(|end| log_end.is_ok_and(|log_end| end >= log_end.0)) {
             self.note(damage);
-            let skipped = self.directory.beyond_high_watermark(&self.assignment.partition, &self.log);
-            self.notices.extend(skipped.filter(|_| self.assignment.end.is_some()));
+            if self.assignment.end.is_some() {
+                self.notices.extend(self.directory.unknown_end(&self.assignment.partition, &self.log));
+            }
         }
         self.notices.extend(std::mem::take(&mut self.skipped).summary());
     }

@@ -16,7 +16,7 @@ use klamm_log_reader::{LogReader, LoneSegment, PartitionFiles, TransactionOutcom
 use klamm_record::{BatchFrame, BatchHeader, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::Access;
-use klamm_storage::{Damage, DamageKind, DirKind, Disk, PartitionDir, StorageError};
+use klamm_storage::{Damage, DirKind, Disk, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition};
 
 use super::checks::has_segments;
@@ -257,13 +257,8 @@ impl Directory {
 
     /// A salvage omits the advice to repair, which needs a whole, writable log directory.
     pub(super) fn finding_of(&self, damage: &Damage) -> Finding {
-        let Some(salvage) = &self.salvage else { return Finding::of(damage) };
-        let severity = match damage.kind {
-            DamageKind::Possible => Severity::Warning,
-            DamageKind::Corrupt if !salvage.skips_damage => Severity::Failure,
-            _ => Severity::Damage,
-        };
-        Finding::without_remedy(severity, damage)
+        let finding = Finding::of(damage);
+        if self.salvage.is_some() { Finding::without_remedy(finding.severity, damage) } else { finding }
     }
 }
 

@@ -107,7 +107,11 @@ fn a_followers_directory_is_read_although_its_first_segment_begins_inside_a_remo
     fs::write(nodes.dir(4).join("replication-offset-checkpoint"), "0\n1\nt 0 20\n").unwrap();
     let read = run(&mut bucket.command(&format!("consume t -e -d {dir}")));
     assert!(read.err.contains("offsets 20 to 29 are beyond the checkpointed high watermark"), "{read:?}");
-    assert_eq!(read.succeeded(), lines(0..20));
+    assert_eq!((read.code, read.out), (Some(1), lines(0..20)));
+    for line in ["count t", "tail t -e", "get t --table", "offsets get t"] {
+        let output = run(&mut bucket.command(&format!("{line} -d {dir}")));
+        assert!(output.failed(1).contains("beyond the checkpointed high watermark"), "{line}");
+    }
 }
 
 #[test]

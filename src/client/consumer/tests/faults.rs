@@ -28,6 +28,7 @@ async fn read_briefly(
         read_timeout: Some(read_timeout),
         backoff: Backoff { first: Duration::from_millis(1), max: Duration::from_millis(1) },
         warn: |warning| WARNINGS.with_borrow_mut(|all| all.push(warning.to_owned())),
+        report_omission: |omission| WARNINGS.with_borrow_mut(|all| all.push(omission.to_owned())),
         ..Default::default()
     };
     let cluster = Cluster::connect(bootstrap, options).await.unwrap();

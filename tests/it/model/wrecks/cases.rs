@@ -144,7 +144,7 @@ fn the_survivor_of_a_lost_majority_restores_all_its_records() {
         1,
         &["klamm restore d -d d-restored", "--to-log-end"],
     );
-    user.hears("klamm backup safe all -d d", 0, &["to 29 are beyond the checkpointed high watermark"]);
+    user.hears("klamm backup safe all -d d", 1, &["to 29 are beyond the checkpointed high watermark"]);
     user.hears(
         "klamm restore d -d new --execute",
         1,
