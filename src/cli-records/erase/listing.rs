@@ -77,10 +77,6 @@ impl Listing {
         self.shows_values
     }
 
-    pub(super) fn has_unreadable(&self) -> bool {
-        self.unreadable > 0
-    }
-
     /// `content` is printed if it is given.
     pub(super) fn add(
         &mut self,
@@ -229,13 +225,12 @@ impl Listing {
             let verb = if self.executes { "cleared" } else { "would clear" };
             output.info(format_args!("{verb} {}, which was deleted or unfinished", path.display()));
         }
-        for (place, what) in &places.others {
-            output.warn(format_args!("the records may also be in {place}: {what}"));
-        }
+        let other_places = report_places(places, output);
         if self.unreadable > 0 {
             output.error(format_args!(
                 "the selection cannot read {}, which may be among those meant; '--values' shows them and why, '-R', \
-                 '--parse', '--schema' and '--schemas' read other formats than JSON, '--no-schemas' compares bytes, and '--record' selects by offset",
+                 '--parse', '--schema' and '--schemas' read other formats than JSON, '--no-schemas' compares the stored bytes, \
+                 which a schema may escape, and '--record' selects by offset",
                 plural(self.unreadable, "record")
             ));
         }
@@ -263,7 +258,31 @@ impl Listing {
             "records": self.erased,
             "unreadable": self.unreadable,
             "command": command,
-            "other_places": Vec::from_iter(places.others.iter().map(|(place, _)| place)),
+            "other_places": other_places,
         }))?)
     }
+}
+
+/// Returns the names of the places besides the topic's logs that may have the records.
+fn report_places(places: &Places, output: &mut Output) -> Vec<String> {
+    let mut names = Vec::new();
+    for (path, what) in &places.files {
+        let path = path.display();
+        output.error(format_args!(
+            "selected records may be left in {path}: {what}. erase does not change it, because it may have the only copy \
+             of others; save what you need of it, and delete it"
+        ));
+        names.push(path.to_string());
+    }
+    if places.unseen_disks > 0 {
+        let disks = format!("{} of this node", plural(places.unseen_disks, "other disk"));
+        output
+            .error(format_args!("selected records may be left in {disks}: give each log directory with -d"));
+        names.push(disks);
+    }
+    for (topic, why) in &places.topics {
+        output.warn(format_args!("the records may also be in topic {topic}: {why}"));
+        names.push(format!("topic {topic}"));
+    }
+    names
 }

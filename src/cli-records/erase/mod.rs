@@ -48,7 +48,7 @@ topic and restore it.
 A selection that moves, such as --tail, -c, -o -N or --since 15m, works only without --execute, which prints a command with \
 fixed offsets.
 
-Exit codes: 0 success, also if nothing is selected, 1 failure or the condition cannot read a record, 3 damage was found.
+Exit codes: 0 no selected record is left, 1 failure or one may be left, as in a .kept file, 3 damage was found.
 
 Examples:
   klamm erase orders --grep 'password=' -d data
@@ -172,9 +172,6 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         reads_json: compares_text(args) && args.filters.lines.format()?.is_none(),
     };
     let mut sink = setup.sink(false)?;
-    if sink.renderer.selection.conditions.has_assignment() {
-        return Err(usage("this '--where' would select every record; write '==' to compare"));
-    }
     if let Some(key) = &selection.key {
         setup.select_key(&mut sink, key.clone(), matches!(args.key_encoding, KeyEncoding::Text))?;
     }
@@ -183,7 +180,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         setup.run(sink, output, |_, sink, output| erase(args, &selection, &dirs, doubts, sink, output));
     match outcome.as_ref().err().and_then(|error| error.downcast_ref()) {
         Some(StorageError::Damaged(damage)) => {
-            output.error(format_args!(
+            output.damage(format_args!(
                 "{damage}; these bytes may be any records, so run {} first, which moves them to a .kept \
                  file",
                 suggest!("verify --repair")
@@ -250,6 +247,10 @@ fn erase(
     let bar = output.progress_bytes(bytes, "reading");
     let listing = &mut Listing::new(args, &selection.topic, dirs);
     let mut run = Run { selection, sink, listing, output, bar, partition: 0, limit: None, schema_doubts };
+    if args.decoding.has_files() {
+        // A later record's prefix can show that an earlier one is of another type.
+        run.for_each(&mut logs, |log, run| log.find_selected(run, &mut |_, _| Ok(())))?;
+    }
     run.limit = apply_limits(args, &logs, &mut run)?;
     run.bar.reset();
     run.for_each(&mut logs, |log, run| log.plan(run))?;
@@ -266,13 +267,18 @@ fn erase(
         run.for_each(&mut logs, |log, run| log.execute(run))?;
         // NFS and FUSE keep a replaced segment under another name while it is open.
         drop(logs);
-        places.others = node.places_of(&selection.topic)?.others;
+        places = node.places_of(&selection.topic)?;
+    }
+    for (path, what) in std::mem::take(&mut places.files) {
+        if node.may_have_match(&path, &selection.topic, &mut run)? {
+            places.files.push((path, what));
+        }
     }
     listing.conclude(selection, &discarded, &places, output)?;
     if !args.execute && node.is_in_use() {
         output.info("another process is using the directory, and has to stop first");
     }
-    Ok(Exit::failed_if(listing.has_unreadable()))
+    Ok(Exit::Done)
 }
 
 fn progress_of_rewriting(logs: &Logs, output: &Output) -> ProgressBar {

@@ -7,7 +7,6 @@ use std::ops::Range;
 use std::str::FromStr;
 
 use anyhow::ensure;
-use klamm_cli_base::durations::refuse_ambiguous;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, split_position};
@@ -106,10 +105,6 @@ pub(super) struct Selection {
 impl Selection {
     pub(super) fn of(args: &Args, output: &mut Output) -> anyhow::Result<Self> {
         let (topic, mut partitions, offsets) = split_topic(args)?;
-        args.times.refuse_ambiguous()?;
-        for with_end in offsets.iter().filter(|text| text.contains(':') || text.starts_with("e@")) {
-            refuse_ambiguous(with_end).map_err(|why| usage(format!("'--offset': {why}")))?;
-        }
         let now_ms = SystemClock::new().now_ms();
         let parse = |now_ms| range::Range::parse_all(&offsets, now_ms);
         let range = parse(now_ms).map_err(|error| usage(format!("'--offset': {error}")))?;
@@ -201,6 +196,13 @@ impl Selection {
         let from_start = |_| Ok::<_, Infallible>(Some(bounds.start.0));
         let Ok((start, end)) = self.range.resolve(bounds.start.0, bounds.end.0, from_start);
         Ok(Offset(start)..end.map_or(bounds.end, Offset))
+    }
+
+    /// Like [`Self::offsets`], for a record outside its log. A position that counts from an end of the log excludes none.
+    pub(super) fn may_include_offset(&self, offset: i64) -> bool {
+        let is_before = matches!(self.range.start, Start::Offset(start) if offset < start);
+        let is_after = matches!(self.range.end, Some(End::Offset(end)) if offset >= end);
+        !is_before && !is_after
     }
 
     /// Whether a record within [`Self::offsets`] is selected, if its content is.

@@ -7,7 +7,7 @@ use klamm_cli_base::format::LogOffsets;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::{LogRecord, Skipped};
 use klamm_cli_base::schemas::{Decoded, Side, may_have_schema};
-use klamm_directory::erase::{LogErasure, Reason, Selector};
+use klamm_directory::erase::{LogErasure, Reason, Search, Selector};
 use klamm_record::{BatchHeader, RecordRef};
 
 use super::listing::Listing;
@@ -123,6 +123,43 @@ impl Selector for Run<'_> {
 
     fn advance(&mut self, bytes: u64) {
         self.bar.inc(bytes);
+    }
+}
+
+impl Search for Run<'_> {
+    fn may_select(
+        &mut self,
+        partition: Option<i32>,
+        batch: &BatchHeader,
+        record: &RecordRef<'_>,
+    ) -> anyhow::Result<bool> {
+        if !self.selection.may_include_offset(record.offset.0) {
+            return Ok(false);
+        }
+        let selection = self.selection;
+        let mut candidates = Vec::from_iter(partition);
+        if partition.is_none() {
+            candidates.extend(selection.named_partitions());
+        }
+        if candidates.is_empty() {
+            candidates.push(0);
+        }
+        for candidate in candidates.into_iter().filter(|number| selection.has_partition(*number)) {
+            self.partition = candidate;
+            if self.is_selected(batch, record)? != Some(false) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    fn may_be_in(&self, partition: Option<i32>, bytes: &[u8]) -> bool {
+        if partition.is_some_and(|number| !self.selection.has_partition(number)) {
+            return false;
+        }
+        // A schema turns other bytes into the text that is sought.
+        let prefilter = self.sink.prefilter(0);
+        prefilter.is_none_or(|it| it.is_opaque.is_some() || it.required.find(bytes).is_some())
     }
 }
 

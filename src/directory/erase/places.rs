@@ -10,7 +10,7 @@ use klamm_storage::erasure::is_discarded_segment;
 use klamm_storage::journal::is_kept_journal;
 use klamm_storage::log_files::parse_file_name;
 use klamm_storage::{DIR_NAME_MAX, DirKind, PartitionDir};
-use klamm_types::{Order as _, TopicName, plural};
+use klamm_types::{Order as _, TopicName};
 
 use super::node::Node;
 
@@ -18,8 +18,12 @@ use super::node::Node;
 pub struct Places {
     /// The directories of deleted logs, which the next start would remove.
     pub deleted: Vec<PathBuf>,
-    /// Each with what it is. They may have records that exist nowhere else, so the user decides.
-    pub others: Vec<(String, &'static str)>,
+    /// Files and folders, each with what it is. They may have records that exist nowhere else, so the user decides.
+    pub files: Vec<(PathBuf, &'static str)>,
+    /// Other topics that may have copies, each with the reason.
+    pub topics: Vec<(TopicName, &'static str)>,
+    /// The number of the node's log directories that were not given.
+    pub unseen_disks: usize,
 }
 
 impl Node {
@@ -34,11 +38,8 @@ impl Node {
         let image = self.image()?;
         let registered = self.first.node().and_then(|node| image.broker(node.0));
         let is_given = |id| self.directories.iter().any(|it| it.meta.directory_id == Some(id));
-        let unseen = registered.map_or(0, |it| it.log_dirs.iter().filter(|id| !is_given(**id)).count());
-        if unseen > 0 {
-            let count = plural(unseen as u64, "other disk");
-            places.others.push((format!("{count} of this node"), "give each log directory with -d"));
-        }
+        places.unseen_disks =
+            registered.map_or(0, |it| it.log_dirs.iter().filter(|id| !is_given(**id)).count());
         Ok(places)
     }
 
@@ -62,14 +63,13 @@ impl Node {
 
     fn add_entry(&self, path: &Path, topic: &TopicName, places: &mut Places) -> anyhow::Result<()> {
         let name = name_of(path);
-        let mut add = |path: &Path, what| places.others.push((path.display().to_string(), what));
+        let mut add = |path: &Path, what| places.files.push((path.to_owned(), what));
         let Some(dir) = PartitionDir::parse(path) else {
-            let number = name.strip_prefix(topic.as_str()).and_then(|rest| rest.strip_prefix('-'));
             if name == SAVE_TO {
                 add(path, "a mirror has saved records there");
             } else if is_kept_journal(name) {
                 add(path, "it has the damaged bytes of a journal, which may be of any topic");
-            } else if number.is_some_and(|rest| rest.starts_with(|first: char| first.is_ascii_digit())) {
+            } else if number_in(name, topic).is_some() {
                 add(path, "it is named like a partition");
             }
             return Ok(());
@@ -103,11 +103,9 @@ impl Node {
         let names: BTreeSet<&TopicName> = image.topics().iter().map(|it| &it.name).collect();
         for name in names.into_iter().filter(|name| *name != topic) {
             if name.is_superseded(topic) {
-                places.others.push((format!("topic {name}"), "a backup has kept it; erase there too"));
+                places.topics.push((name.clone(), "a backup has kept it; erase there too"));
             } else if dead_letters.contains(name.as_str()) {
-                places
-                    .others
-                    .push((format!("topic {name}"), "it has a queue's dead letters; erase there too"));
+                places.topics.push((name.clone(), "it has a queue's dead letters; erase there too"));
             }
         }
         Ok(())
@@ -127,6 +125,12 @@ fn describe_other_file(name: &str) -> Option<&'static str> {
     }
 }
 
-fn name_of(path: &Path) -> &str {
+/// The partition in a name that begins like those of the topic's folders.
+pub(super) fn number_in(name: &str, topic: &TopicName) -> Option<i32> {
+    let rest = name.strip_prefix(topic.as_str())?.strip_prefix('-')?;
+    rest.split(|character: char| !character.is_ascii_digit()).next()?.parse().ok()
+}
+
+pub(super) fn name_of(path: &Path) -> &str {
     path.file_name().and_then(|name| name.to_str()).unwrap_or_default()
 }

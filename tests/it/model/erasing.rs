@@ -46,22 +46,30 @@ impl World {
         let says = |words| output.stderr.contains(words);
         match output.code {
             0 => {}
+            1 if says(".kept: recovery or a repair has saved it") || says("damaged bytes of a journal") => {}
             1 if says("in use") && !self.is_idle() => return Ok(()),
             1 if says("open transaction") && (may_be_open || was_killed) => return Ok(()),
             1 | 3 if was_killed && (says("was interrupted") || says("--repair")) => return Ok(()),
             _ => return Err(Violation::new("an erasure fails without a reason", &output)),
         }
         let erased = self.note_erased(topic, is_selected);
-        let is_of_topic =
-            |name: &str| name.contains(&format!("/{}/{topic}-", self.directory)) && !name.ends_with(".kept");
-        let files = files_in(&self.shell.path(&self.directory));
-        let files = files.iter().filter(|(path, _)| is_of_topic(path.to_str().unwrap()));
-        match files.flat_map(|(_, bytes)| values_in(bytes)).find(|value| erased.contains(value)) {
-            Some(value) => {
-                Err(Violation::new("an erased record is in a file", &output).with(&format!("{value:?}")))
+        // A `.kept` file may have the same value at another offset.
+        let promises_kept = output.code == 0 && !flags.starts_with("--record");
+        for (path, bytes) in files_in(&self.shell.path(&self.directory)) {
+            let name = path.to_str().unwrap();
+            let is_kept = name.ends_with(".kept");
+            if !name.contains(&format!("/{}/{topic}-", self.directory)) || (is_kept && !promises_kept) {
+                continue;
             }
-            None => Ok(()),
+            let is_left =
+                |value: &Vec<u8>| erased.contains(value) && (!is_kept || value == chosen.value.as_bytes());
+            if let Some(value) = values_in(&bytes).into_iter().find(is_left) {
+                return Err(
+                    Violation::new("an erased record is in a file", &output).with(&format!("{value:?}"))
+                );
+            }
         }
+        Ok(())
     }
 
     /// Returns the values that must be gone.

@@ -113,11 +113,45 @@ fn deleted_files_are_cleared_and_other_places_are_listed() {
         fs::copy(home.path(&segment(0)), home.path(&(segment(0) + suffix))).unwrap();
     }
 
-    let messages = home.run(&format!("erase t --grep {SECRET} --execute")).failed(0);
+    let messages = home.run(&format!("erase t --grep {SECRET} --execute")).failed(1);
     assert!(listed.iter().map(String::as_str).chain(["dlq.t"]).all(|it| messages.contains(it)), "{messages}");
     let left = home.files_with_secret("d");
     assert!(left.iter().all(|file| listed.iter().any(|place| file.starts_with(place))), "{left:?}");
     assert_eq!(home.records("t"), "1=a 3=b 5=c 7=d");
+}
+
+#[test]
+fn a_kept_file_fails_the_erasure_only_if_it_may_have_a_match() {
+    let home = Home::new();
+    home.produce("t", "a");
+    for (topic, value) in [("secret", SECRET), ("harmless", "b")] {
+        home.produce(topic, value);
+        home.produce(&format!("{topic}-zstd -z zstd"), &[value; 99].join(" "));
+    }
+    let whole = |topic: &str| fs::read(home.path(&format!("d/{topic}-0/00000000000000000000.log"))).unwrap();
+    let torn = |topic: &str| whole(topic).split_last().unwrap().1.to_vec();
+    for (number, (bytes, code)) in [
+        (whole("harmless"), 0),
+        (whole("harmless-zstd"), 0),
+        ([torn("harmless"), vec![0; 99], whole("harmless")].concat(), 0),
+        (whole("secret"), 1),
+        (torn("secret"), 1),
+        ([b"junk".to_vec(), whole("secret-zstd")].concat(), 1),
+        ([b"junk".to_vec(), torn("secret-zstd")].concat(), 1),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        fs::write(home.path(&(segment(0) + ".0.kept")), bytes).unwrap();
+        for flag in ["--values", "--execute"] {
+            let output = home.run(&format!("erase t --grep ^hunter2 {flag}"));
+            assert_eq!(
+                (output.code, output.err.contains(".kept")),
+                (Some(code), code == 1),
+                "{number}: {output:?}"
+            );
+        }
+    }
 }
 
 #[test]
@@ -136,7 +170,7 @@ fn damage_and_an_interrupted_compaction_stop_it_before_any_change() {
     fs::copy(home.path(&segment(0)), home.path(&(segment(0) + ".swap"))).unwrap();
     assert!(home.run(&line).failed(1).contains("compaction was interrupted"));
     home.produce("t", "e");
-    assert!(home.run(&line).failed(0).contains(".kept"));
+    assert!(home.run(&line).failed(1).contains(".kept"));
     assert_eq!(home.files_with_secret("d"), [segment(4) + ".0.kept"]);
 }
 
@@ -155,7 +189,7 @@ fn a_node_with_two_disks_needs_both_and_an_unfinished_move_brings_nothing_back()
         assert!(home.run(&format!("erase t --grep {SECRET} -d {dir} --execute")).failed(1).contains("each"));
     }
     assert!(
-        home.run(&format!("erase {} --grep x", moving.replace('-', ":"))).failed(0).contains("1 other disk")
+        home.run(&format!("erase {} --grep x", moving.replace('-', ":"))).failed(1).contains("1 other disk")
     );
     home.erase(&format!("t --grep {SECRET} -d e -d d"));
     assert_eq!(home.files_with_secret(""), [""; 0]);

@@ -168,6 +168,22 @@ fn a_selection_by_bytes_warns_of_records_with_a_schema() {
 }
 
 #[test]
+fn a_match_that_only_the_stored_bytes_have_is_listed_and_kept() {
+    let home = Home::new();
+    let schema = r#"{"type":"record","name":"Request","fields":[{"name":"body","type":"string"}]}"#;
+    std::fs::write(home.path("r.avsc"), schema).unwrap();
+    home.produce(
+        "t --schema ./r.avsc",
+        &format!(r#"{{"body":"{{\"password\":\"{SECRET}\"}}"}} {{"body":"a"}}"#),
+    );
+    let output = home.run(r#"erase t --grep "password": --schema ./r.avsc --execute"#);
+    assert!(output.out.starts_with("t-0 offset 0 (kept") && output.failed(1).contains("'--no-schemas'"));
+    home.erase(r#"t --grep "password": --no-schemas"#);
+    assert_eq!(home.files_with_secret("d"), [""; 0]);
+    assert_eq!(home.out("consume t -e -f %o"), "1");
+}
+
+#[test]
 fn aborted_records_are_selected_and_transactions_keep_their_outcomes() {
     let home = Home::new();
     home.produce("t --transactional-id x", &format!("a {SECRET}"));
