@@ -1,10 +1,9 @@
 //! `klamm get`: prints the newest value of a key, its history, or the newest value of every key.
 
+mod newest;
 mod table;
 
-use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
-use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -16,37 +15,31 @@ use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::parse_ranges;
 use klamm_cli_base::render::PatternFlags;
-use klamm_cli_base::render::{LogRecord, View};
+use klamm_cli_base::render::View;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::selector::TopicSelector;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::Partitioner;
 use klamm_types::{TopicName, TopicPartition};
 
-use crate::read::backward::Backward;
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, Setup};
-use crate::read::held::{Held, Order, PartitionId, id_of};
 use crate::read::range::Range;
 use crate::read::reader::Reader;
-use crate::read::source::{Source, Span};
+use crate::read::source::Source;
 use crate::read::{merge, overtaking};
-
-/// The number of offsets in the first round of reading backward.
-const FIRST_OFFSETS: i64 = 64;
 
 /// Print the newest value of a key, or of all keys.
 ///
-/// get computes the key's partition as the Java client and 'klamm produce' do, and reads that partition backward from
-/// its end. Records of open and aborted transactions do not count, and neither do those after the start of an open
-/// transaction. If the newest record is a tombstone, the key has no value.
+/// get reads all partitions backward from their ends, so it finds a key whichever client has written it. Of a key in
+/// several partitions, the record with the highest timestamp is the newest; of equal ones, that in the highest partition.
+/// Records of open and aborted transactions do not count, and neither do those after the start of an open transaction.
+/// If the newest record is a tombstone, the key has no value.
 ///
-/// The key is in another partition if its producer used another partitioner, or if the topic has gained partitions.
-/// Clients based on librdkafka, such as kcat, need '--partitioner crc32'; --all-partitions finds a key anywhere.
+/// A recent key is found quickly. An absent one costs a read of the whole topic, unless --partitioner or -p narrows that.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Formats are those of 'klamm consume'. With --schemas, a key that has a schema also matches the JSON that it decodes to;
-its partition cannot be computed from that, so add --all-partitions. With --key-schema, KEY is JSON, and all partitions
-are searched.
+Formats are those of 'klamm consume'. With --schemas, a key that has a schema also matches the JSON that it decodes to.
+With --key-schema, KEY is JSON.
 
 Exit codes: 0 success, 1 failure, 3 damage was found, 4 the key has no value (with --all, no record), 130 interrupted.
 
@@ -54,11 +47,11 @@ Examples:
   klamm get orders alice -d data
   klamm get users alice --all -f '%T{rfc3339} %s\\n'
   klamm get users --table -K '\\t'
-  klamm get users alice --all-partitions --json
+  klamm get users alice --partitioner murmur2 --json
   klamm get orders '{\"id\":7}' --schema order.proto --key-schema order_key.proto
   klamm get counters 000000000000002a --key-encoding hex -d /var/lib/kafka")]
 pub struct Args {
-    /// The topic, or the partitions to search: users:0,2-4. With a ^pattern, each topic is searched by itself
+    /// The topic, or the partitions to search: users:0,2-4. With a pattern (users*, ^users), each topic is searched by itself
     #[arg(value_name = "TOPIC")]
     topic: String,
 
@@ -66,8 +59,7 @@ pub struct Args {
     #[arg(value_name = "KEY", allow_negative_numbers = true, required_unless_present = "table")]
     key: Option<OsString>,
 
-    /// Print the newest value of every key that has one. The topic is read twice, and only its keys are kept in memory.
-    /// Of a key in several partitions, the record with the highest timestamp is the newest
+    /// Print the newest value of every key that has one. The topic is read twice, and only its keys are kept in memory
     #[arg(long, conflicts_with_all = ["key", "all", "partitioner", "key_encoding"])]
     table: bool,
 
@@ -75,16 +67,16 @@ pub struct Args {
     #[arg(short, long)]
     all: bool,
 
-    /// Search all partitions; the record with the highest timestamp is the newest
-    #[arg(short = 'A', long, conflicts_with_all = ["partitions", "partitioner"])]
+    /// Search all partitions, which is the default
+    #[arg(short = 'A', long, hide = true, conflicts_with_all = ["partitions", "partitioner"])]
     all_partitions: bool,
 
     /// Search these partitions: 0,2-4
     #[arg(short, long, value_name = "LIST", conflicts_with = "partitioner")]
     partitions: Option<String>,
 
-    /// The producer's partitioner: murmur2 (as in the Java client), crc32 (as in librdkafka); with random or
-    /// round-robin, all partitions are searched
+    /// Search only the partition that this partitioner chooses now. That is murmur2 in the Java client and
+    /// 'klamm produce', and crc32 in librdkafka
     #[arg(long, value_name = "NAME", value_parser = Partitioner::NAMES)]
     partitioner: Option<String>,
 
@@ -191,12 +183,13 @@ fn get(
     let Some(key) = args.key.as_ref().map(|key| key.display()) else {
         return table::print(&spans, reader).map(|()| None);
     };
+    reader.sink.start_prefilter();
     let tombstone = if args.all {
         merge::print_all(reader, &spans)?;
         overtaking::read_on(reader, &spans, merge::print_all)?;
         None
     } else {
-        print_newest(&spans, reader)?
+        newest::print(&spans, reader)?
     };
     Ok((reader.sink.printed == 0).then(|| match tombstone {
         Some(location) => format!("key {key} was deleted: its newest record, {location}, is a tombstone"),
@@ -214,13 +207,7 @@ fn search(args: &Args) -> anyhow::Result<Search> {
         )));
     }
     let ranges = own.or(args.partitions.as_deref().map(parse_ranges).transpose().map_err(usage)?);
-    let partitioner = match &args.partitioner {
-        _ if ranges.is_some() || args.all_partitions || args.table => None,
-        Some(name) => Some(name.parse().map_err(usage)?),
-        // The stored key may have a schema ID before it, or its fields in another order.
-        None if args.format.decoding.has_key_file() => None,
-        None => Some(args.connection.client_config(&mut Output::discard())?.producer.partitioner),
-    };
+    let partitioner = args.partitioner.as_deref().map(str::parse).transpose().map_err(usage)?;
     let key = key_of(args.key.as_deref().unwrap_or_default(), args.key_encoding)?;
     Ok(Search { topics, key, ranges: ranges.unwrap_or_default(), partitioner })
 }
@@ -258,55 +245,7 @@ fn partitions(
         format!("{}topic {topic}", if ranges.is_empty() { "" } else { "these partitions of " });
     if let Some(index) = partitioner.and_then(|partitioner| partitioner.partition_of(key, found.len())) {
         found = vec![found.swap_remove(index)];
-        let schema = if reader.sink.expects_ids() { ", the key has a schema," } else { "" };
-        described = format!(
-            "its partition, {}; if the producer used another partitioner{schema} or the topic has gained partitions, \
-             search with '--all-partitions'",
-            found[0]
-        );
+        described = format!("{}, which '--partitioner' has chosen", found[0]);
     }
     Ok((found, described))
-}
-
-/// Prints the newest of the key's last records in each span. If that is a tombstone, returns its location instead.
-fn print_newest(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<Option<String>> {
-    reader.source.skip_corrupt();
-    let mut last = BTreeMap::new();
-    find_last(spans, reader, &mut last)?;
-    let mut without_key = spans.to_vec();
-    without_key.retain(|span| last.get(&id_of(&span.partition)).is_none_or(|held| held.oldest().is_none()));
-    overtaking::read_on(reader, &without_key, |reader, later| find_last(later, reader, &mut last))?;
-    // A newer record may be in what could not be read.
-    if reader.notices.exit() == Exit::Failed {
-        return Ok(None);
-    }
-    let mut candidates = Vec::new();
-    for ((topic, partition), mut held) in last {
-        let found = held.with_oldest(|LogRecord { record, .. }| {
-            let location = || format!("at offset {} of {topic}-{partition}", record.offset);
-            (record.timestamp_ms, record.value.is_none().then(location))
-        })?;
-        candidates.extend(found.map(|(timestamp_ms, tombstone)| (timestamp_ms, tombstone, held)));
-    }
-    match candidates.into_iter().max_by_key(|(timestamp_ms, ..)| *timestamp_ms) {
-        Some((_, None, mut held)) => reader.print_held(&mut held, |_| true).map(|()| None),
-        newest => Ok(newest.and_then(|(_, tombstone, _)| tombstone)),
-    }
-}
-
-/// Adds the key's last record in each span to `last`.
-fn find_last(
-    spans: &[Span],
-    reader: &mut Reader<'_>,
-    last: &mut BTreeMap<PartitionId, Held>,
-) -> anyhow::Result<()> {
-    let mut backward = Backward::for_last(spans, FIRST_OFFSETS);
-    while backward.read(reader, |reader, fetched| {
-        let held = last.entry((Arc::clone(&fetched.topic), fetched.partition));
-        reader.hold(fetched, held.or_insert_with(|| Held::new(Order::Merged, 1)))
-    })? {
-        let has_failed = reader.notices.exit() == Exit::Failed;
-        backward.step(|_, window| window.selected == 0 && !has_failed);
-    }
-    Ok(())
 }

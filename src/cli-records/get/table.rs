@@ -6,7 +6,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::ops::ControlFlow;
 
-use klamm_cli_base::exit::Exit;
 use klamm_cli_base::process::explain_lack_of_memory;
 use klamm_client::{ConsumerEvent, Fetched, ReadState};
 use klamm_types::plural;
@@ -45,7 +44,7 @@ pub(super) fn print(spans: &[Span], reader: &mut Reader<'_>) -> anyhow::Result<(
         overtaking::read_on(reader, span, |reader, later| keys.read(later, reader))?;
         keys.keep_newer(earlier);
         // A newer record may be in what could not be read.
-        if reader.is_done() || reader.notices.exit() == Exit::Failed {
+        if reader.is_done() || reader.notices.has_unread {
             return Ok(());
         }
     }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use klamm_client::{Assignment, ConsumerEvent, Fetched};
+use klamm_types::TopicPartition;
 
 use super::held::{Added, Held, Order, PartitionId, id_of};
 use super::progress::Direction;
@@ -104,10 +105,29 @@ impl Backward {
             }
             reader.report(&event);
         }
-        damage.into_values().flatten().for_each(|event| report_harmful(&event, reader));
+        damage.into_values().flatten().for_each(|event| reader.report(&event));
         reader.idle = idle;
         reader.reset_idle();
         Ok(!reader.interrupt.is_set())
+    }
+
+    /// Finishes the partitions that are read to their beginnings, or that `needs_more` does not accept.
+    pub(crate) fn keep(&mut self, needs_more: impl Fn(&Window) -> bool) {
+        self.windows.retain(|_, window| window.assignment.start > window.first && needs_more(window));
+    }
+
+    /// The partitions that are not finished.
+    pub(crate) fn partitions(&self) -> Vec<TopicPartition> {
+        self.windows.values().map(|window| window.assignment.partition.clone()).collect()
+    }
+
+    /// Lets no round read a partition below its offset in `floors`. One that has none is finished.
+    pub(crate) fn stop_at(&mut self, floors: &BTreeMap<TopicPartition, i64>) {
+        self.windows.retain(|_, window| {
+            let Some(floor) = floors.get(&window.assignment.partition) else { return false };
+            window.first = window.first.max(*floor);
+            true
+        });
     }
 
     /// Prepares the next round, for the partitions that `needs_more` accepts.
@@ -147,14 +167,6 @@ fn report_harmless(damage: ConsumerEvent, reader: &mut Reader<'_>) {
     if let ConsumerEvent::Damage(partition, loss) | ConsumerEvent::Failure(partition, loss) = damage {
         reader.report(&ConsumerEvent::Warning(partition, format!("older records are damaged: {loss}")));
     }
-}
-
-/// A corrupt batch is a failure, whether a broker or a directory has it.
-fn report_harmful(damage: &ConsumerEvent, reader: &mut Reader<'_>) {
-    if matches!(damage, ConsumerEvent::Damage(_, loss) if loss.is_corrupt) {
-        reader.notices.fail();
-    }
-    reader.report(damage);
 }
 
 /// Prints the last `count` selected records of all `spans` together. With context, they are found first, and then

@@ -48,7 +48,16 @@ def keys_of_java(world: World, broker: KafkaBroker) -> None:
 def keys_of_kcat(broker: KafkaBroker) -> None:
     kcat(broker, "-P", "-t", "got-kcat", "-K", ":", "-z", "zstd", given=history(broker, "got-kcat"))
     expect_newest(broker, "got-kcat", "--partitioner", "crc32")
-    expect_newest(broker, "got-kcat", "--all-partitions")
+    expect_newest(broker, "got-kcat")
+
+
+def keys_of_two_clients(broker: KafkaBroker) -> None:
+    create(broker, "got-both", 3)
+    klamm_out("produce", "got-both", "-K", ":", "-b", broker.bootstrap, given="".join(f"{key}:old\n" for key in KEYS))
+    klamm_out("topics", "alter", "got-both", "-p", "7", "-b", broker.bootstrap)
+    kcat(broker, "-P", "-t", "got-both", "-K", ":", given="".join(f"{key}:new\n" for key in KEYS))
+    for target in targets(broker):
+        expect(f"the values with {target[0]}", {klamm_out("get", "got-both", key, *target) for key in KEYS}, {b"new\n"})
 
 
 def last_records(broker: KafkaBroker) -> None:
@@ -90,5 +99,6 @@ def cases(world: World, book: Book) -> None:
     broker = world.shared("kafka")
     book.case("get finds the keys of Java's producer", keys_of_java, world, broker)
     book.case("get finds the keys of kcat", keys_of_kcat, broker)
+    book.case("get finds keys that another client has updated in a grown topic", keys_of_two_clients, broker)
     book.case("tail merges the last records of three partitions", last_records, broker)
     book.case("tail follows new and recreated topics and partitions", following, broker)

@@ -2,8 +2,11 @@
 
 use std::os::unix::fs::FileExt as _;
 
+use serde_json::json;
+
 use super::{Broker, Target, on_both};
 use crate::support::Process;
+use crate::support::random::Random;
 
 #[test]
 fn the_newest_value_is_found_however_far_back_it_is() {
@@ -22,7 +25,7 @@ fn the_newest_value_is_found_however_far_back_it_is() {
         let output = get(&["gone"]);
         assert_eq!(output.out, "");
         assert!(output.failed(4).contains("is a tombstone"));
-        assert!(get(&["k"]).failed(4).contains("'--all-partitions'"));
+        assert!(get(&["k"]).failed(4).contains("is not in topic t"));
         assert!(get(&["k", "--all", "-A"]).failed(4).contains("is not in topic t"));
         assert!(get(&["xy", "--key-encoding", "hex"]).failed(2).contains("--key-encoding"));
         assert!(target.run(&["get", "u", "k"]).failed(1).contains("topic u does not exist"));
@@ -30,18 +33,67 @@ fn the_newest_value_is_found_however_far_back_it_is() {
 }
 
 #[test]
-fn keys_of_other_partitioners_are_found_on_request() {
+fn keys_of_other_partitioners_are_found() {
     on_both(|target| {
         target.run(&["topics", "create", "t", "-p", "7"]).succeeded();
         target.produce(&["t", "-k", "a", "--partitioner", "crc32", "--timestamp", "-1h"], "crc");
-        target.run(&["get", "t", "a"]).failed(4);
+        assert_eq!(target.run(&["get", "t", "a"]).succeeded(), "crc\n");
         assert_eq!(target.run(&["get", "t", "a", "--partitioner", "crc32"]).succeeded(), "crc\n");
+        target.run(&["get", "t", "a", "--partitioner", "murmur2"]).failed(4);
         target.produce(&["t", "-k", "a", "-p", "0", "--timestamp", "-1m"], "newest");
         target.produce(&["t", "-k", "a", "-p", "6", "--timestamp", "-2h"], "oldest");
-        assert_eq!(target.run(&["get", "t", "a", "--all-partitions"]).succeeded(), "newest\n");
+        assert_eq!(target.run(&["get", "t", "a"]).succeeded(), "newest\n");
         assert_eq!(target.run(&["get", "t:6", "a"]).succeeded(), "oldest\n");
         assert_eq!(target.run(&["get", "t", "a", "-A", "--all"]).succeeded(), "oldest\ncrc\nnewest\n");
     });
+}
+
+#[test]
+fn each_key_has_the_value_of_the_table_whatever_its_partitions_and_times() {
+    let mut random = Random::new();
+    // Few different times, so that some are equal, and in no order. Most records only make the partitions long.
+    let record = |number: usize| {
+        let key = if random.below(40) == 0 { format!("k{}", random.below(12)) } else { "other".to_owned() };
+        let value = if random.below(6) == 0 { None } else { Some(format!("v{number}")) };
+        let timestamp = 1_700_000_000_000 + random.below(9) + number / 300;
+        format!(
+            "{}\n",
+            json!({ "partition": random.below(4), "key": key, "value": value, "timestamp": timestamp })
+        )
+    };
+    let lines: String = (0..3_000).map(record).collect();
+    on_both(|target| {
+        target.run(&["topics", "create", "t", "-p", "4"]).succeeded();
+        target.produce(&["t", "--json", "--keep-partition", "-X", "batch.size=2000"], &lines);
+        let table = target.run(&["get", "t", "--table", "-K", "="]).succeeded();
+        for key in (0..12).map(|number| format!("k{number}")) {
+            let expected = table.lines().find(|line| line.starts_with(&format!("{key}=")));
+            let output = target.run(&["get", "t", &key, "-K", "="]);
+            assert_eq!(
+                (output.out.lines().next(), output.code),
+                (expected, Some(expected.map_or(4, |_| 0))),
+                "{key}"
+            );
+        }
+    });
+}
+
+#[test]
+fn a_recent_key_is_found_without_the_old_records_of_other_partitions() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    target.run(&["topics", "create", "t", "-p", "2"]).succeeded();
+    target.produce(&["t", "-p", "0", "-k", "b", "--timestamp", "-2h"], "corrupt");
+    target.produce(
+        &["t", "-p", "0", "-k", "b", "--timestamp", "-1h", "-X", "batch.size=5000"],
+        "old\n".repeat(9_000),
+    );
+    target.produce(&["t", "-p", "1", "-k", "a"], "new");
+    let path = dir.path().join("t-0/00000000000000000000.log");
+    std::fs::OpenOptions::new().write(true).open(path).unwrap().write_all_at(b"x", 70).unwrap();
+    let output = target.run(&["get", "t", "a"]);
+    assert_eq!((output.succeeded().as_str(), output.err.as_str()), ("new\n", ""));
+    target.run(&["get", "t", "c"]).failed(3);
 }
 
 #[test]
@@ -108,11 +160,11 @@ fn a_corrupt_batch_hides_only_the_values_before_it() {
     std::fs::OpenOptions::new().write(true).open(path).unwrap().write_all_at(b"x", at as u64).unwrap();
     for target in [broker.target.clone(), Target::dir(broker.dir.path())] {
         let output = target.run(&["get", "t", "a"]);
-        assert_eq!((output.code, output.out.as_str()), (Some(1), ""), "{output:?}");
+        assert_eq!((output.code, output.out.as_str()), (Some(3), ""), "{output:?}");
         let output = target.run(&["get", "t", "b"]);
         assert!(output.err.contains("older records are damaged"), "{output:?}");
         assert_eq!(output.succeeded(), "newest\n");
-        let output = target.run(&["tail", "t", "-e"]).failed(1);
+        let output = target.run(&["tail", "t", "-e"]).failed(3);
         assert!(output.contains("'klamm consume t -p 0 -o 3 -"), "{output}");
     }
 }
