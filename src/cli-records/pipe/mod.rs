@@ -53,8 +53,8 @@ use crate::read::notices::Notices;
 /// session.timeout.ms.
 ///
 /// By default each line is a value. -K adds keys; --json adds keys, headers and timestamps; -D '' passes raw bytes in
-/// both directions. --stdin and --stdout set the format of one direction only. A value that contains the delimiter
-/// reaches the command as several records; the first such value gets a warning.
+/// both directions. --stdin and --stdout set the format of one direction only. pipe stops before a value that
+/// contains the delimiter, which the command would take for several records.
 ///
 /// The command's environment contains KLAMM_TOPIC, KLAMM_PARTITION, KLAMM_OFFSET (of the first record) and
 /// KLAMM_RECORDS (the number of records). It must finish each batch within five minutes, or -X max.poll.interval.ms. A
@@ -77,7 +77,7 @@ Examples:
   klamm pipe raw clean -g clean -e -d DIR -- ./clean     # without a broker
   klamm pipe old new -g copy --json -e -- cat        # copy the existing records")]
 pub struct Args {
-    /// The topic to read, or a pattern that begins with ^
+    /// The topic to read, or a pattern, such as web* or ^web
     #[arg(value_name = "SRC")]
     source: String,
 
@@ -272,6 +272,7 @@ fn plan(args: &Args) -> anyhow::Result<Plan> {
         Some((format, flag)) => Input::formatted(format, flag, false)?,
         None => Input::delimited(&args.delimiter, args.key_delimiter.as_deref(), false)?,
     };
+    let has_format = args.json || args.format.is_some() || args.stdin.is_some() || args.stdout.is_some();
     Ok(Plan {
         command: args.command.clone(),
         input,
@@ -279,6 +280,7 @@ fn plan(args: &Args) -> anyhow::Result<Plan> {
         policy: BatchPolicy { records_max: args.batch, every: args.every.unwrap_or_default() },
         on_error: args.on_error,
         ends: args.exit,
+        warns_of_keys: !has_format && args.key_delimiter.is_none(),
     })
 }
 

@@ -50,6 +50,7 @@ pub(super) struct Batch {
     pub(super) offsets: (i64, i64),
     /// The position after this batch.
     pub(super) next: (i64, i32),
+    pub(super) has_keys: bool,
 }
 
 struct PartitionState {
@@ -231,10 +232,13 @@ impl Partitions {
                 }
                 let offset = record.offset.0;
                 let record = LogRecord::of(fetched, header, record);
-                let written = input.write(record, batch.records, &mut batch.input);
-                written.map_err(|why| {
-                    anyhow::anyhow!("the record at offset {offset} does not fit the format: {why}")
-                })?;
+                match input.write(record, batch.records, &mut batch.input) {
+                    Ok(()) => {}
+                    // The records before it are processed first.
+                    Err(_) if batch.records > 0 => return Ok(ControlFlow::Break(())),
+                    Err(why) => return Err(anyhow::anyhow!("offset {offset}: {why}").into()),
+                }
+                batch.has_keys |= record.record.key.is_some();
                 batch.offsets = (if batch.records == 0 { offset } else { batch.offsets.0 }, offset);
                 batch.records += 1;
                 batch.next = record.next_position();

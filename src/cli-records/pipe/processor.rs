@@ -54,6 +54,8 @@ pub(super) struct Plan {
     pub(super) policy: BatchPolicy,
     pub(super) on_error: OnError,
     pub(super) ends: bool,
+    /// Whether keys are dropped by default, and the user has yet to be told.
+    pub(super) warns_of_keys: bool,
 }
 
 /// Why a batch was aborted.
@@ -146,7 +148,7 @@ impl Processor<'_> {
             self.output.warn(format_args!("{partition}: group {group} has not stored the position {offset}"));
         }
         self.membership.leave().await;
-        outcome.map(|()| self.notices.exit())
+        outcome.map(|()| self.output.verdict(Exit::Done))
     }
 
     /// Runs batches until the input ends or a signal arrives.
@@ -332,11 +334,8 @@ impl Processor<'_> {
         let assigned = &mut self.state.assigned;
         match event {
             ConsumerEvent::Data(fetched) => {
-                let about = format!("{}-{}", fetched.topic, fetched.partition);
-                let kept = assigned.keep(fetched, self.clock.elapsed());
-                kept.map_err(|(offset, error)| {
-                    anyhow::anyhow!("{about}: the batch at offset {offset} is corrupt: {error}")
-                })?;
+                let kept = assigned.keep(fetched.clone(), self.clock.elapsed());
+                kept.map_err(|error| self.notices.explain(error.into(), &fetched, self.output))?;
             }
             // The member leaves once it has processed what it has read, so that another can take the partition.
             ConsumerEvent::Failed(..) if !self.plan.ends => {
@@ -382,7 +381,9 @@ impl Processor<'_> {
         let Plan { policy, input, .. } = &mut self.plan;
         let records_max = policy.records_max.min(self.state.records_max.unwrap_or(u64::MAX));
         let mut batch = self.state.assigned.batch(partition, records_max, input)?;
-        input.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
+        if batch.has_keys && std::mem::take(&mut self.plan.warns_of_keys) {
+            self.output.warn("the records have keys, which the command does not get, so its output has none; '--json' keeps them");
+        }
         let input = std::mem::take(&mut batch.input);
         let batch = &batch;
         if batch.records == 0 {
@@ -438,7 +439,6 @@ impl Processor<'_> {
             AbortReason::Command(why) => {
                 let what = format!("{partition}, offsets {first} to {last}: the command {why}");
                 if self.plan.on_error == OnError::Stop {
-                    self.notices.fail();
                     self.state.is_over = true;
                     self.output
                         .error(format_args!("{what}; batch aborted: no records or offsets were committed"));

@@ -1,7 +1,7 @@
 //! Formats records as the input of a command.
 
 use klamm_cli_base::format::RecordFormat;
-use klamm_cli_base::format::output::{FormatError, OutputFormat};
+use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::render::{LogRecord, Renderer, Selection};
 use klamm_cli_base::schemas::Decoded;
 
@@ -37,21 +37,21 @@ impl Input {
         Ok(Self::new(format, check))
     }
 
-    /// Appends the record, whose number from 0 is `iteration`, to `out`.
+    /// Appends the record, whose number from 0 is `iteration`, to `out`. Fails, and appends nothing, if it does not fit the
+    /// format, or if the command would misread it.
     pub(crate) fn write(
         &mut self,
         record: LogRecord<'_>,
         iteration: u64,
         out: &mut Vec<u8>,
-    ) -> Result<(), FormatError> {
+    ) -> Result<(), String> {
         let start = out.len();
-        self.renderer.format(record, Decoded::NONE, iteration, out)?;
-        self.check.check(record, &out[start..]);
-        Ok(())
-    }
-
-    /// The warning about the first record that contains a delimiter, once.
-    pub(crate) fn take_warning(&mut self) -> Option<String> {
-        self.check.take_warning()
+        let problem = match self.renderer.format(record, Decoded::NONE, iteration, out) {
+            Ok(()) => self.check.problem(record.record, &out[start..]),
+            Err(error) => Some(format!("the record does not fit the format: {error}")),
+        };
+        let Some(problem) = problem else { return Ok(()) };
+        out.truncate(start);
+        Err(problem)
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use klamm_cli_base::output::warn_directly;
+use klamm_cli_base::output::{Severity, report_directly};
 use klamm_client::admin::EARLIEST;
 use klamm_client::{Fetched, Group, IsolationLevel};
 use klamm_types::{TopicPartition, plural};
@@ -39,19 +39,11 @@ pub(super) struct Expiry<'a> {
     topic: String,
     /// The first offset of each partition that was neither done nor reported at the last check.
     undone: BTreeMap<TopicPartition, i64>,
-    /// Whether jobs were certainly deleted before they were done.
-    pub(super) has_found_loss: bool,
 }
 
 impl<'a> Expiry<'a> {
     pub(super) fn new(group: &Group, topic: &str, received: &'a Received) -> Self {
-        Self {
-            received,
-            group: group.clone(),
-            topic: topic.to_owned(),
-            undone: BTreeMap::new(),
-            has_found_loss: false,
-        }
+        Self { received, group: group.clone(), topic: topic.to_owned(), undone: BTreeMap::new() }
     }
 
     /// Checks again and again, and never returns.
@@ -86,12 +78,15 @@ impl<'a> Expiry<'a> {
                 None => continue,
             };
             if first < start {
-                self.has_found_loss |= offset < start;
-                warn_directly(format_args!(
-                    "{partition}: the jobs at {}, from {first} to {}, expired or were trimmed {how}",
-                    plural((start - first).unsigned_abs(), "offset"),
-                    start - 1
-                ));
+                let severity = if offset < start { Severity::Damage } else { Severity::Warning };
+                report_directly(
+                    severity,
+                    format_args!(
+                        "{partition}: the jobs at {}, from {first} to {}, expired or were trimmed {how}",
+                        plural((start - first).unsigned_abs(), "offset"),
+                        start - 1
+                    ),
+                );
             }
         }
     }

@@ -218,5 +218,5 @@ async fn work(
     if args.exit && exit == Exit::Done {
         expiry.check().await;
     }
-    Ok(if args.exit && expiry.has_found_loss && exit != Exit::Interrupted { Exit::Damage } else { exit })
+    Ok(exit)
 }

@@ -270,7 +270,7 @@ impl<'a> Worker<'a> {
             let mut input = Vec::new();
             let fetched = LogRecord::of(&acquired.fetched, batch, record);
             if let Err(why) = self.input.write(fetched, self.received, &mut input) {
-                format_error.get_or_insert((span.first, why.to_string()));
+                format_error.get_or_insert((span.first, why));
             }
             self.received += 1;
             let key_and_headers =
@@ -283,7 +283,6 @@ impl<'a> Worker<'a> {
                 key_and_headers,
             });
         });
-        self.input.take_warning().into_iter().for_each(|warning| self.output.warn(warning));
         match format_error.or(read.err().map(|(offset, error)| (offset, error.to_string()))) {
             Some((offset, why)) => {
                 bail!("{}-{}, offset {offset}: {why}", self.args.topic, acquired.fetched.partition)

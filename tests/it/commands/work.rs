@@ -363,9 +363,11 @@ fn a_second_interrupt_ends_what_runs_and_gives_it_back() {
 fn describe_shows_who_has_what_locked_and_what_is_delayed() {
     let broker = queue("", &["--at=now"]);
     broker.run(&["configs", "set", "topic:t", "retention.ms=7d"]).succeeded();
-    assert!(produce(&broker, "later\n", &["--at=2100-01-01"]).failed(1).contains("retains records for 7d"));
+    assert!(
+        produce(&broker, "later\n", &["--at=2100-01-01T00:00Z"]).failed(1).contains("retains records for 7d")
+    );
     broker.run(&["configs", "set", "topic:t", "retention.ms=-1"]).succeeded();
-    produce(&broker, "later\n", &["--at=2100-01-01"]).succeeded();
+    produce(&broker, "later\n", &["--at=2100-01-01T00:00Z"]).succeeded();
     produce(&broker, "now\n", &[]).succeeded();
     let _held = Held::start(&broker, 1);
     let group = &broker.run(&["groups", "describe", "g", "--json"]).json()[0];

@@ -49,10 +49,10 @@ fn records_on_which_a_condition_fails_are_counted_and_the_first_error_is_shown()
         let counts = reports.filter_map(|line| line.split(' ').find_map(|word| word.parse::<u32>().ok()));
         assert_eq!(counts.sum::<u32>(), 3_000, "{output:?}");
         assert!(output.err.contains("skipped 1 record whose value is not JSON"), "{output:?}");
-        assert_eq!(output.succeeded(), selected);
+        assert_eq!((output.code, output.out.as_str()), (Some(1), selected));
     }
     let output = Target::dir(dir.path()).run(&["consume", "t", "-e", "--where", r#"(.items.sku == "a")?"#]);
-    assert!(!output.err.contains("failed"), "{output:?}");
+    assert!(output.code == Some(0) && !output.err.contains("failed"), "{output:?}");
 }
 
 #[test]
@@ -91,12 +91,11 @@ fn a_condition_that_can_never_run_is_rejected_before_anything_is_committed() {
 }
 
 #[test]
-fn an_assignment_in_place_of_a_comparison_gets_one_hint() {
+fn an_assignment_in_place_of_a_comparison_is_a_usage_error() {
     let dir = tempfile::tempdir().unwrap();
     Target::dir(dir.path()).produce(&["t"], "{\"level\":\"info\"}\n");
     for output in with_each_command(dir.path(), "g", r#".level="error""#) {
-        assert_eq!(output.err.matches("'==' compares").count(), 1, "{output:?}");
-        assert_eq!(output.succeeded(), "{\"level\":\"info\"}\n");
+        assert!(output.failed(2).contains("'==' compares") && output.out.is_empty(), "{output:?}");
     }
 }
 
@@ -164,28 +163,25 @@ fn dates_without_separators_are_dates_and_what_is_no_time_is_rejected_with_the_f
 }
 
 #[test]
-fn pipe_warns_once_of_values_that_contain_its_delimiter() {
+fn pipe_stops_before_a_value_that_contains_its_delimiter() {
     let dir = tempfile::tempdir().unwrap();
     let target = Target::dir(dir.path());
     target.produce(&["t", "-D", ";", "-k", "a:b"], "one;two\nlines;three\nmore;");
     let cases: [(&[&str], &str); 8] = [
-        (&["--stdin", "%k %s\\n"], "t-0, offset 1: the record contains the delimiter '\\n'"),
+        (&["--stdin", "%k %s\\n"], "t-0: offset 1: the record contains the delimiter '\\n'"),
         (&["--stdin", "%k\\n%s{hex}\\n"], ""),
         (&["--stdin", "%S %s\\n"], ""),
         (&["-f", "%s\\0"], ""),
-        (&["--batch", "1"], "t-0, offset 1: the value contains the delimiter '\\n'"),
-        (&["-D", "\\0", "-K", ":"], "t-0, offset 0: the key contains the delimiter ':'"),
+        (&[], "t-0: offset 1: the value contains the delimiter '\\n'"),
+        (&["-D", "\\0", "-K", ":"], "t-0: offset 0: the key contains the delimiter ':'"),
         (&["-D", "\\0"], ""),
         (&["--json"], ""),
     ];
-    for (number, (flags, warning)) in cases.into_iter().enumerate() {
-        let output = target
-            .run(&[&["pipe", "t", "u", "-e", "-g", &number.to_string()], flags, &["--", "cat"]].concat());
-        assert_eq!(
-            output.err.matches("contains the delimiter").count(),
-            usize::from(!warning.is_empty()),
-            "{output:?}"
-        );
-        assert!(output.err.contains(warning) && output.code == Some(0), "{output:?}");
+    for (number, (flags, error)) in cases.into_iter().enumerate() {
+        let name = format!("u{number}");
+        let output = target.run(&[&["pipe", "t", &name, "-e", "-g", &name], flags, &["--", "cat"]].concat());
+        assert!(output.failed(i32::from(!error.is_empty())).contains(error), "{output:?}");
+        assert_eq!(output.err.matches("'--json' keeps them").count(), usize::from(matches!(number, 4 | 6)));
     }
+    assert_eq!(target.run(&["consume", "u4", "-e"]).succeeded(), "one\n");
 }
