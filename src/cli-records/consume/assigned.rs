@@ -15,11 +15,14 @@ use crate::read::held::Order;
 use crate::read::range::Range;
 use crate::read::reader::Reader;
 use crate::read::sink::Sink;
-use crate::read::source::{Source, from_beginning};
-use crate::read::{backward, follow, overtaking, reverse, topics};
+use crate::read::source::{Source, Span, from_beginning};
+use crate::read::{backward, follow, merge, overtaking, reverse, topics};
 
 /// How often a following consumer looks for new partitions, and for records that `--where` has skipped.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How long a new record waits for older ones of other partitions, as in `tail`.
+const MERGE_WINDOW: Duration = Duration::from_millis(100);
 
 pub(super) fn run(
     args: &Args,
@@ -43,6 +46,9 @@ pub(super) fn run(
     Reader::run(&args.connection, files, config, sink, output, |reader| {
         reader.has_end = options.ends;
         reader.idle = args.idle;
+        if !options.ends {
+            reader.output.findings().note_following();
+        }
         consume(args, options, reader)
     })
 }
@@ -66,6 +72,8 @@ fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow
         spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
         return reverse::print(reader, &spans, options.tail);
     }
+    let is_salvage = matches!(&reader.source, Source::Directory { directory, .. } if directory.is_salvage());
+    let merges = (args.format.prints_json() || options.is_since_time) && args.cursor.is_none() && !is_salvage;
     if let Some(count) = options.tail {
         backward::print_last(reader, &spans, count, Order::Timestamp)?;
         if options.ends || reader.sink.is_done() {
@@ -73,37 +81,48 @@ fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow
         }
         assignments.extend(spans.iter().map(|span| span.assignment(span.latest, None)));
     } else {
-        if let Some(cursor) = &mut reader.sink.cursor {
-            let resumed = cursor.resume(&reader.source, &mut spans, &mut reader.notices, reader.output);
-            reader.skipped.extend(reader.runtime.block_on(resumed)?);
-            if spans.is_empty() && !reader.skipped.is_empty() {
-                return Ok(());
-            }
-            for span in &spans {
-                if let Source::Directory { directory, .. } = &reader.source
-                    && directory.is_out_of_reach(&span.partition, klamm_types::Offset(span.start))?
-                {
-                    cursor.hold(&span.partition);
-                }
-            }
+        resume(&mut spans, reader)?;
+        if args.cursor.is_some() && spans.is_empty() && !reader.skipped.is_empty() {
+            return Ok(());
         }
-        for span in &mut spans {
-            span.check_start(reader.output)?;
+        spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
+        if merges && spans.iter().filter(|span| span.start < span.latest).count() > 1 {
+            merge::print_existing(reader, &mut spans)?;
+        }
+        for span in &spans {
             assignments.push(span.assignment(span.start, span.end.or(options.ends.then_some(span.latest))));
         }
     }
-    let may_grow = !matches!(&reader.source, Source::Directory { directory, .. } if directory.is_salvage());
-    let discovery = (may_grow && !options.ends)
-        .then(|| Discovery::start(&reader.source, options.requested, CHECK_INTERVAL));
+    let ends = options.ends;
+    let discovery =
+        (!is_salvage && !ends).then(|| Discovery::start(&reader.source, options.requested, CHECK_INTERVAL));
     let report_interval = match reader.sink.cursor {
         Some(_) => SAVE_INTERVAL,
-        None if options.ends => Duration::MAX,
+        None if ends => Duration::MAX,
         None => CHECK_INTERVAL,
     };
     let hints_at_waiting = reader.idle.is_none();
-    let following = follow::Options { discovery, window: Duration::ZERO, report_interval, hints_at_waiting };
-    follow::print(reader, assignments, following)?;
-    overtaking::read_on(reader, &spans, follow::print_to_end)
+    let window = if merges && !ends { MERGE_WINDOW } else { Duration::ZERO };
+    follow::print(
+        reader,
+        assignments,
+        follow::Options { discovery, window, report_interval, hints_at_waiting },
+    )?;
+    overtaking::read_on(reader, &spans, if merges { merge::print_all } else { follow::print_to_end })
+}
+
+/// Moves `spans` to the cursor, if there is one, and removes those that it does not fit.
+fn resume(spans: &mut Vec<Span>, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+    let Some(cursor) = &mut reader.sink.cursor else { return Ok(()) };
+    let skipped = reader.runtime.block_on(cursor.resume(&reader.source, spans, reader.output))?;
+    reader.skipped.extend(skipped);
+    let Source::Directory { directory, .. } = &reader.source else { return Ok(()) };
+    for span in spans {
+        if directory.is_out_of_reach(&span.partition, klamm_types::Offset(span.start))? {
+            cursor.hold(&span.partition);
+        }
+    }
+    Ok(())
 }
 
 /// Removes offline partitions from `partitions`, and reports them as errors. A consumer that follows from the beginning

@@ -10,6 +10,7 @@ use klamm_cli_base::args::Target;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::selector;
+use klamm_client::TopicPattern;
 use klamm_directory::paths::split;
 use klamm_directory::{Directory, is_log_path};
 use klamm_log_reader::DirectoryReader;
@@ -119,7 +120,7 @@ fn open_topics(
                 let matching = BTreeSet::from_iter(
                     selector::resolve(&requested.patterns, &existing)?.into_iter().map(|it| it.topic),
                 );
-                args.topics.retain(|topic| !topic.starts_with('^'));
+                args.topics.retain(|topic| !TopicPattern::is_pattern(topic));
                 args.topics.extend(matching.iter().map(ToString::to_string));
                 names.extend(matching);
             }

@@ -26,6 +26,7 @@ use klamm_cli_base::process::was_stdout_closed;
 use klamm_cli_base::render::Filter;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
+use klamm_client::TopicPattern;
 
 use crate::audit::{AuditArgs, Auditor};
 use crate::audit_tally::Side;
@@ -45,7 +46,7 @@ const POSITION_HEADING: &str = "Position";
 ///
 /// Prints the value of each committed record on a line, from the beginning of each topic, and then waits for more unless -e is
 /// given. It reads from a cluster, from a log directory or a backup with -d, or from segment files. Each partition is printed in
-/// the order of its log.
+/// the order of its log. With --json or --since, and without a group or a cursor, the partitions are merged by time.
 ///
 /// Flags select records by offset, time, text or a jq condition, and print them as JSON, as CSV or in a format of your own.
 /// Reading removes nothing. With a group (-g) or a cursor file (--cursor), the next run continues after the last printed record.
@@ -65,8 +66,8 @@ producer epoch, %i record number, %L headers in the form of Kafka's console cons
 JSON fields and encodings go in braces: %s{.price} %k{hex} %s{base64} %v{json}
 %T{rfc3339} %T{strftime[%F]} %K{big32} %o{hex16}
 
-For --since and --until, TIME is local, as in 'klamm tail'. For -o, TIME is a date (2026-01-01, 20260101), a time today (09:30, 18:00:05) or both (2026-01-01T09:30), in UTC unless an offset
-follows (09:30+01:00); seconds or milliseconds since 1970; now, or a time relative to now (-15m).
+TIME is a date (2026-01-01), a time today (09:30), both, a duration before now (15m), or seconds or milliseconds since 1970.
+It is local, unless an offset follows (09:30+01:00) or --time-zone names a zone.
 
 Without -e, consume follows its topics. If the broker is unavailable or a topic is deleted, it prints a warning and
 waits; with --timeout and without a group, it fails instead. A recreated topic is read from the beginning. consume exits
@@ -103,7 +104,7 @@ Examples:
   klamm consume orders -g nightly -e -d DIR      # resumes where the last run stopped"
 )]
 pub struct Args {
-    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-). Instead of topics:
+    /// Topics (orders), partitions (orders:0,2-4), or patterns (orders-*, ^orders-). Instead of topics:
     /// partition directories, segment files, or - for a segment on standard input, which are read to their end
     #[arg(required_unless_present = "dir")]
     topics: Vec<String>,
@@ -248,8 +249,8 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         let outcome = match group {
             Some(group) => {
                 if has_view(args, output.is_terminal()) {
-                    let shows_topic =
-                        args.topics.len() > 1 || args.topics.iter().any(|topic| topic.starts_with('^'));
+                    let shows_topic = args.topics.len() > 1
+                        || args.topics.iter().any(|topic| TopicPattern::is_pattern(topic));
                     sink.renderer.set_view(args.search.view(shows_topic, &[], output));
                 }
                 group::run(args, group, config, sink, output)
@@ -277,7 +278,7 @@ fn joined_group<'a>(
     if is_assigned || group_id.is_none() {
         return Ok(None);
     }
-    if let Some(topic) = args.topics.iter().find(|it| it.contains(':') && !it.starts_with('^')) {
+    if let Some(topic) = args.topics.iter().find(|it| it.contains(':') && !TopicPattern::is_pattern(it)) {
         return Err(usage(format!(
             "{topic}: a group reads whole topics; '--cursor FILE' resumes single partitions"
         )));
@@ -308,6 +309,7 @@ struct ReadOptions {
     range: Range,
     /// The timestamps that are selected.
     window: Option<Filter>,
+    is_since_time: bool,
     ends: bool,
     tail: Option<usize>,
 }
@@ -321,10 +323,7 @@ fn read_options(args: &Args, now_ms: i64, output: &mut Output) -> anyhow::Result
         given => Range::parse_all(given, now_ms).map_err(|error| usage(format!("'--offset': {error}")))?,
     };
     if !args.offset.is_empty() && range.time().is_some_and(|start_ms| start_ms > now_ms) {
-        output.warn(
-            "'--offset' starts in the future; its times are in UTC unless they have an offset, and '--since' takes a \
-             local time",
-        );
+        output.warn("'--offset' starts in the future; 'yesterday 23:30' selects a time of the day before");
     }
     if args.cursor.is_some() && range.end.is_some() {
         return Err(usage(
@@ -335,7 +334,14 @@ fn read_options(args: &Args, now_ms: i64, output: &mut Output) -> anyhow::Result
     // A cursor would move past the records that a filter drops.
     let window =
         range.window().map(Filter::Timestamp).or_else(|| times.filter()).filter(|_| args.cursor.is_none());
-    Ok(ReadOptions { requested, range, window, ends, tail: args.tail })
+    Ok(ReadOptions {
+        requested,
+        range,
+        window,
+        is_since_time: times.since_ms.is_some(),
+        ends,
+        tail: args.tail,
+    })
 }
 
 /// The arguments without their partitions.

@@ -6,7 +6,6 @@ use klamm_client::{ClientError, Cluster, Subscription, Topics};
 use klamm_types::{Suggestion, TopicName, TopicPartition, suggest};
 use regex::Regex;
 
-/// An argument that begins with `^` is a pattern, as in librdkafka.
 pub(crate) fn subscription(topics: &[String], excludes_internal: bool) -> anyhow::Result<Subscription> {
     let mut subscription = Subscription { excludes_internal, ..Default::default() };
     let mut patterns = Vec::new();
@@ -19,7 +18,8 @@ pub(crate) fn subscription(topics: &[String], excludes_internal: bool) -> anyhow
         }
     }
     if !patterns.is_empty() {
-        let alternatives: Vec<String> = patterns.iter().map(|pattern| format!("(?:{pattern})")).collect();
+        let alternatives: Vec<String> =
+            patterns.iter().map(|pattern| format!("(?:{})", pattern.regex())).collect();
         let pattern = Regex::new(&alternatives.join("|")).map_err(|error| usage(error.to_string()))?;
         subscription.pattern = Some(pattern);
     }

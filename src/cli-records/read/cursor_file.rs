@@ -26,7 +26,7 @@ use rustix::fs::{FlockOperation, Mode, OFlags, flock};
 use serde::{Deserialize, Serialize};
 
 use super::held::{PartitionId, id_of};
-use super::notices::Notices;
+use super::notices::report_missed;
 use super::source::marks::{CAUSES, Mismatch};
 use super::source::{Source, Span};
 use super::tombstones::{self, Pause};
@@ -135,7 +135,6 @@ impl CursorFile {
         &mut self,
         source: &Source,
         spans: &mut Vec<Span>,
-        notices: &mut Notices,
         output: &mut Output,
     ) -> anyhow::Result<Vec<TopicPartition>> {
         let is_first_run = !std::mem::replace(&mut self.has_run, true);
@@ -153,17 +152,16 @@ impl CursorFile {
             }
             let earliest =
                 spans.iter().find(|span| span.partition == *partition).map_or(0, |span| span.earliest);
-            output.error(format_args!(
+            output.damage(format_args!(
                 "{partition}: {mismatch}, {CAUSES}. Nothing is read from it, because the cursor would pass records; \
                  lower its offset in {}, where {earliest} reads it from the beginning",
                 self.path.display()
             ));
-            notices.note_loss();
         }
         spans.retain(|span| !mismatches.contains_key(&span.partition));
         let resumed = Vec::from_iter(spans.iter().filter_map(|span| self.entry_of(span)));
         self.check_tombstones(source, self.pauses(resumed)).await?;
-        spans.iter_mut().for_each(|span| self.move_start(span, is_first_run, notices, output));
+        spans.iter_mut().for_each(|span| self.move_start(span, is_first_run, output));
         if spans.iter().all(|span| span.start >= span.latest) {
             self.is_reading = true;
             self.read_ms = self.checked_ms;
@@ -280,7 +278,7 @@ impl CursorFile {
         Ok(mismatches)
     }
 
-    fn move_start(&self, span: &mut Span, is_first_run: bool, notices: &mut Notices, output: &mut Output) {
+    fn move_start(&self, span: &mut Span, is_first_run: bool, output: &mut Output) {
         let Span { partition, earliest, .. } = &*span;
         let is_known = self.entries.contains_key(&id_of(partition));
         span.start = match self.entry_of(span) {
@@ -294,7 +292,7 @@ impl CursorFile {
                 *earliest
             }
             Some(entry) if entry.offset < *earliest => {
-                notices.missed(partition, &(entry.offset..*earliest), output);
+                report_missed(partition, &(entry.offset..*earliest), output);
                 *earliest
             }
             Some(entry) => entry.offset,

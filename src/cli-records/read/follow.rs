@@ -4,7 +4,6 @@
 //! arrives in the meantime is printed first. When partitions are added, the consumer is restarted at its positions.
 
 use std::collections::VecDeque;
-use std::io::Write as _;
 use std::time::Duration;
 
 use klamm_cli_base::exit::Exit;
@@ -179,7 +178,7 @@ impl Follower<'_, '_> {
 
     fn release(&mut self) -> std::io::Result<()> {
         self.release_at = None;
-        self.reader.output.write_all(&self.reader.sink.renderer.held_output())?;
+        self.reader.sink.renderer.release_output(self.reader.output)?;
         self.reader.output.flush_all()
     }
 
@@ -205,7 +204,6 @@ impl Follower<'_, '_> {
         match (&event, &mut self.reader.sink.cursor) {
             (ConsumerEvent::PositionReset { partition, to, .. }, Some(cursor)) => {
                 cursor.jump(partition, *to);
-                self.reader.notices.note_loss();
             }
             (ConsumerEvent::TopicRecreated { partition, topic_id }, Some(cursor)) => {
                 cursor.begin(&from_beginning(partition.clone(), *topic_id));
@@ -249,7 +247,7 @@ impl Follower<'_, '_> {
             return Ok(());
         };
         self.print_all()?;
-        self.reader.output.error(format_args!(
+        self.reader.output.damage(format_args!(
             "{partition}: {mismatch}, {CAUSES}, so new records before offset {} were not printed; read it \
              again from an earlier offset, as with {}",
             fetched.from,

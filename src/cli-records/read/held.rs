@@ -122,6 +122,11 @@ impl Held {
         self.count >= self.count_max
     }
 
+    /// Whether no record is ever dropped.
+    pub(super) fn keeps_all(&self) -> bool {
+        self.count_max == usize::MAX
+    }
+
     /// The memory in use.
     pub(crate) fn bytes(&self) -> usize {
         self.bytes

@@ -15,7 +15,7 @@ use klamm_types::{TopicName, TopicPartition, Uuid, plural, suggest};
 
 use super::PrintError;
 
-/// Prints each condition once, even if every partition reports it, and tracks the resulting exit code.
+/// Prints each condition once, even if every partition reports it, as a warning, an error or damage.
 pub(crate) struct Notices {
     /// Identifies the principal in authorization errors.
     client: ClientOptions,
@@ -26,9 +26,9 @@ pub(crate) struct Notices {
     unreachable: BTreeSet<TopicPartition>,
     /// The last warning about each partition. A command and its source may both find an open transaction.
     last_warnings: BTreeMap<TopicPartition, String>,
-    has_failed: bool,
-    has_damage: bool,
-    /// Whether one of the failures was a corrupt batch.
+    /// Whether records that the logs still have could not be read.
+    pub(crate) has_unread: bool,
+    /// Whether that was because of a corrupt batch.
     pub(crate) has_corruption: bool,
 }
 
@@ -40,24 +40,20 @@ impl Notices {
             gone: BTreeSet::new(),
             unreachable: BTreeSet::new(),
             last_warnings: BTreeMap::new(),
-            has_failed: false,
-            has_damage: false,
+            has_unread: false,
             has_corruption: false,
         }
-    }
-
-    pub(crate) fn exit(&self) -> Exit {
-        if self.has_damage && !self.has_failed { Exit::Damage } else { Exit::failed_if(self.has_failed) }
     }
 
     pub(crate) fn report(&mut self, event: &ConsumerEvent, output: &mut Output) {
         match event {
             ConsumerEvent::Data(_) | ConsumerEvent::Ended(_) => {}
-            ConsumerEvent::PositionReset { partition, from, to } => {
-                output.warn(format_args!(
-                    "{partition}: offset {from} is out of range; reading continues at {to}"
-                ));
+            ConsumerEvent::PositionReset { partition, from, to } if from < to => {
+                report_missed(partition, &(*from..*to), output);
             }
+            ConsumerEvent::PositionReset { partition, from, to } => output.damage(format_args!(
+                "{partition}: offset {from} is out of range, because the log has lost its end; reading continues at {to}"
+            )),
             ConsumerEvent::TopicRecreated { partition, topic_id } => {
                 self.recreated(partition, *topic_id, output);
             }
@@ -67,27 +63,15 @@ impl Notices {
                 self.warn(partition, format!("{partition}: {text}"), output);
             }
             ConsumerEvent::Damage(partition, loss) => {
-                self.has_damage = true;
-                output.error(format_args!("{partition}: {loss}"));
+                self.has_unread |= loss.is_corrupt;
+                output.damage(in_partition(partition, &loss.message));
             }
             ConsumerEvent::Failure(partition, loss) => {
-                self.has_failed = true;
-                output.error(format_args!("{partition}: {loss}"));
+                self.has_unread = true;
+                output.error(in_partition(partition, &loss.message));
             }
             ConsumerEvent::Failed(partition, error) => self.failed(partition, error, output),
         }
-    }
-
-    /// Reports offsets that were deleted before they were read.
-    pub(crate) fn missed(&mut self, partition: &TopicPartition, offsets: &Range<i64>, output: &mut Output) {
-        self.has_damage = true;
-        output.error(format_args!(
-            "{partition}: {} expired or were trimmed unread, from {} to {}; reading continues at {}",
-            plural((offsets.end - offsets.start).unsigned_abs(), "offset"),
-            offsets.start,
-            offsets.end - 1,
-            offsets.end
-        ));
     }
 
     /// Reports that an open transaction hides the records from `offset` on.
@@ -100,16 +84,6 @@ impl Notices {
             output.warn(&warning);
             self.last_warnings.insert(partition.clone(), warning);
         }
-    }
-
-    /// Records a failure that the caller has already printed.
-    pub(crate) fn fail(&mut self) {
-        self.has_failed = true;
-    }
-
-    /// Records a loss that the caller has already printed.
-    pub(crate) fn note_loss(&mut self) {
-        self.has_damage = true;
     }
 
     pub(crate) fn is_gone(&self, topic: &TopicName) -> bool {
@@ -162,27 +136,21 @@ impl Notices {
 
     /// Reports a partition that has failed permanently.
     fn failed(&mut self, partition: &TopicPartition, error: &ConsumeError, output: &mut Output) {
+        self.has_unread = true;
         self.has_corruption |= error.is_corruption();
         match error {
             ConsumeError::Corrupt { next, .. } => {
-                self.has_failed = true;
                 let remedy = self.remedy(partition.topic.as_str(), partition.partition, *next);
-                output.error(format_args!("{partition}: {error}; {remedy}"));
+                output.damage(format_args!("{partition}: {error}; {remedy}"));
             }
+            _ if error.is_corruption() => output.damage(format_args!("{partition}: {error}")),
             ConsumeError::Rejected(code @ ErrorCode::TopicAuthorizationFailed) => {
-                self.has_failed = true;
                 let lack =
                     not_authorized_message(&self.client, "read", &format!("topic:{}", partition.topic));
                 output.error(format_args!("{partition}: {lack} ({})", code.name()));
             }
-            ConsumeError::Client(error) => {
-                self.has_failed = true;
-                output.error(error.naming(partition));
-            }
-            _ => {
-                self.has_failed = true;
-                output.error(format_args!("{partition}: {error}"));
-            }
+            ConsumeError::Client(error) => output.error(error.naming(partition)),
+            _ => output.error(format_args!("{partition}: {error}")),
         }
     }
 
@@ -195,11 +163,12 @@ impl Notices {
     ) -> anyhow::Error {
         let Fetched { topic, partition, .. } = fetched;
         let PrintError::Damaged { offset, .. } = error else { return error.in_partition(topic, *partition) };
+        self.has_unread = true;
         self.has_corruption = true;
         let mut ends = batches(&fetched.batches).map_while(Result::ok).map(|one| one.header.next_offset().0);
         let remedy = self.remedy(topic, *partition, ends.find(|end| *end > offset));
-        output.error(format_args!("{}; {remedy}", error.in_partition(topic, *partition)));
-        Exit::Failed.into()
+        output.damage(format_args!("{}; {remedy}", error.in_partition(topic, *partition)));
+        Exit::Damage.into()
     }
 
     /// Advice for a corrupt batch that ends before offset `next`.
@@ -222,4 +191,20 @@ impl Notices {
             ),
         }
     }
+}
+
+/// Reports offsets that were deleted before they were read.
+pub(crate) fn report_missed(partition: &TopicPartition, offsets: &Range<i64>, output: &mut Output) {
+    output.damage(format_args!(
+        "{partition}: {} expired or were trimmed unread, from {} to {}; reading continues at {}",
+        plural((offsets.end - offsets.start).unsigned_abs(), "offset"),
+        offsets.start,
+        offsets.end - 1,
+        offsets.end
+    ));
+}
+
+fn in_partition(partition: &TopicPartition, message: &str) -> String {
+    let prefix = format!("{partition}: ");
+    format!("{prefix}{}", message.strip_prefix(&prefix).unwrap_or(message))
 }

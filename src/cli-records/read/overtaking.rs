@@ -37,7 +37,6 @@ pub(crate) fn fail_if_overtaken(reader: &mut Reader<'_>, spans: &[Span]) -> anyh
             "{}: {}; run the command again, or read from the start to the current end",
             span.partition, MAY_LACK_KEYS
         ));
-        reader.notices.fail();
     }
     Ok(())
 }

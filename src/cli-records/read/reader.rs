@@ -9,14 +9,14 @@ use klamm_cli_base::directory::open_directory;
 use klamm_cli_base::exit::{Exit, StdoutClosed};
 use klamm_cli_base::output::{Output, WhenClosed, reading_spinner};
 use klamm_cli_base::runtime::Runtime;
-use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched, Loss};
+use klamm_client::{Assignment, ClientConfig, ClientError, Consumer, ConsumerEvent, Fetched};
 use klamm_directory::Directory;
 use klamm_types::{Clock, SystemClock, TopicName, TopicPartition};
 
 use super::gaps;
 use super::held::{Added, Held};
 use super::interrupt::Interrupt;
-use super::notices::Notices;
+use super::notices::{Notices, report_missed};
 use super::pipeline::PIPE_BYTES;
 use super::progress::{Direction, ReadProgress};
 use super::range::Range;
@@ -114,7 +114,7 @@ impl Reader<'_> {
         let flushed = StdoutClosed::ignore(reader.output.flush_all());
         let saved = StdoutClosed::ignore(reader.save_last_cursor());
         let is_interrupted = reader.interrupt.has_cut_short(reader.has_end);
-        let exit = if is_interrupted { Exit::Interrupted } else { reader.notices.exit() };
+        let exit = if is_interrupted { Exit::Interrupted } else { reader.output.verdict(Exit::Done) };
         runtime.shutdown_timeout(Duration::ZERO);
         outcome?;
         flushed?;
@@ -154,7 +154,7 @@ impl Reader<'_> {
     pub(crate) fn skip(&mut self, offline: BTreeMap<TopicPartition, ClientError>) {
         for (partition, error) in offline {
             self.output.error(error);
-            self.notices.fail();
+            self.notices.has_unread = true;
             self.skipped.push(partition);
         }
     }
@@ -269,9 +269,17 @@ impl Reader<'_> {
     }
 
     pub(crate) fn report(&mut self, event: &ConsumerEvent) {
-        match self.reads.missed(event) {
-            Some((partition, offsets)) => self.notices.missed(&partition, &offsets, self.output),
-            None => self.notices.report(event, self.output),
+        match event {
+            // A cursor accounts for every offset.
+            ConsumerEvent::PositionReset { partition, from, to }
+                if from < to && self.sink.cursor.is_none() =>
+            {
+                match self.reads.missed(partition, *from..*to) {
+                    Some(offsets) => report_missed(partition, &offsets, self.output),
+                    None => self.output.warn(format_args!("{partition}: the log now begins at offset {to}")),
+                }
+            }
+            _ => self.notices.report(event, self.output),
         }
         self.progress.note_event(event);
         self.reads.note_event(event);
@@ -289,7 +297,7 @@ impl Reader<'_> {
         }
     }
 
-    /// Only a cursor promises to account for every offset. For other readers, a repair has ended the reports of its losses.
+    /// Only a cursor takes every such gap for a loss. Other readers report those that a backup lists.
     pub(super) fn report_gap(&mut self, fetched: &Fetched, gap: &std::ops::Range<i64>) {
         let Ok(partition) = fetched.topic_partition() else { return };
         if !self.reported_gaps.insert((partition.clone(), gap.end))
@@ -302,17 +310,11 @@ impl Reader<'_> {
         {
             return;
         }
-        let text = format!(
-            "the records at offsets {} to {} are lost: a backup did not get them, or a repair has dropped them",
+        self.output.damage(format_args!(
+            "{partition}: the records at offsets {} to {} are lost: a backup did not get them, or a repair has dropped them",
             gap.start,
             gap.end - 1
-        );
-        let event = if self.sink.cursor.is_some() {
-            ConsumerEvent::Damage(partition, Loss { is_corrupt: false, offsets: gap.clone(), message: text })
-        } else {
-            ConsumerEvent::Warning(partition, text)
-        };
-        self.notices.report(&event, self.output);
+        ));
     }
 
     pub(super) fn reset_idle(&mut self) {

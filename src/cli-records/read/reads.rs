@@ -1,6 +1,7 @@
 //! What the consumers with an end have got of each partition.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 use klamm_client::overtaking::Coverage;
@@ -19,7 +20,7 @@ pub(super) struct Reads {
 #[derive(Default)]
 struct Read {
     /// The offsets that the current consumer has yet to deliver.
-    rest: std::ops::Range<i64>,
+    rest: Range<i64>,
     is_forward: bool,
     coverage: Coverage,
     /// The offset after the last record of the consumers that have ended. It can be that of an open transaction.
@@ -70,16 +71,14 @@ impl Reads {
         Some((read.coverage, read.reached?))
     }
 
-    /// The offsets that retention or a trim has taken from a read of all records up to an end. Before its first batch, it
-    /// might as well have begun later.
-    pub(super) fn missed(&self, event: &ConsumerEvent) -> Option<(TopicPartition, std::ops::Range<i64>)> {
-        let ConsumerEvent::PositionReset { partition, from, to } = event else { return None };
-        let read = self.by_partition.get(&id_of(partition))?;
-        let offsets = *from..read.rest.end.min(*to);
-        if self.has_data && read.is_forward && !offsets.is_empty() {
-            Some((partition.clone(), offsets))
-        } else {
-            None
-        }
+    /// Those of the `deleted` offsets that the result lacks. A read might as well have begun later if it has an end and no
+    /// batch yet, or if it follows a partition from offset 0, which stands for the beginning.
+    pub(super) fn missed(&self, partition: &TopicPartition, deleted: Range<i64>) -> Option<Range<i64>> {
+        let missed = match self.by_partition.get(&id_of(partition)) {
+            Some(read) if self.has_data && read.is_forward => deleted.start..read.rest.end.min(deleted.end),
+            None if deleted.start > 0 => deleted,
+            _ => return None,
+        };
+        if missed.is_empty() { None } else { Some(missed) }
     }
 }

@@ -9,11 +9,12 @@ use std::time::Duration;
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::{Output, message_time};
 use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Skipped};
-use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Undecodable, may_have_schema};
-use klamm_client::{Fetched, Prefilter, ReadState};
+use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Side, Undecodable, may_have_schema};
+use klamm_client::{Fetched, Prefilter, ReadState, Required};
 use klamm_query::QueryError;
 use klamm_record::RecordRef;
 use klamm_types::{Clock as _, MessageLimit, SystemClock, plural};
+use memchr::memmem::Finder;
 use parking_lot::Mutex;
 
 use super::PrintError;
@@ -108,7 +109,7 @@ impl Sink {
     }
 
     /// Lets reads skip most records that can neither match nor be context.
-    pub(super) fn start_prefilter(&mut self) {
+    pub(crate) fn start_prefilter(&mut self) {
         // Records of other times are not context, so no number of neighbors would be enough.
         if self.context.is_some() && self.renderer.selection.times_ms().is_some() {
             return;
@@ -119,11 +120,14 @@ impl Sink {
     }
 
     /// `None` if the bytes of no record show whether it can match.
-    pub(super) fn prefilter(&self, margin: i32) -> Option<Prefilter> {
+    pub(crate) fn prefilter(&self, margin: i32) -> Option<Prefilter> {
         if self.decoder.as_ref().is_some_and(|decoder| !decoder.needs_ids()) {
             return None;
         }
-        let required = self.renderer.selection.required()?;
+        let required = match &self.renderer.selection.key {
+            Some(key) if !key.is_empty() => Required::Bytes(Box::new(Finder::new(key).into_owned())),
+            _ => self.renderer.selection.required()?,
+        };
         Some(Prefilter { required, margin, is_opaque: self.expects_ids().then_some(may_have_schema) })
     }
 
@@ -265,7 +269,8 @@ impl Sink {
         Ok(position)
     }
 
-    /// Adds the selected records of `fetched` to `held`, for [`Self::print_selected`]. With context, that selects them.
+    /// Adds the selected records of `fetched` to `held`, for [`Self::print_selected`]. Context and an audit of a whole log need
+    /// the others too, so that function selects them then.
     pub(super) fn hold(
         &mut self,
         fetched: &Fetched,
@@ -274,9 +279,10 @@ impl Sink {
     ) -> Result<Added, PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, false);
         let mut reading = std::mem::take(&mut self.reading);
-        let times_ms = self.renderer.selection.times_ms();
+        let audits_all = self.tally.is_some() && held.keeps_all();
+        let times_ms = if audits_all { None } else { self.renderer.selection.times_ms() };
         let added = held.add(fetched, &mut reading, times_ms.as_ref(), |record| {
-            Ok::<_, PrintError>(self.context.is_some() || self.selects(record, writer)?)
+            Ok::<_, PrintError>(audits_all || self.context.is_some() || self.selects(record, writer)?)
         });
         self.reading = reading;
         added
@@ -289,20 +295,20 @@ impl Sink {
         output: &mut Output,
     ) -> Result<(), PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, self.is_unbuffered);
-        if self.context.is_some() {
-            self.append_with_context(record, writer)?;
-            return Ok(writer.write_rest(&mut self.buffer)?);
-        }
-        let Some(decoded) = self.decode(record, writer)? else { return Ok(()) };
-        if let Err(error) = self.renderer.format(record, &decoded, self.printed, &mut self.buffer) {
-            return self.skip(record, error, writer);
-        }
-        self.count_printed(writer)?;
-        writer.write_rest(&mut self.buffer)?;
         if let Some(tally) = &self.tally {
             audit(&mut tally.lock(), record, now_ms());
         }
-        Ok(())
+        if self.context.is_some() || self.tally.is_some() {
+            self.append(record, writer)?;
+            return Ok(writer.write_rest(&mut self.buffer)?);
+        }
+        let mut own = None;
+        let Some(decoded) = self.decode_into(&mut own, record, writer)? else { return Ok(()) };
+        if let Err(error) = self.renderer.format(record, decoded, self.printed, &mut self.buffer) {
+            return self.skip(record, error, writer);
+        }
+        self.count_printed(writer)?;
+        Ok(writer.write_rest(&mut self.buffer)?)
     }
 
     /// Takes records from the end of `records` until one is older than `since_ms`, and prints those that are selected.
@@ -400,7 +406,7 @@ impl Sink {
     }
 
     /// Whether the record is selected. `None` if it cannot be decoded, if a condition cannot read it, or if it is not selected but
-    /// was decoded only in part. The cause is not reported, since it may quote the record.
+    /// was decoded only in part or has a match in its stored bytes. The cause is not reported, since it may quote the record.
     pub(crate) fn test(&mut self, record: LogRecord<'_>) -> anyhow::Result<Option<bool>> {
         let mut decode = |record: LogRecord<'_>| {
             decode(&mut self.decoder, record)
@@ -419,10 +425,13 @@ impl Sink {
         }
         let Ok(decoded) = decode(record)? else { return Ok(None) };
         let outcome = selection.has_content(record, &decoded);
+        let has_stored_match = outcome == Ok(false)
+            && Side::BOTH.into_iter().any(|side| decoded.has(side))
+            && selection.has_stored_content(record, &decoded) == Ok(true);
         let is_read = std::mem::take(&mut selection.conditions.skipped) == Skipped::default();
         match outcome {
             Err(error) if !error.is_of_record() => Err(error.into()),
-            Ok(false) if decoded.is_incomplete => Ok(None),
+            Ok(false) if decoded.is_incomplete || has_stored_match => Ok(None),
             outcome => Ok(outcome.ok().filter(|_| is_read)),
         }
     }
@@ -479,12 +488,14 @@ impl Sink {
         record: LogRecord<'_>,
         writer: &mut ChunkedWriter<'_>,
     ) -> Result<Option<Decoded>, PrintError> {
-        let why = match decode(&mut self.decoder, record) {
-            Ok(Ok(decoded)) => return Ok(Some(decoded)),
-            Ok(Err(error)) if self.is_lenient && error.cause != Cause::File => error.to_string(),
-            Ok(Err(error)) => return self.report_skipped(record, &error.to_string(), writer).map(|()| None),
-            Err(PrintError::Format { why, .. }) if self.is_lenient => why,
-            Err(error) => return Err(error),
+        let Some(decoder) = &mut self.decoder else { return Ok(Some(Decoded::default())) };
+        let why = match decoder.decode(record) {
+            Ok(decoded) => return Ok(Some(decoded)),
+            Err(error) if self.is_lenient && !matches!(error.cause, Cause::File | Cause::Query) => error,
+            Err(error) => {
+                let error = only_of_record(error, record)?;
+                return self.report_skipped(record, &error.to_string(), writer).map(|()| None);
+            }
         };
         writer.write(&mut self.buffer)?;
         let LogRecord { topic, partition, .. } = record;
@@ -550,11 +561,17 @@ fn decode(
 ) -> Result<Result<Decoded, Undecodable>, PrintError> {
     let Some(decoder) = decoder else { return Ok(Ok(Decoded::default())) };
     match decoder.decode(record) {
-        Err(error) if error.cause == Cause::Registry => {
-            Err(PrintError::Format { offset: record.record.offset.0, why: error.to_string() })
-        }
-        decoded => Ok(decoded),
+        Ok(decoded) => Ok(Ok(decoded)),
+        Err(error) => only_of_record(error, record).map(Err),
     }
+}
+
+/// Fails if `error` would recur with other records, which a group or a cursor must not pass.
+fn only_of_record(error: Undecodable, record: LogRecord<'_>) -> Result<Undecodable, PrintError> {
+    if matches!(error.cause, Cause::Registry | Cause::Query) {
+        return Err(PrintError::Format { offset: record.record.offset.0, why: error.to_string() });
+    }
+    Ok(error)
 }
 
 fn audit(tally: &mut Tally, LogRecord { topic, partition, record, .. }: LogRecord<'_>, now_ms: i64) {

@@ -91,7 +91,7 @@ pub(super) async fn check_cursor(
 
 fn report(reader: &str, missed: &[TopicPartition], retentions: &Retentions, remedy: &str) -> anyhow::Error {
     let retention_ms = missed.iter().filter_map(|it| retentions.get(&it.topic).copied()).min().unwrap_or(0);
-    Output::new().error(format_args!(
+    Output::new().damage(format_args!(
         "{}: {reader} has paused for longer than {DELETE_RETENTION} ({}), and compaction has removed records that it has \
          not read. If tombstones were among them, it keeps keys that are deleted. Discard what was read, and read again \
          from the beginning {remedy}",

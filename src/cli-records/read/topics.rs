@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::bail;
 use klamm_cli_base::exit::usage;
+use klamm_cli_base::output::Severity;
 use klamm_cli_base::partitions::{Partitions, TopicArgument, parse_ranges, partition_hint, split_position};
 use klamm_cli_base::selector::{TopicSelector, is_like_a_pattern, no_match};
 use klamm_client::Topics;
@@ -198,8 +199,9 @@ fn readable(
         if directory.log(&partition)?.is_some() {
             here.push(partition);
         } else if ends && !directory.is_not_created_yet(&partition) {
-            reader.output.error(directory.absence(&partition));
-            reader.notices.fail();
+            let absence = directory.absence(&partition);
+            let is_lost = absence.severity == Severity::Damage;
+            reader.output.report(if is_lost { Severity::Damage } else { Severity::Failure }, absence);
         } else {
             directory.report(directory.absence(&partition));
         }
@@ -241,7 +243,7 @@ mod tests {
     #[test]
     fn wrong_arguments_get_a_hint() {
         for (line, hint) in
-            [("orders-*", "begins with ^"), ("a,b", "with a space"), ("a:x", "0,2-4"), ("^(", "^(")]
+            [("orders-(a|b)", "begins with ^"), ("a,b", "with a space"), ("a:x", "0,2-4"), ("^(", "^(")]
         {
             assert!(parse(line, None).err().unwrap().to_string().contains(hint), "{line}");
         }

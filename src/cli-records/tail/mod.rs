@@ -62,7 +62,7 @@ Examples:
   klamm tail logs --grep timeout -n 3      # the last three records that match
   klamm tail orders -n 0 -f '%k %s{.amount}\\n' -d /var/lib/klamm")]
 pub struct Args {
-    /// Topics (orders), partitions (orders:0,2-4), or patterns that begin with ^ (^orders-). An offset as tail prints it,
+    /// Topics (orders), partitions (orders:0,2-4), or patterns (orders-*, ^orders-). An offset as tail prints it,
     /// orders:0@3000 or orders 0@3000, starts at that record
     #[arg(required = true, value_name = "TOPIC")]
     topics: Vec<String>,
@@ -212,6 +212,9 @@ fn tail(
     is_for_people: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<()> {
+    if !history.ends {
+        reader.output.findings().note_following();
+    }
     let partitions = topics::existing(&requested, history.ends, reader)?;
     let mut spans = reader.stable_spans(partitions, &Range::beginning_at(history.start))?;
     if matches!(history.start, Start::Offset(_)) {

@@ -118,7 +118,7 @@ fn a_commit_beyond_the_logs_end_is_out_of_range_with_and_without_an_end() {
         assert!(judged.contains("t-0 ends at 3, before the committed offset 10"), "{judged}");
         let output = broker.run(&[&["consume", "t", "-e"], protocol].concat());
         assert!(output.err.contains("t-0: offset 10 is out of range"), "{output:?}");
-        assert_eq!(output.succeeded(), "1\n2\n3\n", "{protocol:?}");
+        assert_eq!((output.code, output.out.as_str()), (Some(3), "1\n2\n3\n"), "{protocol:?}");
         broker.run(&["groups", "lag", "g", "--total", "--fail-above", "0"]).succeeded();
     }
 }

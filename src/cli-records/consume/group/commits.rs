@@ -80,7 +80,6 @@ impl Member<'_> {
     pub(super) fn commit_last(&mut self, timeout: Duration) {
         let due = self.positions.to_commit(|_| true);
         for (partition, why) in self.send_commit(&due, timeout) {
-            self.notices.fail();
             self.output.error(not_committed(&partition, &due, &why));
         }
     }

@@ -199,7 +199,7 @@ impl Member<'_> {
                 }
                 Next::Time => self.check_reader()?,
                 Next::Idle if !self.has_assignment => {
-                    self.output.warn(format_args!(
+                    self.output.error(format_args!(
                         "nothing was read: '--idle' has passed before group {} assigned its partitions; give a longer time",
                         self.group.id()
                     ));
@@ -459,7 +459,7 @@ impl Member<'_> {
         match event {
             ConsumerEvent::Data(fetched) => self.print(fetched, sink)?,
             // The member leaves, so that another can take the partition. With `-e`, it does so after reading the others.
-            ConsumerEvent::Failed(..) if !self.ends => return Err(self.notices.exit().into()),
+            ConsumerEvent::Failed(..) if !self.ends => return Err(self.output.verdict(Exit::Done).into()),
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
                 self.positions.ended(&partition);
             }
@@ -542,6 +542,6 @@ impl Member<'_> {
         self.runtime.block_on(self.membership.leave());
         StdoutClosed::ignore(outcome)?;
         StdoutClosed::ignore(flushed)?;
-        Ok(self.notices.exit())
+        Ok(self.output.verdict(Exit::Done))
     }
 }

@@ -9,8 +9,7 @@ use anyhow::{Context as _, anyhow};
 use klamm_cli_base::args::{Connection, Target};
 use klamm_cli_base::denial;
 use klamm_cli_base::directory::open_directory;
-use klamm_cli_base::output::Output;
-use klamm_cli_base::output::takes_hints;
+use klamm_cli_base::output::{Output, Severity, takes_hints};
 use klamm_cli_base::partitions::{Partitions, no_such_topic};
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_cli_base::topics::{did_you_mean, names_in};
@@ -62,9 +61,12 @@ impl Span {
     pub(crate) fn check_start(&mut self, output: &mut Output) -> anyhow::Result<()> {
         let Self { partition, earliest, latest, start, .. } = self;
         if start < earliest {
-            output.warn(format_args!(
-                "{partition}: offset {start} is already deleted: the log begins at {earliest}"
-            ));
+            // Offset 0 is a common way to name the beginning.
+            let severity = if *start == 0 { Severity::Warning } else { Severity::Damage };
+            output.report(
+                severity,
+                format_args!("{partition}: offset {start} is already deleted: the log begins at {earliest}"),
+            );
             *start = *earliest;
         } else if start > latest {
             anyhow::bail!("{partition}: offset {start} does not exist yet: the log ends at {latest}");
@@ -381,7 +383,7 @@ impl Source {
     }
 
     /// A partition without a record at or after `timestamp` is left out.
-    pub(super) async fn offsets(
+    pub(crate) async fn offsets(
         &self,
         partitions: &[TopicPartition],
         timestamp: i64,

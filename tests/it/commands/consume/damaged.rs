@@ -31,7 +31,7 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
     let broker = broker_with(67, b'x');
     let output = broker.target.run(&["consume", "t", "-e"]);
     assert_eq!(output.out, "0\n1\n");
-    let output = output.failed(1);
+    let output = output.failed(3);
     for words in ["offset 2 is corrupt", "'klamm consume t -p 0 -o 4 -b ", "klamm verify"] {
         assert!(output.contains(words), "{output}");
     }
@@ -40,7 +40,7 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
     for arguments in
         [&["consume", "t", "-g", "g", "-e"][..], &["pipe", "t", "u", "-g", "g", "-e", "--", "cat"]]
     {
-        let output = broker.target.run(arguments).failed(1);
+        let output = broker.target.run(arguments).failed(3);
         assert!(output.contains("klamm groups reset g t:0 --to 4 --execute"), "{output}");
     }
     broker.target.run(&["groups", "reset", "g", "t:0", "--to", "4", "--execute"]).succeeded();
@@ -53,7 +53,7 @@ fn a_base_offset_or_length_that_no_checksum_covers_skips_no_record_silently() {
     for (position, byte) in [(4, 1), (7, 3), (7, 0), (9, 1)] {
         let output = broker_with(position, byte).target.run(&["consume", "t", "-e"]);
         assert_eq!(output.out, "0\n1\n", "{position}: {output:?}");
-        assert!(output.failed(1).contains("offset 2 is corrupt"), "{position}");
+        assert!(output.failed(3).contains("offset 2 is corrupt"), "{position}");
     }
 }
 

@@ -13,6 +13,7 @@ mod get;
 mod incidents;
 mod like_grep;
 mod lines;
+mod order;
 mod pauses;
 mod progress;
 mod selection;
