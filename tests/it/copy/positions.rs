@@ -188,7 +188,7 @@ fn positions_that_are_older_than_the_lines_are_pointed_out() {
     site.must(&format!("seq 10 > app.log; {SHIP} -d a; klamm consume _klamm_positions -e -K ' ' -d a > old"));
     site.must(&format!("seq 11 15 >> app.log; {SHIP} -d a; klamm produce _klamm_positions old -K ' ' -d a"));
     let output = site.run(&format!("{SHIP} -d a"));
-    assert!(output.code == Some(0) && output.err.contains("5 shipped records from offset 11"), "{output:?}");
+    assert!(output.code == Some(1) && output.err.contains("5 shipped records from offset 11"), "{output:?}");
     assert_eq!(site.run(&format!("{SHIP} -d a")).err, "");
 }
 
