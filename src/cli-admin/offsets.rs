@@ -124,7 +124,8 @@ fn parse_point(text: &str) -> Result<Point, String> {
         "earliest" | "beginning" => EARLIEST,
         "latest" | "end" => LATEST,
         "max-timestamp" => MAX_TIMESTAMP,
-        time => match parse_time(time, SystemClock::new().now_ms()) {
+        // Kafka's `--time` arrives here, so a short number is a time too.
+        time => match parse_time(&format!("@{time}"), SystemClock::new().now_ms()) {
             // ListOffsets has other meanings for negative times.
             Ok(time_ms) => time_ms.max(0),
             Err(TimeError::Unreadable(_)) => {
