@@ -61,7 +61,7 @@ struct Tally {
 pub struct Problems {
     /// It has failed, or has given a measure something else than numbers and null.
     pub failed: Failures,
-    /// The line does not fit `--parse`, which is expected.
+    /// The line has no fields, because it does not fit `--parse`, or is grouped and not JSON.
     pub misfits: Failures,
     /// It has ordered another type against a number.
     pub misordered: Failures,
@@ -158,7 +158,8 @@ impl Counter {
             self.counts.problems.resize_with(self.results.len(), Problems::default);
         }
         let queries = self.by.iter().chain(self.measures.iter().map(|measure| &measure.query));
-        for ((query, results), problems) in queries.zip(&mut self.results).zip(&mut self.counts.problems) {
+        let queries = queries.zip(&mut self.results).zip(&mut self.counts.problems);
+        for (index, ((query, results), problems)) in queries.enumerate() {
             results.0.clear();
             match query.each(input, |value| results.push(value)) {
                 Ok(Ok(None)) => continue,
@@ -168,7 +169,9 @@ impl Counter {
                 }
                 Ok(Err(why)) => problems.failed.add(input, || why),
                 Err(error @ QueryError::NotJson) => {
-                    problems.failed.add(input, || format!("{error}; {NOT_JSON_REMEDY}"));
+                    // A group counts the record as one without the field, but a statistic leaves it out.
+                    let kind = if index < self.by.len() { &mut problems.misfits } else { &mut problems.failed };
+                    kind.add(input, || format!("{error}; {NOT_JSON_REMEDY}"));
                 }
                 Err(error @ QueryError::Misfit) => problems.misfits.add(input, || error.to_string()),
                 Err(error) if error.is_of_record() => problems.failed.add(input, || error.to_string()),

@@ -11,7 +11,7 @@ use jiff::tz::TimeZone;
 use klamm_cli_base::args::Connection;
 use klamm_cli_base::durations::parse_period;
 use klamm_cli_base::exit::{Exit, StdoutClosed, usage};
-use klamm_cli_base::output::{Output, Severity, hint};
+use klamm_cli_base::output::{Output, Severity};
 use klamm_cli_base::process::explain_lack_of_memory;
 use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Periods, Problems, Statistic};
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
@@ -144,26 +144,22 @@ fn parse_per(text: &str) -> Result<Duration, String> {
     Ok(period.length)
 }
 
-/// Compiles a jq expression. A bare word that is none is the name of a field.
+/// Compiles a jq expression, or a bare word as the name of a field.
 fn compile_field(flag: &str, text: &str, lines: Option<&LineFormat>) -> anyhow::Result<Query> {
     let is_word = text.starts_with(|first: char| first.is_alphabetic() || "_@".contains(first))
         && text.chars().all(|it| it.is_alphanumeric() || "_@-.".contains(it));
     if !is_word {
         return compile_query(flag, text, lines);
     }
-    let is_filter = Query::compile(text).is_ok();
     let mut field = format!(".\"{text}\"");
     if text.contains('.') {
         // Logs have both nested fields and names with dots.
         let nested = text.replace('.', "\".\"");
         field = format!("if has(\"{text}\") then {field} else .\"{nested}\" end");
-        // `log.level` calls a function, as `fromjson.level` does, but none that takes an object.
-        if is_filter {
-            field = format!("if isobject then {field} else {text} end");
-        }
-    } else if is_filter {
-        hint(format_args!("'{flag} {text}' calls jq's function; a field of that name is .{text}"));
-        return compile_query(flag, text, lines);
+    }
+    // Only an object has fields. For other values, such as lines of text, `length` is jq's function.
+    if Query::compile(text).is_ok() {
+        field = format!("if isobject then {field} else {text} end");
     }
     Query::compile_for(&field, lines).map_err(|why| usage(format!("'{flag} {text}': {why}")))
 }

@@ -41,10 +41,10 @@ fn groups_are_combinations_and_have_statistics() {
 }
 
 #[test]
-fn a_bare_word_is_a_field_unless_jq_has_such_a_function() {
+fn a_bare_word_is_a_field_of_an_object() {
     let home = tempfile::tempdir().unwrap();
     let target = Target::dir(home.path());
-    let record = r#"{"level":"info","status-code":200,"end":1,"log.level":"a","user":{"id":7},"ms":2}"#;
+    let record = r#"{"level":"info","status-code":200,"end":1,"log.level":"a","user":{"id":7},"ms":2,"type":"x"}"#;
     target.produce(&["t"], format!("{record}\n{record}\n"));
     for (word, value) in [
         ("level", "info"),
@@ -52,11 +52,13 @@ fn a_bare_word_is_a_field_unless_jq_has_such_a_function() {
         ("end", "1"),
         ("log.level", "a"),
         ("user.id", "7"),
-        ("length", "6"),
+        ("type", "x"),
+        ("length", "null"),
     ] {
         let counted = target.run(&["count", "t", "--by", word, "--sum", "ms", "--percentiles", "50=ms"]);
         assert_eq!(counted.succeeded(), format!("{value}\t2\t4\t2\n"));
     }
+    assert_eq!(target.run(&["count", "t", "-R", "--by", "length"]).succeeded(), format!("{}\t2\n", record.len()));
 }
 
 #[test]
@@ -64,6 +66,7 @@ fn lines_that_are_not_json_fail_a_statistic_unless_they_are_expected() {
     let home = tempfile::tempdir().unwrap();
     let target = Target::dir(home.path());
     target.produce(&["t"], "{\"ms\":2}\npanic\n");
+    assert_eq!(target.run(&["count", "t", "--by", ".ms"]).succeeded().lines().count(), 2);
     assert!(target.run(&["count", "t", "--sum", ".ms"]).failed(1).contains("'--parse json'"));
     assert_eq!(target.run(&["count", "t", "--sum", ".ms", "--parse", "json"]).succeeded(), "2\t2\n");
     assert_eq!(target.run(&["count", "t", "--sum", ".ms", "--where", ".ms"]).succeeded(), "1\t2\n");

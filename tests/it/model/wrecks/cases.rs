@@ -152,7 +152,7 @@ fn the_survivor_of_a_lost_majority_restores_all_its_records() {
     );
     user.hears(
         "klamm restore d -d new --execute --partial --to-log-end",
-        0,
+        3,
         &["may not have been acknowledged", "created empty"],
     );
     user.sees(
