@@ -11,7 +11,7 @@ fn topics_live_from_creation_to_deletion() {
     assert!(broker.run(&["topics", "create", "orders"]).failed(1).contains("TOPIC_ALREADY_EXISTS"));
     broker.run(&["topics", "create", "orders", "--if-not-exists"]).succeeded();
     assert_eq!(broker.run(&["topics", "list"]).succeeded(), "orders\nreturns\n");
-    assert_eq!(broker.run(&["topics", "list", "-e", "ret.*"]).succeeded(), "returns\n");
+    assert_eq!(broker.run(&["topics", "list", "ret*"]).succeeded(), "returns\n");
 
     broker.run(&["topics", "alter", "orders", "-p", "5", "--validate-only"]).succeeded();
     broker.run(&["topics", "alter", "orders", "-p", "5"]).succeeded();
@@ -24,7 +24,7 @@ fn topics_live_from_creation_to_deletion() {
         broker
             .run(&["topics", "delete", "returns"])
             .succeeded()
-            .contains("would delete returns: 3 partition(s)")
+            .contains("would delete returns: 3 partitions")
     );
     assert_eq!(broker.run(&["topics", "list"]).succeeded(), "orders\nreturns\n");
     broker.run(&["topics", "delete", "returns", "--execute"]).succeeded();
@@ -313,7 +313,7 @@ fn a_directory_without_a_broker_is_changed_by_one_inside_the_command() {
 fn a_directory_in_use_is_shown_and_changed_through_its_broker() {
     let broker = Server::start(&[]);
     broker.run(&["topics", "create", "t"]).succeeded();
-    assert!(broker.read(&["topics", "delete", "t"]).succeeded().contains("would delete t: 1 partition(s)"));
+    assert!(broker.read(&["topics", "delete", "t"]).succeeded().contains("would delete t: 1 partition,"));
     assert!(broker.read(&["offsets", "trim", "t=end"]).succeeded().contains("would delete 0 offsets of t-0"));
     for change in [
         &["configs", "set", "topic:t", "retention.ms=1000"][..],

@@ -474,7 +474,7 @@ fn a_repair_takes_out_what_is_bad_and_keeps_every_sound_batch() {
     assert_eq!(cut, [0; 33]);
     // Whoever repairs again has nothing to do.
     let (code, message) = repair(&root);
-    assert!(code == 0 && !message.contains("mended"), "{message}");
+    assert!(code == 0 && !message.contains("repaired:"), "{message}");
 }
 
 /// A change to one file of a clean directory, what `verify` says of it, and what the repair does.
@@ -522,7 +522,7 @@ fn a_repair_restores_what_another_file_also_records() {
         assert!(found.contains(remedy), "{file}: {found}");
         assert_eq!((code, lines(&damage(&check(&root)))), (0, String::new()), "{file}: {message}");
         assert!(root.join(format!("{file}.kept")).exists(), "{file}: {message}");
-        assert!(message.contains("mended"), "{message}");
+        assert!(message.contains("repaired:"), "{message}");
     }
 }
 

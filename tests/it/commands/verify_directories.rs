@@ -109,7 +109,7 @@ fn properties_that_do_not_agree_are_damage() {
         fs::copy(dirs[from].join("meta.properties"), dirs[to].join("meta.properties")).unwrap();
         is_damage(&dirs, "and so is that of");
         let output = verify(&["--repair"], &dirs);
-        assert!(output.code == Some(0) && output.out.contains("mended"), "{output:?}");
+        assert!(output.code == Some(0) && output.out.contains("repaired:"), "{output:?}");
         serve(&dirs).stop();
     }
 }
@@ -188,7 +188,10 @@ fn what_is_no_file_is_named_and_holds_nobody_up() {
         }
         is_damage(&dirs, &format!("{name}: {what}"));
         let output = verify(&["--repair"], &dirs);
-        assert!(output.out.contains(&format!("mended: {}: moved to", path.display())), "{name}: {output:?}");
+        assert!(
+            output.out.contains(&format!("repaired: {}: moved to", path.display())),
+            "{name}: {output:?}"
+        );
         assert!(
             !path.is_dir()
                 && path

@@ -116,14 +116,12 @@ async fn klamms_own_topic_keys_are_rejected_while_kafka_is_registered() {
 }
 
 #[test]
-fn programs_are_shown_only_where_scripts_do_not_stumble() {
+fn the_program_is_shown_with_the_nodes_and_is_no_feature() {
     let broker = Server::start(&[]);
-    for command in ["nodes", "features"] {
-        let text = broker.run(&["cluster", command]).succeeded();
-        assert!(!text.contains("klamm") && !text.contains("PROGRAM"), "{text}");
-    }
+    let features = broker.run(&["cluster", "features"]).succeeded();
+    assert!(!features.contains("klamm"), "{features}");
     let version = env!("CARGO_PKG_VERSION");
-    let table = broker.run(&["cluster", "nodes", "--programs"]).succeeded();
+    let table = broker.run(&["cluster", "nodes"]).succeeded();
     assert!(table.trim_end().ends_with(&format!("klamm {version}")), "{table}");
     let node = broker.run(&["cluster", "nodes", "--json"]).json().remove(0);
     assert!(node["program"] == "klamm" && node["version"] == version, "{node}");

@@ -184,7 +184,7 @@ fn a_segment_of_another_partition_is_reported_and_not_read() {
         let rescued = cwd.klamm(&["consume", "t", "-p", "0", "--skip-damaged", "-d", "d"]).out;
         assert_eq!(rescued.lines().count(), 6, "{counts:?} {base}: {rescued}");
         cwd.klamm(&["verify", "--repair", "d"]).failed(3);
-        cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(1);
+        cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(3);
     }
 }
 
@@ -205,7 +205,7 @@ fn a_damaged_checkpoint_is_rewritten_while_a_segment_is_from_another_partition()
     cwd.save("d/cleaner-offset-checkpoint", "garbage");
     cwd.klamm(&["verify", "--repair", "d"]).failed(3);
     assert!(fs::read_to_string(cwd.path("d/cleaner-offset-checkpoint")).unwrap().starts_with("0\n"));
-    cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(1);
+    cwd.klamm(&["consume", "t", "-p", "0", "-e", "-d", "d"]).failed(3);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 
 mod chosen_files;
 mod completion;
+mod conventions;
 mod gaps;
 mod internal_topics;
 mod missing;
@@ -16,6 +17,7 @@ mod restore;
 mod salvage;
 mod screens;
 mod shown_times;
+mod tables;
 mod topic_arguments;
 mod transactions;
 mod views;

@@ -74,14 +74,14 @@ fn the_summary_has_a_line_for_each_segment_below_its_partition() {
 }
 
 #[test]
-fn verify_shows_its_verdict_and_a_pipe_gets_the_state() {
+fn verify_shows_its_verdict_also_in_a_pipe() {
     let cwd = filled();
     assert!(screen(&cwd, &["verify", DIR], 0).contains("\nintact "));
     damage(&cwd);
     let shown = screen(&cwd, &["verify", DIR], 3);
     assert!(shown.contains("\nDAMAGED ") && !shown.contains("clean"), "{shown}");
     let piped = cwd.klamm(&["verify", DIR]).out;
-    assert!(piped.contains(" STATE ") && piped.contains(" clean ") && piped.lines().count() == 3, "{piped}");
+    assert!(piped.contains(" DAMAGED ") && !piped.contains("clean") && piped.lines().count() == 3, "{piped}");
     fs::create_dir(cwd.path("empty")).unwrap();
     assert!(!screen(&cwd, &["verify", "empty"], 1).contains("intact"));
 }

@@ -1,4 +1,4 @@
-//! Every command that only reads takes `t:0,2-4` and `^pattern`, and no command that changes something takes a pattern.
+//! Every command that only reads takes `t:0,2-4`, `web*` and `^web`, and no command that deletes takes a pattern.
 
 use std::collections::BTreeSet;
 
@@ -39,12 +39,32 @@ const QUIET_READERS: &[(&str, &str, &str)] = &[
 ];
 
 /// Readers for which partitions have no meaning.
-const OF_WHOLE_TOPICS: &[(&str, &str, &str)] = &[
-    ("audit topic", "{}", "-d"),
-    ("audit topics", "other --topic {}", "-d"),
-    ("configs get entity", "topic:{}", "-b -d"),
+const OF_WHOLE_TOPICS: &[(&str, &str, &str)] =
+    &[("configs get entity", "topic:{}", "-b -d"), ("mirror status exclude", "--exclude {}", "mirror")];
+
+/// Likewise. They fail after reading, because the fixture has no audit counts.
+const AUDITS: &[(&str, &str, &str)] =
+    &[("audit topic", "{}", "-d"), ("audit topics", "other --topic {}", "-d")];
+
+/// Commands that write, and take patterns of whole topics.
+const WRITERS: &[(&str, &str, &str)] = &[
+    ("backup topics", "new-NUMBER {}", "-b -d"),
+    ("restore topics", "copy {}", "new"),
+    ("mirror run topics", "{} --once --from SOURCE", "mirror"),
+    ("mirror promote topics", "{} --force", "mirror"),
+    ("topics alter topics", "{} -p 9 --dry-run", "-b"),
+];
+
+/// Arguments that leave topics out.
+const EXCLUDERS: &[(&str, &str, &str)] = &[
+    ("backup exclude", "new-NUMBER --exclude {}", "-b -d"),
+    ("restore exclude", "copy --exclude {}", "new"),
+    ("mirror run exclude", "--exclude {} --once --from SOURCE", "mirror"),
+    ("mirror promote exclude", "--exclude {} --force", "mirror"),
     ("mirror status exclude", "--exclude {}", "mirror"),
 ];
+
+const PATTERNS: [&str; 2] = ["^web", "web*"];
 
 const DELETERS: &[(&str, &str, &str)] = &[
     ("topics delete topics", "{} --execute", "-b"),
@@ -62,12 +82,8 @@ const OTHERS: &[&str] = &[
     "pipe",
     "work",
     "consume audit",
-    "backup",
-    "restore",
-    "mirror run",
-    "mirror promote",
+    "restore name",
     "topics create",
-    "topics alter",
     "configs set",
     "configs unset",
     "groups reset",
@@ -101,7 +117,9 @@ fn every_topic_argument_is_in_a_table() {
     let mut found = BTreeSet::new();
     topic_arguments(&klamm_cli::command(), "", &mut found);
     assert!(found.contains("offsets get partitions"), "{found:?}");
-    for (argument, ..) in [READERS, QUIET_READERS, OF_WHOLE_TOPICS, DELETERS].concat() {
+    for (argument, ..) in
+        [READERS, QUIET_READERS, OF_WHOLE_TOPICS, AUDITS, WRITERS, EXCLUDERS, DELETERS].concat()
+    {
         found.remove(argument);
     }
     found.retain(|it| !OTHERS.iter().any(|other| format!("{it} ").starts_with(&format!("{other} "))));
@@ -154,7 +172,11 @@ impl Fixture {
             let line = format!("{} {rest}", argument.rsplit_once(' ').unwrap().0);
             for target in targets.split(' ') {
                 eprintln!("{line} {target}");
-                check(&|topic| self.run(&line.replace("{}", topic), target));
+                check(&|topic| {
+                    let number = std::fs::read_dir(&self.home).unwrap().count().to_string();
+                    let line = line.replace("NUMBER", &number).replace("SOURCE", self.server.address());
+                    self.run(&line.replace("{}", topic), target)
+                });
             }
         }
     }
@@ -164,39 +186,67 @@ fn all_text(output: CommandOutput) -> String {
     output.out + &output.err
 }
 
+#[track_caller]
+fn assert_has_only_web(text: &str) {
+    assert!(text.contains("web-a") && text.contains("web-b") && !text.contains("other"), "{text}");
+}
+
+#[test]
+fn copies_and_changes_take_both_forms_of_a_pattern() {
+    let fixture = Fixture::new();
+    fixture.each(WRITERS, |with| {
+        for pattern in PATTERNS {
+            let output = with(pattern);
+            assert_has_only_web(&(output.succeeded() + &output.err));
+        }
+    });
+    fixture.each(EXCLUDERS, |with| {
+        for pattern in ["^oth", "*ther"] {
+            assert_has_only_web(&with(pattern).succeeded());
+        }
+    });
+}
+
 #[test]
 fn readers_take_partitions_and_patterns_and_deleters_take_no_pattern() {
     let fixture = Fixture::new();
-    fixture.each(DELETERS, |with| assert!(matches!(with("^web").code, Some(1 | 2))));
-    assert!(fixture.run("topics delete web-a:0 --execute", "-b").failed(1).contains("whole topics"));
+    fixture.each(DELETERS, |with| assert!(PATTERNS.iter().all(|it| matches!(with(it).code, Some(1 | 2)))));
+    assert!(fixture.run("topics delete web-a:0 --execute", "-b").failed(2).contains("whole topics"));
     fixture.each(READERS, |with| {
-        let matching = with("^web").succeeded();
-        assert!(
-            matching.contains("web-a") && matching.contains("web-b") && !matching.contains("other"),
-            "{matching}"
-        );
+        for pattern in PATTERNS {
+            assert_has_only_web(&with(pattern).succeeded());
+        }
         let (some, one) = (with("web-a:0,2-3").succeeded(), with("web-a:2").succeeded());
         assert_ne!(some, one);
         assert!(one.contains("web-a") && !one.contains("web-b"), "{one}");
     });
     fixture.each(QUIET_READERS, |with| {
         with("^web").succeeded();
+        with("web*").succeeded();
         with("web-a:0,2-3").succeeded();
         assert!(with("web-a:4").failed(1).contains("has no partition 4"));
     });
     fixture.each(&[READERS, QUIET_READERS].concat(), |with| {
         assert!(all_text(with("^eb")).contains("no topic matches ^eb"));
+        assert!(all_text(with("eb*")).contains("no topic matches eb*"));
         let messages = all_text(with("web-a-9"));
         // The inspection commands take it for a partition's directory.
         assert!(messages.contains("web-a:9") || messages.contains("/web-a-9"), "{messages}");
     });
+    fixture.each(AUDITS, |with| {
+        assert!(PATTERNS.iter().all(|it| with(it).failed(1).contains("not audit counts")));
+        assert!(with("web-a:0").failed(2).contains("partitions cannot be selected"));
+    });
     fixture.each(OF_WHOLE_TOPICS, |with| {
         with("^web").succeeded();
+        with("web*").succeeded();
         assert!(with("web-a:0").failed(2).contains("partitions cannot be selected"));
     });
 
-    let unmatched = fixture.run("topics describe -e ^web --fail-if-any", "-b");
-    assert!(unmatched.succeeded().is_empty() && unmatched.err.contains("no topic matches"));
+    assert_has_only_web(&fixture.run("consume web* -g all -e -o beginning", "-b").succeeded());
+    assert_has_only_web(&fixture.run("topics --describe --topic w.*", "-b").succeeded());
+    fixture.run("topics list -e web.*", "-b").failed(2);
+    assert_has_only_web(&fixture.run("topics delete --regex web.*", "-b").succeeded());
     let page = fixture.run("metrics --topics ^web --exclude-topics web-a:1-2", "-b").succeeded();
     assert!(page.contains("partition=\"3\"") && !page.contains("partition=\"2\""), "{page}");
     assert!(page.contains("kafka_topic_partitions{topic=\"web-a\"} 4"), "{page}");

@@ -187,9 +187,10 @@ async fn the_setting_holds_beside_directories_that_are_given_by_flags() {
 }
 
 #[tokio::test]
-async fn a_metadata_log_in_the_first_directory_of_the_flags_stays_there_with_a_warning() {
+async fn a_metadata_log_in_the_first_directory_of_the_flags_refuses_another_place() {
     let disks = Disks::filled(&["a"]).await;
-    let log = disks.log_of_start(&["-d", "a", "--set", "metadata.log.dir=m"]);
-    assert!(log.contains("metadata.log.dir=m is ignored") && !disks.path("m").exists(), "{log}");
+    let line = ["serve", "--listen", "127.0.0.1:0", "-d", "a", "--set", "metadata.log.dir=m"];
+    let message = crate::support::run(crate::support::klamm().current_dir(&disks.root).args(line)).failed(1);
+    assert!(message.contains("the metadata log is in a, not in m") && !disks.path("m").exists(), "{message}");
     assert_eq!(disks.records(&["a"], 1).await, [["0"]]);
 }

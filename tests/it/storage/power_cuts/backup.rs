@@ -168,6 +168,7 @@ impl Source {
         for (name, given) in &self.topics {
             report.gaps.extend(copy(&mut target, partition(name), given).await?);
             report.partitions.push(PartitionReport {
+                is_damaged: false,
                 topic: partition(name).topic,
                 partition: 0,
                 end_offset: Some(given.end()),
