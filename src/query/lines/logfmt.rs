@@ -55,7 +55,7 @@ fn for_each_item<'a>(line: &'a [u8], mut each: impl FnMut(Item<'a>)) -> Option<(
         let (value, is_quoted, after) = match after {
             [b'=', b'"', ..] => quoted(&after[1..]).map(|(value, after)| (Some(value), true, after))?,
             [b'=', after @ ..] => {
-                let (value, after) = split_before(after, |byte| matches!(byte, b' ' | b'\r' | b'\n'));
+                let (value, after) = split_before(after, |byte| matches!(byte, b' ' | b'\t' | b'\r' | b'\n'));
                 (Some(value), false, after)
             }
             _ => (None, false, after),
@@ -74,14 +74,39 @@ fn split_before(text: &[u8], is_end: impl Fn(&u8) -> bool) -> (&[u8], &[u8]) {
     text.split_at(text.iter().position(is_end).unwrap_or(text.len()))
 }
 
-/// The escapes are those of JSON. Text with others stays as it is.
+/// The escapes are those of JSON, or of Go. Text with others stays as it is.
 fn write_escaped(text: &[u8], out: &mut Vec<u8>) {
     let start = out.len();
     [b"\"", text, b"\""].iter().for_each(|part| out.extend_from_slice(part));
     if str::from_utf8(text).is_err() || !scan::is_portable(&out[start..], 0) {
         out.truncate(start);
-        write_bytes(text, out);
+        write_bytes(unescape_as_go(text).as_deref().unwrap_or(text), out);
     }
+}
+
+#[cold]
+fn unescape_as_go(mut text: &[u8]) -> Option<Vec<u8>> {
+    let mut plain = Vec::with_capacity(text.len());
+    while let Some(at) = memchr::memchr(b'\\', text) {
+        plain.extend_from_slice(&text[..at]);
+        let letter = *text.get(at + 1)?;
+        text = &text[at + 2..];
+        let mut number = |count: usize| {
+            let digits = text.split_off(..count)?;
+            digits.iter().try_fold(0, |number, digit| Some(number << 4 | char::from(*digit).to_digit(16)?))
+        };
+        match letter {
+            b'x' => plain.push(u8::try_from(number(2)?).ok()?),
+            b'u' | b'U' => {
+                let character = char::from_u32(number(if letter == b'u' { 4 } else { 8 })?)?;
+                plain.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
+            }
+            b'"' | b'\\' | b'/' => plain.push(letter),
+            _ => plain.push(b"\x07\x08\t\n\x0b\x0c\r"[memchr::memchr(letter, b"abtnvfr")?]),
+        }
+    }
+    plain.extend_from_slice(text);
+    Some(plain)
 }
 
 #[cfg(test)]
@@ -105,5 +130,14 @@ mod tests {
         for line in ["", "plain words", "== title ==", r#"msg="open"#] {
             assert_eq!(json("logfmt", line), None, "{line}");
         }
+    }
+
+    #[test]
+    fn a_tab_separates_pairs_and_the_escapes_of_go_are_read() {
+        assert_eq!(json("logfmt", "a=1\tb=2").unwrap(), r#"{"a":1,"b":2}"#);
+        assert_eq!(
+            json("logfmt", r#"m="\"hi\" \x1b[0m\a\v\n\U0001f642\u00e4\xc3\xb6" short="\x4""#).unwrap(),
+            r#"{"m":"\"hi\" \u001b[0m\u0007\u000b\n🙂äö","short":"\\x4"}"#
+        );
     }
 }

@@ -7,6 +7,8 @@
 //! Mon DD HH:MM:SS HOST FACILITY.SEVERITY APP[PID]: MESSAGE          BusyBox
 //! ```
 
+use std::collections::BTreeMap;
+
 use jiff::civil::Time;
 
 use super::{Object, is_digits, known, month, quoted, word, write_bytes};
@@ -86,11 +88,11 @@ fn parse_time<'a>(
 /// names it.
 fn parse_tagged(text: &[u8], object: &mut Object<'_>) -> Option<u8> {
     let (first, rest) = word(text);
-    let is_tag = first.ends_with(b":") && !first.ends_with(b"::");
+    let is_tag = (first.ends_with(b":") && !first.ends_with(b"::")) || end_of_pid(first).is_some();
     let (host, rest) = if is_tag { (None, text) } else { (Some(first), rest) };
     let priority = named_priority(word(rest).0);
     let rest = if priority.is_some() { word(rest).1 } else { rest };
-    let (tag, message) = match tag_with_spaces(rest).unwrap_or_else(|| word(rest)) {
+    let (tag, message) = match tag_with_spaces(rest).unwrap_or_else(|| tag_word(rest)) {
         ([tag @ .., b':'], message) => (Some(tag), message),
         // rsyslog writes no colon for a message that has arrived as RFC 5424.
         (tag @ [b'a'..=b'z' | b'A'..=b'Z' | b'/', ..], message) => (Some(tag), message),
@@ -109,6 +111,30 @@ fn parse_tagged(text: &[u8], object: &mut Object<'_>) -> Option<u8> {
     priority
 }
 
+/// The length of `APP[PID]:` at the start of a word.
+fn end_of_pid(word: &[u8]) -> Option<usize> {
+    let open = memchr::memchr(b'[', word)?;
+    let close = open + memchr::memchr(b']', &word[open..])?;
+    (is_digits(&word[open + 1..close]) && word.get(close + 1) == Some(&b':')).then_some(close + 2)
+}
+
+/// Like [`word`], but a tag ends with its colon also if no space follows.
+fn tag_word(text: &[u8]) -> (&[u8], &[u8]) {
+    let (first, rest) = word(text);
+    let end = match first {
+        _ if let Some(end) = end_of_pid(first) => Some(end),
+        // A name may have a colon of its own, and a time or a URL is no tag.
+        [b'a'..=b'z' | b'A'..=b'Z' | b'/', .., last] if !matches!(last, b':' | b']') => {
+            memchr::memchr(b':', first).map(|at| at + 1).filter(|end| !first[*end..].starts_with(b"//"))
+        }
+        _ => None,
+    };
+    match end {
+        Some(end) if end < first.len() => text.split_at(end),
+        _ => (first, rest),
+    }
+}
+
 /// `daemon.info`.
 fn named_priority(text: &[u8]) -> Option<u8> {
     let number = |names: &str, name: &[u8]| {
@@ -122,7 +148,7 @@ fn named_priority(text: &[u8]) -> Option<u8> {
 /// Splits `Microsoft Word[12]: MESSAGE` after its colon. Without a process ID, such a tag looks like the start of a message.
 fn tag_with_spaces(text: &[u8]) -> Option<(&[u8], &[u8])> {
     let (app, rest) = text.split_at(memchr::memchr2(b'[', b':', text)?);
-    let (end, message) = word(rest);
+    let (end, message) = tag_word(rest);
     let pid = end.strip_prefix(b"[")?.strip_suffix(b"]:")?;
     let mut words = app.rsplit(|byte| *byte == b' ');
     // Not `app error in items[3]:`.
@@ -161,14 +187,23 @@ fn write_elements<'a>(mut text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]>
         out.push(if out.is_empty() { b'{' } else { b',' });
         write_bytes(id, out);
         out.extend_from_slice(b":{");
+        let mut parameters: Vec<(&[u8], Vec<&[u8]>)> = Vec::new();
+        let mut indexes = BTreeMap::new();
         while let Some(parameter) = rest.strip_prefix(b" ") {
             let (key, after) = name(parameter, b"=")?;
             let value;
             (value, rest) = quoted(&after[1..])?;
-            out.extend((out.last() != Some(&b'{')).then_some(b','));
+            let index = *indexes.entry(key).or_insert(parameters.len());
+            match parameters.get_mut(index) {
+                Some((_, values)) => values.push(value),
+                None => parameters.push((key, vec![value])),
+            }
+        }
+        for (index, (key, values)) in parameters.iter().enumerate() {
+            out.extend((index > 0).then_some(b','));
             write_bytes(key, out);
             out.push(b':');
-            write_bytes(&unescape(value), out);
+            write_values(values, out);
         }
         out.push(b'}');
         text = rest.strip_prefix(b"]")?;
@@ -176,6 +211,18 @@ fn write_elements<'a>(mut text: &'a [u8], out: &mut Vec<u8>) -> Option<&'a [u8]>
     out.first()?;
     out.push(b'}');
     Some(text)
+}
+
+/// A parameter that is repeated is an array.
+fn write_values(values: &[&[u8]], out: &mut Vec<u8>) {
+    if let [only] = values {
+        return write_bytes(&unescape(only), out);
+    }
+    for (index, value) in values.iter().enumerate() {
+        out.push(if index == 0 { b'[' } else { b',' });
+        write_bytes(&unescape(value), out);
+    }
+    out.push(b']');
 }
 
 fn unescape(mut text: &[u8]) -> Vec<u8> {
@@ -212,6 +259,17 @@ mod tests {
             ("Jan  1 09:30:00 h app error in items[3]: a", r#""app":"app","pid":null,"#),
             ("Jan  1 09:30:00 h daemon.info ntpd[7]: a", r#""app":"ntpd","pid":7,"#),
             ("Jan  1 09:30:00 h local7.warn ntpd: a", r#""message":"a","facility":23,"severity":4"#),
+            (
+                "Jan  1 09:30:00 h sshd[12]:error: a",
+                r#""app":"sshd","pid":12,"msgid":null,"data":null,"message":"error: a""#,
+            ),
+            ("Jan  1 09:30:00 sshd[12]:Accepted a", r#""host":null,"app":"sshd","pid":12,"#),
+            (
+                "Jan  1 09:30:00 h su:opened a",
+                r#""app":"su","pid":null,"msgid":null,"data":null,"message":"opened a""#,
+            ),
+            ("Jan  1 09:30:00 h Microsoft Word[12]:a", r#""app":"Microsoft Word","pid":12,"#),
+            (r#"<1>1 - h a - - [o ip="a" v="1" ip="b"]"#, r#""data":{"o":{"ip":["a","b"],"v":"1"}}"#),
             ("Feb 29 00:00:00 h -- MARK --", r#"2024-02-29T00:00:00+01:00","host":"h","app":null,"#),
             (
                 "2026-01-01T09:30:00.000001+00:00 h kernel: [1.5] up",
