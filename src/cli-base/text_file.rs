@@ -49,6 +49,18 @@ pub fn unmarked_utf16(text: &[u8]) -> Option<&'static str> {
 
 /// Reads and decodes a whole file; `-` is standard input.
 pub fn read(path: &Path) -> anyhow::Result<String> {
+    read_with(path, decode)
+}
+
+/// Like [`read`], for a source whose comments may be in a legacy code page. Their other characters are replaced.
+pub fn read_source(path: &Path) -> anyhow::Result<String> {
+    read_with(path, |bytes| match ByteOrderMark::of(bytes) {
+        None | Some(ByteOrderMark::Utf8) => decode(String::from_utf8_lossy(bytes).as_bytes()),
+        Some(_) => decode(bytes),
+    })
+}
+
+fn read_with(path: &Path, decode: fn(&[u8]) -> Result<String, String>) -> anyhow::Result<String> {
     let is_stdin = path == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };
     let mut bytes = Vec::new();

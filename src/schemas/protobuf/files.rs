@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use super::record::delimited_fields;
 use super::symbols::{Id, Symbols};
-use super::tree::{Declarations, File};
+use super::tree::{Declarations, File, Syntax};
 use super::{Document, built_in, built_in_files, indexes, read_descriptor, source};
 
 /// The number of `FileDescriptorSet.file`, and of `FileDescriptorProto.name`.
@@ -41,7 +41,8 @@ impl ProtoFile {
     /// An error begins with `name`, the line and the column.
     pub fn parse(name: &str, text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
-        let file = source::parse(text).map_err(|error| format!("{name}:{error}"))?;
+        let mut file = source::parse_as_protoc(text).map_err(|error| format!("{name}:{error}"))?;
+        name_syntax(&mut file);
         Ok(Self { name: name.to_owned(), text: text.to_owned(), file: Arc::new(file), groups: None })
     }
 
@@ -57,8 +58,9 @@ impl ProtoFile {
     }
 
     fn of_descriptor(name: &str, bytes: &[u8]) -> Result<Self, String> {
-        let (file, groups) =
+        let (mut file, groups) =
             read_descriptor(bytes).map_err(|why| format!("{name}: {why}"))?.unwrap_or_default();
+        name_syntax(Arc::make_mut(&mut file));
         Ok(Self { name: name.to_owned(), text: String::new(), file, groups: Some(groups) })
     }
 
@@ -96,6 +98,13 @@ impl ProtoFile {
             }
             _ => self.name.clone(),
         }
+    }
+}
+
+/// Only in a registry can a file that names no syntax have lost its edition.
+fn name_syntax(file: &mut File) {
+    if !file.is_edition {
+        file.syntax.get_or_insert(Syntax::Proto2);
     }
 }
 

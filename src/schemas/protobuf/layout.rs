@@ -157,6 +157,11 @@ impl Symbols {
             Some(presence) => presence == "IMPLICIT",
             None => is_proto3 && field.label.is_none(),
         };
+        let is_packed = match (text_of(&field.options, "packed"), feature("repeated_field_encoding")) {
+            (Some(packed), _) => packed == "true",
+            (None, Some(encoding)) => encoding == "PACKED",
+            (None, None) => is_proto3 || self.files[file].1.is_edition,
+        };
         let is_single = key.is_none() && field.label != Some(Label::Repeated);
         let mut member = Member {
             name: field.name.clone(),
@@ -175,7 +180,7 @@ impl Symbols {
             oneof,
             is_extension: false,
             has_presence: is_single && (!is_implicit || oneof.is_some() || kind == Type::Message),
-            is_packed: text_of(&field.options, "packed").map_or(is_proto3, |packed| packed == "true"),
+            is_packed,
             is_required: field.label == Some(Label::Required)
                 || feature("field_presence") == Some("LEGACY_REQUIRED"),
             has_closed_enum: target.is_some_and(|id| self.is_closed_enum(id, field)),
@@ -184,7 +189,7 @@ impl Symbols {
         member
     }
 
-    /// A file without a syntax is proto2 or of an edition. Only proto2 has the label `required`.
+    /// A registry's file without a syntax is proto2 or of an edition. Only proto2 has the label `required`.
     fn is_closed_enum(&self, id: Id, field: &Field) -> bool {
         let Some(enumeration) = &self[id].enumeration else { return false };
         let file = self[id].file;

@@ -56,7 +56,11 @@ pub(crate) fn is_descriptor(text: &str) -> bool {
 /// The file in a source or a descriptor, with the groups of a descriptor. An error begins with `name`.
 fn read(name: &str, text: &str) -> Result<(Arc<File>, Option<Vec<String>>), Invalid> {
     let error = match source::parse(text) {
-        Ok(file) => return Ok((Arc::new(file), None)),
+        Ok(file) => {
+            let is_edition =
+                file.syntax.is_none() && text.contains("features") && descriptor::has_features(&file);
+            return Ok((Arc::new(File { is_edition, ..file }), None));
+        }
         Err(error) => error,
     };
     let Some(bytes) = descriptor_bytes(text) else {
@@ -81,7 +85,7 @@ fn read_descriptor(bytes: &[u8]) -> Result<Option<Described>, String> {
     if text.is_empty() {
         return Ok(None);
     }
-    Ok(Some((Arc::new(source::parse(&text)?), groups)))
+    Ok(Some((Arc::new(File { is_edition: file.is_edition, ..source::parse(&text)? }), groups)))
 }
 
 /// The built-in files, except those for whose names `is_replaced` holds.

@@ -62,6 +62,8 @@ impl Syntax {
 #[derive(Debug, Clone, Default)]
 pub(super) struct File {
     pub(super) syntax: Option<Syntax>,
+    /// Whether it is known to be of an edition. Its text does not say so.
+    pub(super) is_edition: bool,
     /// Empty if there is none.
     pub(super) package: String,
     pub(super) imports: Vec<String>,

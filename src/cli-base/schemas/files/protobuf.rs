@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use klamm_record::{Codec, DecompressionLimits, Scratch, decompress_to_vec};
 use klamm_schemas::Parsed;
 use klamm_schemas::protobuf::files::{ProtoFile, Unusable, is_built_in, is_built_in_message, select};
 use klamm_types::abbreviated_list;
@@ -99,6 +100,14 @@ fn endings(path: &Path) -> Vec<PathBuf> {
 
 pub(super) fn of_descriptor_set(request: Request<'_>) -> anyhow::Result<SchemaFile> {
     let bytes = fs::read(request.path).map_err(|error| bad_file(format!("{request}: {error}")))?;
+    // buf compresses a set whose name ends in `.gz` or `.zst`.
+    let codec = match bytes[..] {
+        [0x1f, 0x8b, ..] => Codec::Gzip,
+        [0x28, 0xb5, 0x2f, 0xfd, ..] => Codec::Zstd,
+        _ => Codec::None,
+    };
+    let bytes = decompress_to_vec(codec, &bytes, &DecompressionLimits::default(), &mut Scratch::new())
+        .map_err(|error| bad_file(format!("{request}: the file cannot be decompressed: {error}")))?;
     let files = ProtoFile::of_descriptor_set(&bytes).ok_or_else(|| {
         bad_file(format!(
             "{request}: this is no descriptor set, as 'protoc --include_imports -o FILE' writes it; the name of a source must \

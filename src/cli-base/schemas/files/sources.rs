@@ -69,7 +69,8 @@ fn entries(folder: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// `parse` gets the file's name and text. An error begins with the name.
 pub(super) fn read<T>(path: &Path, parse: impl FnOnce(&str, &str) -> Result<T, String>) -> Result<T, String> {
-    let text = text_file::read(path).map_err(|error| in_one_line(&error))?;
+    let read = if has_extension(path, PROTOBUF) { text_file::read_source } else { text_file::read };
+    let text = read(path).map_err(|error| in_one_line(&error))?;
     parse(&path.to_string_lossy(), &text)
 }
 

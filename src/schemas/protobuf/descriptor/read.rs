@@ -13,6 +13,9 @@ use crate::protobuf::tree::{
     NamedOption, Oneof, Range, Ranges, Service, Syntax, camel_case, is_word_byte, keyword,
 };
 
+/// The number of `FileDescriptorProto.source_code_info`, whose comments may be in any encoding.
+const SOURCE_INFO_FIELD: i32 = 9;
+
 /// The options that are kept, in the order in which they are printed.
 const FILE_OPTIONS: &str = "java_package java_outer_classname java_multiple_files java_generate_equals_and_hash \
     java_string_check_utf8 optimize_for go_package cc_generic_services java_generic_services py_generic_services \
@@ -41,12 +44,14 @@ pub(in crate::protobuf) fn read(bytes: &[u8]) -> Result<(File, Vec<String>), Str
     let symbols = built_in::symbols()?;
     let id =
         symbols.find_message("google.protobuf.FileDescriptorProto").ok_or("descriptor.proto is missing")?;
-    let decoded = record::decode(record::Message { symbols, id }, bytes, Form::Plain);
+    let bytes = record::without_field(bytes, SOURCE_INFO_FIELD);
+    let decoded = record::decode(record::Message { symbols, id }, &bytes, Form::Plain);
     let descriptor = decoded.map_err(|error| error.to_string())?.value;
     let syntax = Syntax::of_name(text(&descriptor, "syntax"));
     let reader = Reader { is_proto3: syntax == Some(Syntax::Proto3) };
     let mut file = File {
         syntax,
+        is_edition: text(&descriptor, "syntax") == "editions",
         package: text(&descriptor, "package").to_owned(),
         options: options(&descriptor, FILE_OPTIONS),
         declared: reader.declarations(&descriptor, "messageType")?,

@@ -52,7 +52,7 @@ pub(in crate::protobuf) fn write(symbols: &Symbols, package: Id, file: &File) ->
 }
 
 /// The text does not name an edition, but only editions have features.
-fn has_features(file: &File) -> bool {
+pub(in crate::protobuf) fn has_features(file: &File) -> bool {
     let mut has_any = false;
     file.clone().change_options(&mut |options| has_any |= value_of(options, "features").is_some());
     has_any

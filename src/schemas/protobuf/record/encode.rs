@@ -158,7 +158,6 @@ impl Encoder<'_> {
             }
         } else {
             let bytes = self.single(member, value, depth)?;
-            self.check_required_enum(member, value)?;
             let is_default = match member.kind {
                 Type::String | Type::Bytes => bytes.is_empty(),
                 _ => bytes.iter().all(|byte| *byte == 0),
@@ -170,20 +169,16 @@ impl Encoder<'_> {
         Ok(())
     }
 
-    /// Readers would find the field missing.
-    fn check_required_enum(self, member: &Member, value: &Json) -> Result<(), String> {
-        let Some(id) = member.target.filter(|_| member.is_required && member.has_closed_enum) else {
-            return Ok(());
-        };
+    /// Readers would take an undeclared number for an unknown field.
+    fn check_closed_enum(self, id: Id, value: &Json) -> Result<(), String> {
         let number = value.as_decimal().and_then(|number| i32::try_from(number.to_i128()?).ok());
-        if number.is_some_and(|number| !self.symbols.enum_layout(id).numbers.values().any(|it| *it == number))
-        {
-            return Err(expected(
-                &format!("a value of {} for a required field", self.symbols.full_name(id)),
-                value,
-            ));
+        let layout = self.symbols.enum_layout(id);
+        let is_declared =
+            |number| layout.names.contains_key(&number) || layout.numbers.values().any(|it| *it == number);
+        if number.is_none_or(is_declared) {
+            return Ok(());
         }
-        Ok(())
+        Err(expected(&format!("a value of the closed enum {}", self.symbols.full_name(id)), value))
     }
 
     /// `keys` has the map's earlier keys by their bytes, because a number has several spellings.
@@ -216,6 +211,10 @@ impl Encoder<'_> {
                 let number = number
                     .ok_or_else(|| expected(&format!("a value of {}", self.symbols.full_name(id)), value))?;
                 Ok(scalar_bytes(Type::Enum, &Json::Number(number.to_string()))?)
+            }
+            (Some(id), _) if member.has_closed_enum => {
+                self.check_closed_enum(id, value)?;
+                Ok(scalar_bytes(Type::Enum, value)?)
             }
             _ if member.is_undefined() => {
                 Err(format!("the type {} is not defined; add a reference to the schema", member.type_name)

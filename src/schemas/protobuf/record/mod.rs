@@ -14,7 +14,7 @@ mod wire;
 pub use decode::{Decoded, Form, decode, decode_leniently};
 pub use encode::encode;
 pub(super) use scalar::scalar_bytes;
-pub(super) use wire::{Writer, delimited_fields};
+pub(super) use wire::{Writer, delimited_fields, without_field};
 
 use super::layout::{PACKED, TYPE, UNKNOWN};
 use super::symbols::{Id, Symbols};

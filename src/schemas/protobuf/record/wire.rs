@@ -93,6 +93,19 @@ pub(in crate::protobuf) fn delimited_fields(mut rest: &[u8], number: i32) -> Opt
     Some(contents)
 }
 
+/// A message without the fields of this number. What is malformed stays, so that decoding reports it.
+pub(in crate::protobuf) fn without_field(mut rest: &[u8], number: i32) -> Vec<u8> {
+    let mut kept = Vec::new();
+    loop {
+        let before = rest;
+        match read_field(&mut rest) {
+            Ok((found, _)) if found == number => {}
+            Ok(_) => kept.extend_from_slice(&before[..before.len() - rest.len()]),
+            Err(_) => return [&kept, before].concat(),
+        }
+    }
+}
+
 /// The fields of a message that is being encoded.
 #[derive(Default)]
 pub(in crate::protobuf) struct Writer(pub(in crate::protobuf) Vec<u8>);

@@ -7,7 +7,7 @@ mod parse;
 mod print;
 mod scanner;
 
-pub(super) use parse::parse;
+pub(super) use parse::{parse, parse_as_protoc};
 pub(super) use print::{constant_text, print};
 
 /// The maximum nesting of messages, and of an option, where each part of its name counts too. protoc accepts 32 nested

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use super::DEPTH_MAX;
-use super::scanner::{Scanned, Scanner, SyntaxError};
+use super::scanner::{Escapes, Scanned, Scanner, SyntaxError};
 use crate::protobuf::tree::{
     Declarations, Enum, EnumValue, Extend, Field, File, Label, Message, Method, MethodMessage, NUMBER_MAX,
     Oneof, Range, Ranges, Service, Syntax, key_scalar,
@@ -13,10 +13,19 @@ use crate::protobuf::tree::{
 /// For the options of an `extensions` statement, counted once for each range after the first.
 const REPEATED_BYTES_MAX: usize = 1_024;
 
-/// An error begins with its line and column.
+/// Parses a registry's text. An error begins with its line and column.
 pub(in crate::protobuf) fn parse(text: &str) -> Result<File, String> {
+    parse_with(text, Escapes::Registry)
+}
+
+/// Like [`parse`], for a file that is meant for protoc.
+pub(in crate::protobuf) fn parse_as_protoc(text: &str) -> Result<File, String> {
+    parse_with(text, Escapes::Protoc)
+}
+
+fn parse_with(text: &str, escapes: Escapes) -> Result<File, String> {
     let text = text.trim_start_matches('\u{feff}');
-    let mut parser = Parser { scanner: Scanner::new(text), is_proto3: false, depth: 0, siblings: 0 };
+    let mut parser = Parser { scanner: Scanner::new(text, escapes), is_proto3: false, depth: 0, siblings: 0 };
     parser.file().map_err(|SyntaxError { at, what }| {
         let line = text[..at].matches('\n').count() + 1;
         let column = text[..at].chars().rev().take_while(|one| *one != '\n').count() + 1;

@@ -1,5 +1,7 @@
 //! The words, strings and punctuation of a Protobuf source.
 
+use std::ops::RangeInclusive;
+
 use crate::protobuf::tree::is_word_byte;
 
 /// What is wrong, and at which byte.
@@ -10,14 +12,24 @@ pub(super) struct SyntaxError {
 
 pub(super) type Scanned<T> = Result<T, SyntaxError>;
 
+/// How the escapes in strings are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Escapes {
+    /// As in Confluent's registry, a numeric escape is a character, and `\u` is a `u`.
+    Registry,
+    /// A numeric escape is a byte, and `\u` and `\U` name a character.
+    Protoc,
+}
+
 pub(super) struct Scanner<'a> {
     text: &'a str,
+    escapes: Escapes,
     at: usize,
 }
 
 impl<'a> Scanner<'a> {
-    pub(super) fn new(text: &'a str) -> Self {
-        Self { text, at: 0 }
+    pub(super) fn new(text: &'a str, escapes: Escapes) -> Self {
+        Self { text, escapes, at: 0 }
     }
 
     fn rest(&self) -> &'a str {
@@ -137,20 +149,21 @@ impl<'a> Scanner<'a> {
         if !self.is_at_string() {
             return Err(self.expected("a string"));
         }
-        let mut text = String::new();
+        let mut bytes = Vec::new();
         while self.is_at_string() {
             let at = self.at;
             let quote = self.next_char();
             let unterminated = || SyntaxError { at, what: "the string has no end".to_owned() };
             loop {
                 match self.next_char().ok_or_else(unterminated)? {
-                    '\\' => text.push(self.escape().ok_or_else(|| self.expected("an escape sequence"))?),
+                    '\\' => self.escape(&mut bytes).ok_or_else(|| self.expected("an escape sequence"))?,
                     end if Some(end) == quote => break,
-                    other => text.push(other),
+                    other => push(other, &mut bytes),
                 }
             }
         }
-        Ok(text)
+        // The default of a `bytes` field need not be text.
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
     fn next_char(&mut self) -> Option<char> {
@@ -159,23 +172,50 @@ impl<'a> Scanner<'a> {
         Some(next)
     }
 
-    /// As in Confluent's registry, a numeric escape is a character, not a byte, and `\u` is a `u`.
-    fn escape(&mut self) -> Option<char> {
-        if self.rest().starts_with(|next: char| next.is_digit(8)) {
-            return self.numeric_escape(8, 3);
+    fn escape(&mut self, bytes: &mut Vec<u8>) -> Option<()> {
+        let number = if self.rest().starts_with(|next: char| next.is_digit(8)) {
+            self.digits(8, 1..=3)?
+        } else {
+            match self.next_char()? {
+                'x' | 'X' => self.digits(16, 1..=2)?,
+                letter => {
+                    push(self.escaped_character(letter)?, bytes);
+                    return Some(());
+                }
+            }
+        };
+        match self.escapes {
+            Escapes::Registry => push(char::from_u32(number)?, bytes),
+            Escapes::Protoc => bytes.push(number as u8),
         }
-        match self.next_char()? {
-            'x' | 'X' => self.numeric_escape(16, 2),
-            letter => {
+        Some(())
+    }
+
+    fn escaped_character(&mut self, letter: char) -> Option<char> {
+        match (self.escapes, letter) {
+            (Escapes::Protoc, 'U') => char::from_u32(self.digits(16, 8..=8)?),
+            (Escapes::Protoc, 'u') => {
+                let mut units = vec![u16::try_from(self.digits(16, 4..=4)?).ok()?];
+                if (0xd800..0xdc00).contains(&units[0]) && self.rest().starts_with("\\u") {
+                    self.at += 2;
+                    units.push(u16::try_from(self.digits(16, 4..=4)?).ok()?);
+                }
+                char::decode_utf16(units).next()?.ok()
+            }
+            _ => {
                 Some(super::ESCAPES.iter().find(|(known, _)| *known == letter).map_or(letter, |pair| pair.1))
             }
         }
     }
 
-    fn numeric_escape(&mut self, radix: u32, digits_max: usize) -> Option<char> {
+    fn digits(&mut self, radix: u32, counts: RangeInclusive<usize>) -> Option<u32> {
         let rest = self.rest();
-        let length = rest.chars().take(digits_max).take_while(|digit| digit.is_digit(radix)).count();
+        let length = rest.chars().take(*counts.end()).take_while(|digit| digit.is_digit(radix)).count();
         self.at += length;
-        char::from_u32(u32::from_str_radix(&rest[..length], radix).ok()?)
+        if counts.contains(&length) { u32::from_str_radix(&rest[..length], radix).ok() } else { None }
     }
+}
+
+fn push(character: char, bytes: &mut Vec<u8>) {
+    bytes.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
 }

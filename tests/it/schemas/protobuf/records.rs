@@ -146,7 +146,7 @@ fn filters_see_decimals_as_numbers() {
         encode(&document, r#"{"a":{"value":"/gw=","scale":2},"b":{"value":"2.50"},"c":"NaN"}"#).unwrap();
     assert_eq!(
         decode_as(&document, &bytes, Form::Numbers).unwrap(),
-        r#"{"a":-500e-2,"b":{"value":2.50},"c":NaN}"#
+        r#"{"a":-5.00,"b":{"value":2.50},"c":NaN}"#
     );
 }
 
@@ -190,10 +190,15 @@ fn what_protobufs_own_parser_reads_is_shown_and_comes_back() {
 }
 
 #[test]
-fn a_required_field_of_a_closed_enum_needs_one_of_its_values() {
-    let document = parsed("syntax = \"proto2\"; message M { required E e = 1; } enum E { A = 1; }");
-    assert_eq!(encode(&document, r#"{"e":1}"#).unwrap(), b"\x08\x01");
-    assert!(encode(&document, r#"{"e":7}"#).unwrap_err().contains("required"));
+fn every_field_of_a_closed_enum_needs_one_of_its_values() {
+    let document = parsed(
+        "syntax = \"proto2\"; enum E { A = 1; }
+         message M { required E e = 1; optional E o = 2; repeated E r = 3; map<string, E> m = 4; }",
+    );
+    assert_eq!(encode(&document, r#"{"e":1,"r":[1]}"#).unwrap(), b"\x08\x01\x18\x01");
+    for value in [r#"{"e":7}"#, r#"{"e":1,"o":7}"#, r#"{"e":1,"r":[1,7]}"#, r#"{"e":1,"m":{"k":7}}"#] {
+        assert!(encode(&document, value).unwrap_err().contains("closed enum E"), "{value}");
+    }
 }
 
 #[test]
