@@ -1,8 +1,10 @@
 //! The JSON types that a field of a record accepts, for input that has only text.
 
+use std::slice;
+
 use percent_encoding::percent_decode_str;
 
-use crate::avro::{self, Body, Schema, Shape};
+use crate::avro::{self, Body, Schema, Shape, logical};
 use crate::exact::Json;
 use crate::json;
 
@@ -13,33 +15,68 @@ const DEPTH_MAX: usize = 16;
 pub struct FieldTypes {
     pub null: bool,
     pub boolean: bool,
+    /// Also a decimal.
     pub number: bool,
+    /// Whether every number is a date, in days since 1970.
+    pub days: bool,
     pub string: bool,
     /// An array or an object.
     pub nested: bool,
 }
 
+impl FieldTypes {
+    fn add_numbers(&mut self) {
+        (self.number, self.days) = (true, false);
+    }
+}
+
 impl avro::Document {
     /// `None` if the outermost record has no such field.
     pub fn field_types(&self, name: &str) -> Option<FieldTypes> {
-        let Shape::Named(at) = self.root.shape else { return None };
-        let Body::Record { fields, .. } = &self.types[at].body else { return None };
         let mut types = FieldTypes::default();
-        self.add_types(&fields.iter().find(|field| field.name == name)?.schema, &mut types);
-        Some(types)
+        let roots = if let Shape::Union(branches) = &self.root.shape {
+            branches
+        } else {
+            slice::from_ref(&self.root)
+        };
+        for schema in roots.iter().filter_map(|root| self.field_of(root, name)) {
+            self.add_types(schema, &mut types);
+        }
+        (types != FieldTypes::default()).then_some(types)
     }
 
-    /// A time or a decimal is also accepted as a string, which is what a cell that has no other type becomes.
+    fn field_of<'a>(&'a self, object: &'a Schema, name: &str) -> Option<&'a Schema> {
+        match &object.shape {
+            Shape::Map(values) => Some(values),
+            Shape::Named(at) => {
+                let Body::Record { fields, .. } = &self.types[*at].body else { return None };
+                Some(&fields.iter().find(|field| field.name == name)?.schema)
+            }
+            _ => None,
+        }
+    }
+
+    /// A time is also accepted as a string, which is what a cell that has no other type becomes.
     fn add_types(&self, schema: &Schema, types: &mut FieldTypes) {
+        let is_decimal = |properties| logical::DecimalType::of(properties).is_some();
         match &schema.shape {
             Shape::Null => types.null = true,
             Shape::Boolean => types.boolean = true,
-            Shape::Int | Shape::Long | Shape::Float | Shape::Double => types.number = true,
+            Shape::Int if logical::name(&schema.properties) == Some("date") => {
+                (types.number, types.days) = (true, types.days || !types.number);
+            }
+            Shape::Int | Shape::Long | Shape::Float | Shape::Double => types.add_numbers(),
+            Shape::Bytes if is_decimal(&schema.properties) || logical::is_big_decimal(&schema.properties) => {
+                types.add_numbers();
+            }
             Shape::Bytes | Shape::String => types.string = true,
             Shape::Array(_) | Shape::Map(_) => types.nested = true,
             Shape::Union(branches) => branches.iter().for_each(|branch| self.add_types(branch, types)),
-            Shape::Named(at) if matches!(self.types[*at].body, Body::Record { .. }) => types.nested = true,
-            Shape::Named(_) => types.string = true,
+            Shape::Named(at) => match self.types[*at].body {
+                Body::Record { .. } => types.nested = true,
+                Body::Fixed { .. } if is_decimal(&self.types[*at].properties) => types.add_numbers(),
+                Body::Fixed { .. } | Body::Enum { .. } => types.string = true,
+            },
         }
     }
 }
@@ -91,7 +128,7 @@ impl json::Document {
 
 fn add_json_types(schema: &Json, types: &mut FieldTypes) {
     let all =
-        |keyword| schema.get(keyword).map_or(&[][..], |it| it.as_array().unwrap_or(std::slice::from_ref(it)));
+        |keyword| schema.get(keyword).map_or(&[][..], |it| it.as_array().unwrap_or(slice::from_ref(it)));
     for name in all("type").iter().filter_map(Json::as_str) {
         types.null |= name == "null";
         types.boolean |= name == "boolean";

@@ -507,10 +507,8 @@ impl Writer<'_> {
                     })?;
                 }
                 (None, None) => {
-                    return Err(Unwritable::new(
-                        here.to_string(),
-                        "the field is missing and has no default".to_owned(),
-                    ));
+                    self.budget.spend(values.len() / ITEMS_PER_STEP);
+                    return Err(Unwritable::new(here.to_string(), absence(field, fields, values)));
                 }
             }
         }
@@ -525,6 +523,23 @@ impl Writer<'_> {
             }
             None => Ok(()),
         }
+    }
+}
+
+/// Why `field` cannot be written. Another spelling of its name among `values` is the likely cause.
+fn absence(field: &Field, fields: &[Field], values: &Members) -> String {
+    fn letters(name: &str) -> impl Iterator<Item = char> {
+        name.chars().filter(|one| one.is_alphanumeric()).flat_map(char::to_lowercase)
+    }
+    let why = "the field is missing and has no default";
+    match values.keys().find(|name| letters(name).eq(letters(&field.name))) {
+        Some(name) if fields.iter().all(|other| other.name != *name) => {
+            format!(
+                "{why}; the input has {:?}, but names must be spelled as in the schema",
+                crate::beginning(name, 60)
+            )
+        }
+        _ => why.to_owned(),
     }
 }
 

@@ -17,24 +17,25 @@ const SECOND: i128 = 1_000 * MILLISECOND;
 const DAY: i128 = 86_400 * SECOND;
 
 /// The name of a type's logical type.
-pub(super) fn name(properties: &Members) -> Option<&str> {
+pub(crate) fn name(properties: &Members) -> Option<&str> {
     properties.get("logicalType")?.as_str()
 }
 
 /// The logical type `decimal`.
 #[derive(Clone, Copy)]
-pub(super) struct DecimalType {
+pub(crate) struct DecimalType {
     precision: usize,
     pub(super) scale: u32,
 }
 
 impl DecimalType {
-    pub(super) fn of(properties: &Members) -> Option<Self> {
+    /// As Avro specifies, a scale above the precision leaves the underlying type.
+    pub(crate) fn of(properties: &Members) -> Option<Self> {
         name(properties).filter(|name| *name == "decimal")?;
         let scale: u32 = properties.get("scale").map_or(Some(0), Json::as_integer)?;
         let precision = properties.get("precision").and_then(Json::as_integer).filter(|digits| *digits > 0);
         let precision = precision.unwrap_or(usize::MAX).min(DECIMAL_DIGITS_MAX);
-        (scale as usize <= DECIMAL_DIGITS_MAX).then_some(Self { precision, scale })
+        (scale as usize <= precision).then_some(Self { precision, scale })
     }
 
     /// The shortest two's complement of the unscaled value. The error says what is expected.
@@ -71,7 +72,7 @@ pub(super) fn big_decimal(text: &str) -> Option<(Vec<u8>, i32)> {
     Some(([whole, fraction].concat().parse::<BigInt>().ok()?.to_signed_bytes_be(), scale))
 }
 
-pub(super) fn is_big_decimal(properties: &Members) -> bool {
+pub(crate) fn is_big_decimal(properties: &Members) -> bool {
     name(properties) == Some("big-decimal")
 }
 

@@ -7,7 +7,7 @@ pub mod decode;
 mod defaults;
 pub mod encode;
 pub mod files;
-mod logical;
+pub(crate) mod logical;
 pub mod parse;
 pub mod print;
 #[cfg(test)]

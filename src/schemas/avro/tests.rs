@@ -88,7 +88,7 @@ fn numbers_keep_every_digit() {
     ] {
         assert_eq!(returned(schema, value, Form::Numbers), expected, "{schema}");
     }
-    assert_eq!(read(&logical("bytes", "big-decimal"), &[4, 1, 0, 4], Form::Numbers).unwrap(), "256e-2");
+    assert_eq!(read(&logical("bytes", "big-decimal"), &[4, 1, 0, 4], Form::Numbers).unwrap(), "2.56");
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn a_table_is_read_as_its_flags_say_or_its_problem_is_named() {
             "a\n1\n\"\"\n2\nx\n",
             "",
             0,
-            "stdin:3: column a has both numbers and text",
+            "stdin:5: column a has both numbers and text",
             "{'a':1}{'a':''}{'a':2}{'a':'x'}",
         ),
         ("a,b\n,07\n\"1,250.5\",8\n", "--types auto", 0, "", "{'a':null,'b':'07'}{'a':1250.5,'b':'8'}"),
@@ -43,7 +43,16 @@ fn a_table_is_read_as_its_flags_say_or_its_problem_is_named() {
         ("a\n1\n", "--types a=int", 2, "not a type", ""),
         ("a\tb\n1\t\"x\n2\ty\"\n", "", 0, "'--no-quotes'", r"{'a':1,'b':'x\n2\ty'}"),
         ("a\tb\n1\t\"x\" y\n", "--no-quotes", 0, "", r"{'a':1,'b':'\'x\' y'}"),
-        ("a|b\n1|2\n", "", 0, "--separator '|'", "{'a|b':'1|2'}"),
+        ("a|b\n1|2\n", "", 1, "--separator '|'", ""),
+        ("a|b\n1|2\n", "--separator ,", 0, "--separator '|'", "{'a|b':'1|2'}"),
+        ("a,b,c\n,,1\n2,x,\n", "", 0, "", "{'a':null,'b':'','c':1}{'a':2,'b':'x','c':null}"),
+        ("a;b\n ;x\n2,5;y\n", "--decimal-comma", 0, "", "{'a':null,'b':'x'}{'a':2.5,'b':'y'}"),
+        ("1,anna,5\n2,bert,7\n", "", 1, "'--names a,b'", ""),
+        ("1,anna\n", "--names a,b", 0, "", "{'a':1,'b':'anna'}"),
+        ("land,2025,2026\nDE,1,2\n", "", 0, "", "{'land':'DE','2025':1,'2026':2}"),
+        ("a,b\n1,2\na,b\n3,4\n\u{feff}\"a\",b\n", "", 0, "", "{'a':1,'b':2}{'a':3,'b':4}"),
+        ("a,b\n1,2\n\u{feff}b,a\n", "", 1, "stdin:3: another file begins", "{'a':1,'b':2}"),
+        ("a\nx\na\n", "", 0, "stdin:3: the row may repeat the header", "{'a':'x'}{'a':'a'}"),
         ("Sales\na,b\n1,2\nTotal: 1 row\n", "", 1, "'--skip-lines 1'", ""),
         (&comments, "", 0, "the header is in line 51", "{'a':1,'b':2}"),
         (&title, "", 1, "'--skip-lines 50'", ""),
@@ -80,6 +89,15 @@ fn the_last_row_of_a_file_has_a_say_in_the_types_and_a_shipper_keeps_them() {
         dir.consume("shipped", "%s"),
         r#"{"a":"01","b":null}{"a":"0","b":7}{"a":"1","b":"2.000"}{"a":"2","b":1.5}{"a":"3","b":2000}"#
     );
+}
+
+#[test]
+fn an_empty_cell_has_the_type_of_a_cell_that_comes_much_later() {
+    let dir = LogDir::new();
+    let rows = format!("{},,\n", "y".repeat(1_000)).repeat(1_500);
+    dir.produce(&["t", "--csv"], format!("a,number,text\n{rows}y,5,x\n").as_bytes());
+    let count = |condition| dir.klamm(&["count", "t", "--where", condition], b"").succeeded();
+    assert_eq!([count(".number == null"), count(".text == \"\"")], ["1500\n"; 2]);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! `--schema FILE`: records that are encoded and decoded without a registry.
 
+mod encoding;
 mod loading;
 mod records;
 

@@ -6,7 +6,7 @@ use csv::ByteRecord;
 use klamm_cli_base::csv::unescaped;
 use klamm_cli_base::output::cut;
 use klamm_cli_base::schemas::FieldTypes;
-use klamm_json::{is_plain_number, scan, write_string};
+use klamm_json::{scan, write_string};
 use klamm_types::plural;
 
 use super::rows::{has_stray_quote, line_count};
@@ -16,6 +16,9 @@ use super::{NOT_UTF8, Table};
 /// How much of a cell a message quotes.
 pub(super) const QUOTED_COLUMNS_MAX: usize = 40;
 const NESTED_DEPTH_MAX: usize = 200;
+/// The last day of the year 9999, in days since 1970.
+const DAYS_MAX: f64 = 2_932_896.0;
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 pub(super) struct Column {
     pub(super) name: String,
@@ -23,7 +26,9 @@ pub(super) struct Column {
     label: Vec<u8>,
     pub(super) wanted: Option<Wanted>,
     /// Those of the schema.
-    types: Option<FieldTypes>,
+    pub(super) types: Option<FieldTypes>,
+    /// Whether a look at later rows has found text in it.
+    pub(super) has_text: bool,
     /// Whether a cell that does not fit its type has been pointed out.
     has_warned: bool,
 }
@@ -33,7 +38,7 @@ impl Column {
         let mut label = Vec::new();
         write_string(name, &mut label);
         label.push(b':');
-        Self { name: name.to_owned(), label, wanted, types, has_warned: false }
+        Self { name: name.to_owned(), label, wanted, types, has_text: false, has_warned: false }
     }
 }
 
@@ -42,10 +47,26 @@ pub(super) fn has_width(row: &ByteRecord, width: usize) -> bool {
     row.len() >= width && row.iter().skip(width).all(|cell| cell.trim_ascii().is_empty())
 }
 
-/// A byte-order mark in the middle of the input begins another file.
-pub(super) fn is_header(table: &Table<'_>, row: &ByteRecord) -> bool {
-    row.as_slice().starts_with("\u{feff}".as_bytes())
-        || row.iter().eq(table.columns.iter().map(|it| it.name.as_bytes()))
+/// Whether the row has the header's names, as where several files are joined.
+pub(super) fn has_names(table: &Table<'_>, row: &ByteRecord) -> bool {
+    fn name(cell: &[u8]) -> &[u8] {
+        match cell.strip_prefix(BYTE_ORDER_MARK) {
+            // After the mark, the parser has taken the quotes for text.
+            Some([b'"', name @ .., b'"'] | name) => name,
+            None => cell.trim_ascii(),
+        }
+    }
+    row.iter().zip(&table.columns).all(|(cell, column)| name(cell) == column.name.as_bytes())
+        && has_width(row, table.columns.len())
+}
+
+/// Whether the row is certainly the header again. A single cell may have its column's name by chance.
+pub(super) fn repeats_header(table: &Table<'_>, row: &ByteRecord) -> bool {
+    has_names(table, row) && (table.columns.len() > 1 || begins_file(row))
+}
+
+pub(super) fn begins_file(row: &ByteRecord) -> bool {
+    row.as_slice().starts_with(BYTE_ORDER_MARK)
 }
 
 /// Fails if the row that is written as `text` does not have the table's form.
@@ -96,29 +117,40 @@ pub(super) fn write_object(
     out: &mut Vec<u8>,
     warnings: &mut Vec<String>,
 ) -> Result<(), String> {
+    if begins_file(row) {
+        let why = "another file begins with this row, and its rows are read with the columns of the first; name several files \
+                   instead of joining them";
+        return Err(why.to_owned());
+    }
     check_row(table, row, text, warnings)?;
     let not_utf8 = || format!("the row {NOT_UTF8}");
     let all = str::from_utf8(row.as_slice()).map_err(|_| not_utf8())?;
-    let is_header = is_header(table, row);
-    if is_header {
+    let width = table.columns.len();
+    if width == 1 && has_names(table, row) {
         let remedy = match table.options.names {
             Some(_) => "with '--names', a header needs '--skip-lines 1'",
             None => "name several files instead of joining them",
         };
-        warnings.push(format!("the row repeats the header, and is sent as a record; {remedy}"));
+        warnings.push(format!("the row may repeat the header, and is sent as a record; {remedy}"));
     }
-    let width = table.columns.len();
     out.push(b'{');
     for index in 0..width {
-        let cell = row.range(index).and_then(|range| all.get(range)).ok_or_else(not_utf8)?;
-        let cell = if table.layout.is_spaced { cell.strip_prefix(' ').unwrap_or(cell) } else { cell };
-        out.extend_from_slice(&table.columns[index].label);
-        match table.layout.types[index] {
-            _ if is_header => write_cell(cell, cell, table.columns[index].types, out),
-            ColumnType::Any | ColumnType::AnyNumbers | ColumnType::AnyTexts | ColumnType::AnyMixed => {
+        let cell = table.unspaced(row.range(index).and_then(|range| all.get(range)).ok_or_else(not_utf8)?);
+        let column = &table.columns[index];
+        out.extend_from_slice(&column.label);
+        match (column.types, table.layout.types[index]) {
+            (Some(types), _) => {
+                write_field(cell, types, table.options.has_decimal_commas, out).map_err(|why| {
+                    format!("{:?} in column {} {why}", cut(cell, QUOTED_COLUMNS_MAX), column.name)
+                })?;
+            }
+            (
+                None,
+                ColumnType::Any | ColumnType::AnyNumbers | ColumnType::AnyTexts | ColumnType::AnyMixed,
+            ) => {
                 write_untyped(table, index, cell, out, warnings);
             }
-            _ => write_of_column(table, index, cell, out, warnings)?,
+            (None, _) => write_of_column(table, index, cell, out, warnings)?,
         }
         out.push(if index + 1 < width { b',' } else { b'}' });
     }
@@ -134,25 +166,25 @@ fn write_untyped(
     out: &mut Vec<u8>,
     warnings: &mut Vec<String>,
 ) {
-    let (column, start) = (&table.columns[index], out.len());
-    let has_decimal_commas = table.options.has_decimal_commas;
-    match has_decimal_commas.then(|| with_point(cell)).flatten() {
-        Some(number) => write_cell(&number, cell, column.types, out),
-        // Beside decimal commas, a point separates thousands.
-        None if has_decimal_commas && cell.contains('.') => write_cell("", cell, column.types, out),
-        None => write_cell(cell, cell, column.types, out),
+    let (column, kind) = (&table.columns[index], &mut table.layout.types[index]);
+    let number = types::plain_number(cell, table.options.has_decimal_commas);
+    match &number {
+        Some(number) => out.extend_from_slice(number.as_bytes()),
+        None if cell.trim().is_empty() => {
+            let has_text = column.has_text || matches!(kind, ColumnType::AnyTexts | ColumnType::AnyMixed);
+            return if has_text { write_string(cell, out) } else { out.extend_from_slice(b"null") };
+        }
+        None => write_string(unescaped(cell), out),
     }
-    let is_text = out[start] == b'"';
+    let is_text = number.is_none();
     let has_comma =
-        || cell.contains(',') && (with_point(cell).is_some() || types::number(cell, true).is_some());
+        || cell.contains(',') && (types::with_point(cell).is_some() || types::number(cell, true).is_some());
     if is_text && table.watches.decimal_commas && has_comma() {
         table.watches.decimal_commas = false;
         let flag = if cell.contains('.') { "--types auto" } else { "--decimal-comma" };
         warnings.push(format!("{cell} is sent as text; '{flag}' reads such cells as numbers"));
     }
-    let kind = &mut table.layout.types[index];
     match (*kind, is_text) {
-        _ if column.types.is_some() => {}
         (ColumnType::Any, true) => *kind = ColumnType::AnyTexts,
         (ColumnType::Any, false) => *kind = ColumnType::AnyNumbers,
         (ColumnType::AnyNumbers, true) | (ColumnType::AnyTexts, false) => {
@@ -168,14 +200,10 @@ fn write_untyped(
 
 #[cold]
 fn mixed_warning(column: &str, cell: &str) -> String {
-    let example = if cell.is_empty() {
-        "an empty cell, which is text".to_owned()
-    } else {
-        cut(cell, QUOTED_COLUMNS_MAX)
-    };
     format!(
-        "column {column} has both numbers and text (here {example}), and comparisons take any text for greater than a \
-         number; '--types auto' gives each column one type"
+        "column {column} has both numbers and text (here {}), and comparisons take any text for greater than a number; \
+         '--types auto' gives each column one type",
+        cut(cell, QUOTED_COLUMNS_MAX)
     )
 }
 
@@ -219,10 +247,8 @@ fn write_of_column(
             let is_ambiguous = settle_mark(kind, trimmed, table.options.has_decimal_commas);
             warning = is_ambiguous.then(|| mark_warning(column));
             let has_comma = *kind == ColumnType::NumberWithComma;
-            let in_any_spelling =
-                || any_number(&types::ungrouped(&unescaped(trimmed).replace(' ', "'"), has_comma)?);
             if is_given {
-                in_any_spelling()
+                grouped_number(trimmed, has_comma)
             } else {
                 types::number(trimmed, has_comma).filter(|_| !is_ambiguous)
             }
@@ -265,41 +291,56 @@ pub(super) fn is_empty(row: &ByteRecord, text: &[u8]) -> bool {
     cells.trim_ascii().is_empty() && (!text.contains(&b'"') || (cells.is_empty() && row.len() > 1))
 }
 
-/// `2.5` for `2,5`.
-fn with_point(cell: &str) -> Option<String> {
-    let (whole, fraction) = cell.split_once(',')?;
-    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    (is_digits(whole.strip_prefix('-').unwrap_or(whole)) && is_digits(fraction))
-        .then(|| format!("{whole}.{fraction}"))
-}
-
-/// `number` is the text to try as a number.
-#[inline]
-fn write_cell(number: &str, cell: &str, types: Option<FieldTypes>, out: &mut Vec<u8>) {
-    match types {
-        None if is_plain_number(number.as_bytes()) => out.extend_from_slice(number.as_bytes()),
-        None => write_string(unescaped(cell), out),
-        Some(types) => write_typed(number, cell, types, out),
+/// Converts a cell to one of the `types` of its field. One that has none of them is written as a string, which the schema then
+/// rejects by name. The error is for a cell that the schema would misread.
+fn write_field(
+    cell: &str,
+    types: FieldTypes,
+    has_decimal_commas: bool,
+    out: &mut Vec<u8>,
+) -> Result<(), &'static str> {
+    let number = match (types.string, has_decimal_commas) {
+        _ if !types.number => None,
+        (true, true) => types::number(cell, true).map(Cow::from),
+        (true, false) => types::plain_number(cell, false),
+        (false, true) => grouped_number(cell, true).map(Cow::from),
+        (false, false) => types::plain_number(cell, false).or_else(|| any_number(cell).map(Cow::from)),
+    };
+    let is_beyond_dates = |days: &str| types.days && days.parse::<f64>().is_ok_and(|days| days > DAYS_MAX);
+    // A schema reads a number in a string with a decimal point.
+    let has_point = || cell.contains('.') && unescaped(cell.trim()).parse::<f64>().is_ok();
+    match number {
+        Some(number) if !is_beyond_dates(&number) => out.extend_from_slice(number.as_bytes()),
+        Some(_) if !types.string => {
+            return Err("would be a number of days beyond the year 9999; write a date as 2026-03-04");
+        }
+        None if has_decimal_commas && types.number && !types.string && has_point() => {
+            return Err("is not a number with a decimal comma, where a point only separates thousands");
+        }
+        _ => write_other(cell, types, out),
     }
+    Ok(())
 }
 
-/// A cell that has none of the types is written as a string, which the schema then rejects by name.
-fn write_typed(number: &str, cell: &str, types: FieldTypes, out: &mut Vec<u8>) {
-    let truth = types::boolean(cell);
+/// For a cell that is no number.
+fn write_other(cell: &str, types: FieldTypes, out: &mut Vec<u8>) {
     let is_nested = || cell.starts_with(['[', '{']) && scan::is_portable(cell.as_bytes(), NESTED_DEPTH_MAX);
     if types.null && cell.is_empty() {
         out.extend_from_slice(b"null");
-    } else if types.number && is_plain_number(number.as_bytes()) {
-        out.extend_from_slice(number.as_bytes());
-    } else if let Some(truth) = truth.filter(|_| types.boolean) {
+    } else if types.boolean
+        && let Some(truth) = types::boolean(cell)
+    {
         out.extend_from_slice(truth.as_bytes());
     } else if types.nested && is_nested() {
         out.extend_from_slice(cell.as_bytes());
-    } else if let Some(number) = (types.number && !types.string).then(|| any_number(number)).flatten() {
-        out.extend_from_slice(number.as_bytes());
     } else {
         write_string(unescaped(cell), out);
     }
+}
+
+/// Like [`any_number`], with either decimal mark, and with marks between the thousands.
+fn grouped_number(cell: &str, has_comma: bool) -> Option<String> {
+    any_number(&types::ungrouped(&unescaped(cell.trim()).replace(' ', "'"), has_comma)?)
 }
 
 fn is_json_number(text: &str) -> bool {
@@ -321,23 +362,49 @@ fn any_number(text: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn json(cell: &str, types: Option<FieldTypes>) -> String {
+    fn json(cell: &str, types: FieldTypes, has_decimal_commas: bool) -> Option<String> {
         let mut out = Vec::new();
-        write_cell(cell, cell, types, &mut out);
-        String::from_utf8(out).unwrap()
+        write_field(cell, types, has_decimal_commas, &mut out).ok()?;
+        String::from_utf8(out).ok()
     }
 
     #[test]
     fn a_cell_is_a_number_only_if_that_keeps_its_text() {
         for number in ["0", "-7", "12.50", "1.5e-7", "2E+3", "999999999999999"] {
-            assert_eq!(json(number, None), number);
+            assert_eq!(types::plain_number(number, false).as_deref(), Some(number));
         }
-        for text in
-            ["007", "+1", "-0", "1.", ".5", "12E3", "1 ", "4111111111111111", "true", "null", "", "NaN"]
+        for text in [
+            "007",
+            "+1",
+            "-0",
+            "1.",
+            ".5",
+            "12E3",
+            "1 ",
+            "4111111111111111",
+            "true",
+            "null",
+            "",
+            "NaN",
+            "'-7",
+        ] {
+            assert_eq!(types::plain_number(text, false), None, "{text:?}");
+        }
+    }
+
+    #[test]
+    fn beside_decimal_commas_no_point_reaches_a_numeric_field() {
+        let number = FieldTypes { number: true, ..FieldTypes::default() };
+        for (cell, expected) in
+            [("1.200", "1200"), ("12,50", "12.50"), ("'-1 234,5", "-1234.5"), (",5", "0.5")]
         {
-            assert_eq!(json(text, None), format!("{text:?}"));
+            assert_eq!(json(cell, number, true).as_deref(), Some(expected), "{cell}");
         }
-        assert_eq!(json("'-7", None), "\"-7\"");
+        for cell in ["1.5", "1.20", "0.125", ".5", "1.", "+1.5e3", "1234.567", "'-1.5"] {
+            assert_eq!(json(cell, number, true), None, "{cell}");
+        }
+        let text = FieldTypes { string: true, ..FieldTypes::default() };
+        assert_eq!(json("1.200", text, true).as_deref(), Some("\"1.200\""));
     }
 
     #[test]
@@ -353,7 +420,7 @@ mod tests {
             ("TRUE", FieldTypes { boolean: true, ..none }, "true"),
             ("[1]", FieldTypes { nested: true, ..none }, "[1]"),
         ] {
-            assert_eq!(json(cell, Some(types)), expected, "{cell:?}");
+            assert_eq!(json(cell, types, false).unwrap(), expected, "{cell:?}");
         }
     }
 }

@@ -1,8 +1,11 @@
 //! Finds the separator and the header in the first rows of a file, as spreadsheets save it.
 
 use klamm_cli_base::csv::{SEPARATORS, named_separator};
+use klamm_cli_base::output::cut;
 use klamm_types::plural;
 
+use super::cells::QUOTED_COLUMNS_MAX;
+use super::first_row::{self, Verdict};
 use super::rows::line_count;
 use super::sample::{Row, Sample, TITLE_ROWS_MAX, names_of};
 use super::{CsvOptions, Layout, NOT_UTF8};
@@ -98,7 +101,43 @@ pub(super) fn find(
             .then(|| Some(empty(bytes)))
             .ok_or_else(|| "a quote in the header is never closed".to_owned());
     }
-    header_at(bytes, start, sample, index, has_comments).map(Some)
+    let doubt = if search == Search::Continued { None } else { check_names(bytes, sample, index, options)? };
+    let mut header = header_at(bytes, start, sample, index, has_comments)?;
+    header.warnings.extend(doubt);
+    Ok(Some(header))
+}
+
+/// Fails if the row at `index` is evidently data, or has another separator. Returns a warning if it may be data.
+fn check_names(
+    bytes: &[u8],
+    sample: &Sample,
+    index: usize,
+    options: &CsvOptions,
+) -> Result<Option<String>, String> {
+    let (row, below) = (&sample.rows[index], &sample.rows[index + 1..]);
+    let line = line_of(bytes, row);
+    let bars = |row: &Row| row.cells.iter().map(|cell| cell.matches('|').count()).sum::<usize>();
+    let has_bars = bars(row) > 0 && !below.is_empty() && below.iter().all(|other| bars(other) == bars(row));
+    if has_bars && row.width() == 1 && options.separator.is_none() {
+        return Err(
+            "each row has one cell with '|'; \"--separator '|'\" splits them, and '--separator ,' does not"
+                .to_owned(),
+        );
+    }
+    let remedy = "'--names a,b' reads a table that has no header";
+    match first_row::judge(row, below) {
+        Verdict::Header => Ok(None),
+        Verdict::Doubtful(cell) => Ok(Some(format!(
+            "line {line} is taken as the header, although {} looks like data; {remedy}",
+            cut(cell, QUOTED_COLUMNS_MAX)
+        ))),
+        Verdict::Data(cell) => Err(format!(
+            "line {line} is no header, since {} looks like data, so no row was sent; {remedy}; if it is one, give \
+             '--skip-lines {line} --names {}'",
+            cut(cell, QUOTED_COLUMNS_MAX),
+            suggested_names(row)
+        )),
+    }
 }
 
 /// The first lines, which begin with `#`.
@@ -297,13 +336,6 @@ fn warnings(names: &[String], line: u64, has_title: bool) -> Vec<String> {
     let mut warnings = Vec::new();
     if has_title {
         warnings.push(format!("the header is in line {line}; the title above it is not sent"));
-    }
-    let is_number = |name: &&String| name.starts_with(char::is_numeric) && name.parse::<f64>().is_ok();
-    if let Some(number) = names.iter().find(is_number) {
-        warnings.push(format!(
-            "line {line} is taken as the header and not sent, although {number} looks like data; '--names a,b' reads a \
-             table that has no header"
-        ));
     }
     if let [only] = names
         && let Some(other) = only.chars().find(|character| ",;\t|".contains(*character))

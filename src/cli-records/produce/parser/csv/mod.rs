@@ -1,6 +1,7 @@
 //! `--csv`: sends each row as a JSON object whose fields the header names.
 
 mod cells;
+mod first_row;
 mod header;
 mod rows;
 mod sample;
@@ -75,10 +76,12 @@ pub(super) struct CsvParser<'a> {
     survey: Survey,
 }
 
-/// What an earlier pass over the whole input has found in each column. Without one, the rows at hand choose the types.
+/// What an earlier pass over the input has found in each column. Without one, the rows at hand choose the types.
 #[derive(Default)]
 pub(in crate::produce) struct Survey {
     columns: Option<Vec<Evidence>>,
+    /// Whether later rows need not be read: no type depends on all cells, and each column without a type has shown a cell.
+    pub(in crate::produce) is_complete: bool,
 }
 
 impl<'a> CsvParser<'a> {
@@ -141,7 +144,11 @@ impl<'a> CsvParser<'a> {
         let header = if self.table.is_none() { self.read_header(bytes, is_last).ok()? } else { None };
         let start = header.map_or(0, |header| header.length);
         let Some(table) = &self.table else { return Some(0) };
-        Some(start + table.examine(&bytes[start..], is_last, survey.columns.get_or_insert_default()))
+        let evidence = survey.columns.get_or_insert_default();
+        let length = table.examine(&bytes[start..], is_last, evidence);
+        survey.is_complete = !table.layout.types.contains(&ColumnType::Auto)
+            && table.unseen_columns().all(|index| !evidence[index].is_empty());
+        Some(start + length)
     }
 
     pub(super) fn set_survey(&mut self, survey: Survey) {
@@ -169,7 +176,7 @@ impl<'a> CsvParser<'a> {
         }
         let Some(table) = &mut self.table else { return Ok(Taken::of(start)) };
         let rows = &bytes[start..];
-        if table.layout.types.contains(&ColumnType::Auto) {
+        if table.layout.types.contains(&ColumnType::Auto) || table.unseen_columns().next().is_some() {
             let mut sample = Vec::new();
             if self.survey.columns.is_none() {
                 table.examine(rows, is_last, &mut sample);
@@ -186,27 +193,51 @@ impl Table<'_> {
         Rows::new(bytes, is_last, self.layout.separator, self.options.is_unquoted)
     }
 
+    fn unspaced<'b>(&self, cell: &'b str) -> &'b str {
+        if self.layout.is_spaced { cell.strip_prefix(' ').unwrap_or(cell) } else { cell }
+    }
+
+    /// The indexes of the columns that neither a flag nor a schema gives a type, and that have had only empty cells.
+    fn unseen_columns(&self) -> impl Iterator<Item = usize> {
+        (0..self.columns.len()).filter(|&index| {
+            let column = &self.columns[index];
+            self.layout.types[index] == ColumnType::Any && column.types.is_none() && !column.has_text
+        })
+    }
+
     /// Adds the cells of the columns that have no type yet. Returns the length of the complete rows.
     fn examine(&self, bytes: &[u8], is_last: bool, evidence: &mut Vec<Evidence>) -> usize {
         evidence.resize(self.columns.len(), Evidence::default());
         let mut rows = self.rows(bytes, is_last);
         let mut length = 0;
+        let unseen = Vec::from_iter(self.unseen_columns());
         while let Some((row, place)) = rows.next() {
             length = place.end;
-            if !cells::has_width(row, self.columns.len()) || cells::is_header(self, row) {
+            if !cells::has_width(row, self.columns.len())
+                || cells::has_names(self, row)
+                || cells::begins_file(row)
+            {
                 continue;
             }
-            let open = row
-                .iter()
-                .zip(&mut *evidence)
-                .zip(&self.layout.types)
-                .filter(|(_, it)| **it == ColumnType::Auto);
-            open.for_each(|((cell, evidence), _)| evidence.add(&String::from_utf8_lossy(cell)));
+            for ((cell, evidence), kind) in row.iter().zip(&mut *evidence).zip(&self.layout.types) {
+                if *kind == ColumnType::Auto {
+                    evidence.add(&String::from_utf8_lossy(cell));
+                }
+            }
+            for &index in &unseen {
+                if !evidence[index].has_text {
+                    let cell = String::from_utf8_lossy(&row[index]);
+                    evidence[index].add_untyped(self.unspaced(&cell), self.options.has_decimal_commas);
+                }
+            }
         }
         length
     }
 
     fn choose_types(&mut self, evidence: &[Evidence], receiver: &mut dyn Receiver) {
+        for (column, evidence) in self.columns.iter_mut().zip(evidence) {
+            column.has_text |= evidence.has_text;
+        }
         let columns = self.layout.types.iter_mut().zip(&self.columns).zip(evidence);
         for ((kind, column), evidence) in columns.filter(|((kind, _), _)| **kind == ColumnType::Auto) {
             let doubt;
@@ -244,9 +275,8 @@ fn take_rows(
         // A row has the number of its first line.
         receiver.skip(line_count(&bytes[taken..place.start]));
         value.clear();
-        match (!cells::is_empty(row, text))
-            .then(|| cells::write_object(table, row, text, &mut value, &mut warnings))
-        {
+        let has_data = !cells::is_empty(row, text) && !cells::repeats_header(table, row);
+        match has_data.then(|| cells::write_object(table, row, text, &mut value, &mut warnings)) {
             None => receiver.skip(1),
             Some(Ok(())) => {
                 warnings.drain(..).for_each(|warning| receiver.warn(Place::NextLine, &warning));

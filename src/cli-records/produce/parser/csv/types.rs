@@ -1,5 +1,6 @@
 //! `--types`: the type of each column, as it is given or as its cells show it.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 use std::net::Ipv4Addr;
 
@@ -115,6 +116,8 @@ pub(super) struct Evidence {
     ambiguous: u64,
     /// The first cell that does not even begin like a number, such as `N/A`.
     word: Option<String>,
+    /// Of a column without a type: whether a cell is sent as text.
+    pub(super) has_text: bool,
 }
 
 /// Why a column of numbers may not be what its user expects.
@@ -148,6 +151,18 @@ impl Evidence {
         {
             self.word = Some(cell.to_owned());
         }
+    }
+
+    /// For a column in which each cell has its own type.
+    pub(super) fn add_untyped(&mut self, cell: &str, has_decimal_commas: bool) {
+        if !cell.trim().is_empty() {
+            self.cells += 1;
+            self.has_text |= plain_number(cell, has_decimal_commas).is_none();
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.cells == 0
     }
 
     pub(super) fn choose(
@@ -193,6 +208,26 @@ pub(super) fn boolean(cell: &str) -> Option<&'static str> {
 #[inline]
 pub(super) fn is_integer(cell: &str) -> bool {
     cell.bytes().all(|byte| byte.is_ascii_digit() || byte == b'-') && is_plain_number(cell.as_bytes())
+}
+
+/// The JSON for a cell, if that is a number which keeps its digits and marks.
+#[inline]
+pub(super) fn plain_number(cell: &str, has_decimal_commas: bool) -> Option<Cow<'_, str>> {
+    let number = match has_decimal_commas.then(|| with_point(cell)).flatten() {
+        Some(number) => Cow::Owned(number),
+        // Beside decimal commas, a point separates thousands.
+        None if has_decimal_commas && cell.contains('.') => return None,
+        None => Cow::Borrowed(cell),
+    };
+    is_plain_number(number.as_bytes()).then_some(number)
+}
+
+/// `2.5` for `2,5`.
+pub(super) fn with_point(cell: &str) -> Option<String> {
+    let (whole, fraction) = cell.split_once(',')?;
+    let is_digits = |text: &str| !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
+    (is_digits(whole.strip_prefix('-').unwrap_or(whole)) && is_digits(fraction))
+        .then(|| format!("{whole}.{fraction}"))
 }
 
 /// The JSON for a cell such as `1,250.50`, unless it may be an identifier.
