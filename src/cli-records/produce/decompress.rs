@@ -27,8 +27,8 @@ const PIPE_BYTES: i32 = 1 << 20;
 pub(super) enum IfCompressed {
     /// Or refuse it, if it is neither gzip nor zstd.
     Decompress,
-    /// Keep the bytes, which may be a compressed first record, and warn if they are split.
-    Warn,
+    /// Keep the bytes, which is an error if they are split.
+    KeepWhole,
     Keep,
 }
 
@@ -39,7 +39,7 @@ impl IfCompressed {
         } else if args.decompress || syntax.expects_plain_lines {
             Self::Decompress
         } else {
-            Self::Warn
+            Self::KeepWhole
         }
     }
 }

@@ -1,16 +1,29 @@
-//! Detects byte-order marks, UTF-16, tar archives and binary files from the first bytes of an input.
+//! Detects byte-order marks, UTF-16, tar archives, binary files and indented JSON from the first bytes of an input.
 //!
 //! These heuristics apply only to input that is read as lines of text. With other delimiters, any bytes are valid.
 
+use klamm_cli_base::format::input::Splitter;
+use klamm_cli_base::output::Severity;
 use klamm_cli_base::text_file::{ByteOrderMark, unmarked_utf16};
 use klamm_types::shell_word;
 
+use super::parser::Syntax;
 use super::signatures::Compressed;
 
 /// The number of leading bytes that are examined.
 pub(super) const HEAD_BYTES: usize = 8 << 10;
 const TAR_MAGIC_AT: usize = 257;
 const TAR_MAGIC: &[u8] = b"ustar";
+/// The first bytes of common formats that have no lines.
+const FORMATS: [(&[u8], &str); 7] = [
+    (b"%PDF-", "PDF"),
+    (b"\x89PNG\r\n\x1a", "PNG"),
+    (b"\xff\xd8\xff", "JPEG"),
+    (b"\x7fELF", "ELF"),
+    (b"PAR1\x15", "Parquet"),
+    (b"Obj\x01", "Avro"),
+    (b"SQLite format 3\0", "SQLite"),
+];
 
 fn is_tar(head: &[u8]) -> bool {
     head.get(TAR_MAGIC_AT..).is_some_and(|rest| rest.starts_with(TAR_MAGIC))
@@ -64,12 +77,39 @@ fn has_wide_line_ends(head: &[u8]) -> bool {
     !head.contains(&b'\n') || head.chunks(2).any(|unit| unit == newline)
 }
 
-/// A warning for input that does not seem to be lines which end in `terminator`.
-pub(super) fn not_lines(name: &str, head: &[u8], terminator: Option<&[u8]>) -> Option<String> {
+/// What to say of an input that does not seem to be lines. It is misread only if that is evident, and no flag has asked for these
+/// bytes: a line may be binary.
+pub(super) fn examine_lines(name: &str, head: &[u8], syntax: &Syntax) -> Option<(Severity, String)> {
+    let is_default = syntax.expects_plain_lines && !matches!(syntax.splitter, Splitter::Format(_));
+    let severity = if is_default { Severity::Failure } else { Severity::Warning };
+    if let Some((_, format)) = FORMATS.iter().find(|(magic, _)| head.starts_with(magic)) {
+        let why = format!(
+            "{name} is a binary file ({format}), which has no lines; use -D '' to send it as one record"
+        );
+        return Some((severity, why));
+    }
     // Compressed data after the lines has a message of its own.
     let head = &head[..Compressed::among_lines(head, head.len()).map_or(head.len(), |(at, _)| at)];
-    let ends_in_newline = terminator.is_some_and(|end| end.ends_with(b"\n"));
-    not_text(name, head).or_else(|| returns_only(name, head).filter(|_| ends_in_newline))
+    if let Some(warning) = not_text(name, head) {
+        return Some((Severity::Warning, warning));
+    }
+    let ends_in_newline = syntax.terminator()?.ends_with(b"\n");
+    if ends_in_newline { Some((severity, returns_only(name, head)?)) } else { None }
+}
+
+/// The error for an input that begins with a JSON object or array of several lines.
+pub(super) fn indented_json(name: &str, head: &[u8]) -> Option<String> {
+    let head = head.strip_prefix(ByteOrderMark::Utf8.bytes()).unwrap_or(head);
+    let mut lines = head.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii).filter(|line| !line.is_empty());
+    let remedy = match (lines.next()?, lines.next()?) {
+        (b"{", [b'"', rest @ ..]) if rest.contains(&b':') => "'jq -c .' puts each object on one line",
+        (b"[" | b"[{", [b'{' | b'[' | b'"' | b'-' | b'0'..=b'9', ..]) => "'--json-array' sends its elements",
+        _ => return None,
+    };
+    Some(format!(
+        "{name} is JSON of several lines, but each line is taken as a record; {remedy}, and -D '' sends the whole input as \
+         one record"
+    ))
 }
 
 /// A warning for input that is clearly not text.
@@ -82,7 +122,7 @@ fn not_text(name: &str, head: &[u8]) -> Option<String> {
     let is_control = |byte: &&u8| byte.is_ascii_control() && !b"\t\n\r\x1b".contains(byte);
     let is_garbled =
         std::str::from_utf8(head).is_err() && head.iter().filter(is_control).count() > head.len() / 20;
-    (head.contains(&0) || is_garbled || head.starts_with(b"%PDF-")).then(|| {
+    (head.contains(&0) || is_garbled).then(|| {
         format!(
             "{name} looks binary but is being split into lines; use -D '' to send the file as one record, or -D \
              '\\0' to split it at NUL bytes"
@@ -90,12 +130,13 @@ fn not_text(name: &str, head: &[u8]) -> Option<String> {
     })
 }
 
-/// A warning for text whose lines end in `\r` only, as in spreadsheet exports for the classic Mac OS.
+/// The message for text whose lines end in `\r` only, as in spreadsheet exports for the classic Mac OS.
 fn returns_only(name: &str, head: &[u8]) -> Option<String> {
     let has_lines = head.trim_ascii().contains(&b'\r') && !head.contains(&b'\n');
     has_lines.then(|| {
         format!(
-            "the lines of {name} end in \\r alone, so they are read as one line; convert them with \"tr '\\r' '\\n'\""
+            "the lines of {name} end in \\r alone, so they would be one record; use -D '\\r', or convert them with \
+             \"tr '\\r' '\\n'\""
         )
     })
 }
@@ -107,7 +148,7 @@ mod tests {
     #[test]
     fn a_tar_archive_is_named_with_its_command() {
         let head = [&[0; TAR_MAGIC_AT][..], b"ustar  "].concat();
-        assert!(not_lines("in", &head, None).unwrap().contains("tar -xOf"));
+        assert!(not_text("in", &head).unwrap().contains("tar -xOf"));
     }
 
     #[test]

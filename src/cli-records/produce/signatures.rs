@@ -109,13 +109,13 @@ impl Compressed {
         format!("{} data follows plain lines, and is split into records without decompression", self.name)
     }
 
-    /// The warning for an input that is split as it is.
-    pub(super) fn warning(self, input: &str, file: Option<&str>) -> String {
+    /// The error for an input that would be split as it is.
+    pub(super) fn split_error(self, input: &str, file: Option<&str>) -> String {
         let remedy =
             if self.is_readable() { "--decompress".to_owned() } else { format!("'{}'", self.pipeline(file)) };
         format!(
-            "{input} is compressed with {} but is being split into records without decompression; use {remedy} to send \
-             its content, or -D '' to send it as one record",
+            "{input} is compressed with {} but is split into records without decompression; use {remedy} to send \
+             its content, -D '' to send it as one record, or --no-decompress if each record is compressed by itself",
             self.name
         )
     }

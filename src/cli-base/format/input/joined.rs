@@ -32,6 +32,21 @@ impl Joined {
         }
     }
 
+    /// `None` if the input of a record begins with a matching line. Otherwise, how many of its lines are neither blank nor
+    /// indented, as most of a stack trace is.
+    pub fn unmatched_lines(&self, mut input: &[u8]) -> Option<usize> {
+        if self.start.is_match(&input[..self.lines.find(input).unwrap_or(input.len())]) {
+            return None;
+        }
+        let mut count = 0;
+        while let [first, ..] = input {
+            count += usize::from(!first.is_ascii_whitespace());
+            let next = self.lines.find(input).map(|end| end + self.lines.delimiter.needle().len());
+            input = &input[next.unwrap_or(input.len())..];
+        }
+        Some(count)
+    }
+
     pub(super) fn take<'a>(&self, bytes: &'a [u8], is_last: bool) -> Take<'a> {
         let ending = self.lines.delimiter.needle();
         let (part, taken) = match self.find_end(bytes, is_last) {

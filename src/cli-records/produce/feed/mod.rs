@@ -13,6 +13,7 @@ use anyhow::{Context as _, bail, ensure};
 use indicatif::ProgressBar;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::format::input::RECORD_IDLE;
+use klamm_cli_base::output::Severity;
 use klamm_types::{ByteSize, plural};
 
 use self::first_time::Lookahead;
@@ -26,6 +27,9 @@ use super::source::{Source, Wake};
 
 /// How long `--json` waits for its first line before creating the topic anyway, for consumers that start early.
 const FIRST_LINE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// A program that has written its last line needs a moment to exit.
+const WRITER_EXIT_MS: u16 = 500;
 
 /// A program that writes this much after a signal is not shutting down.
 const DRAINED_BYTES_MAX: u64 = 64 << 20;
@@ -122,7 +126,7 @@ impl<'a> Feed<'a> {
             let sent = self.send_source(source);
             if sent.is_err() && !self.later_inputs.is_empty() && !self.sender.is_over() {
                 let later = plural(self.later_inputs.len() as u64, "later file");
-                self.sender.output().warn(format_args!("stopping at {name}, without reading {later}"));
+                self.sender.output().error(format_args!("stopping at {name}, without reading {later}"));
             }
             sent?;
         }
@@ -154,8 +158,6 @@ impl<'a> Feed<'a> {
 
     /// Fails if stdout was closed, unless the end of `source` is known, so that it can be finished.
     fn check_reader(&mut self, source: &Source) -> anyhow::Result<()> {
-        // A program that has written its last line needs a moment to exit.
-        const WRITER_EXIT_MS: u16 = 500;
         if !self.sender.has_lost_reader() {
             return Ok(());
         }
@@ -172,21 +174,25 @@ impl<'a> Feed<'a> {
     fn report_rest(&mut self, source: &Source) {
         let (rest, has_ended) = source.bytes();
         let place = self.sender.name(Place::AfterLastRecord);
-        let warning = if has_ended {
+        let (severity, what) = if has_ended {
             let (bytes, unit) = (plural(rest.len() as u64, "byte"), self.options.unit);
-            format!(
-                "{place}: an unfinished {unit} of {bytes} is not sent, since the signal may have cut it short"
-            )
+            let what = format!(
+                "an unfinished {unit} of {bytes} is not sent, since the signal may have cut it short"
+            );
+            (Severity::Failure, what)
         } else if self.drained_bytes >= DRAINED_BYTES_MAX {
             let limit = ByteSize(DRAINED_BYTES_MAX);
-            format!("{place}: the rest is not read, because '--drain' takes at most {limit} after a signal")
-        } else {
-            format!(
-                "{place}: the input has not ended, and what follows is not read; '--drain DURATION' sets how long it is \
-         read after a signal"
+            (
+                Severity::Failure,
+                format!("the rest is not read, because '--drain' takes at most {limit} after a signal"),
             )
+        } else {
+            let what = "the input has not ended, and what follows is not read; '--drain DURATION' sets how long it is read \
+                        after a signal";
+            // The signal has asked for an end, and the program may have nothing more to write.
+            (Severity::Warning, what.to_owned())
         };
-        self.sender.output().warn(warning);
+        self.sender.output().report(severity, format_args!("{place}: {what}"));
     }
 
     fn announce_terminal(&mut self, source: &Source) {
@@ -203,7 +209,8 @@ impl<'a> Feed<'a> {
         let bar = source.size.map(|size| self.sender.output().progress_bytes(size, &source.name));
         let bar = bar.unwrap_or_else(ProgressBar::hidden);
         let chooses_types = self.syntax.csv().is_some_and(|csv| csv.types.depend_on_cells());
-        let survey = chooses_types.then(|| self.survey(source.reopen()?)).flatten();
+        let has_own_types = self.syntax.csv().is_some() && self.options.encoders.value.is_none();
+        let survey = has_own_types.then(|| self.survey(source.reopen()?)).flatten();
         let size = source.size;
         let decompresses = self.if_compressed == IfCompressed::Decompress && !source.is_terminal;
         if decompresses && size.is_some() {
@@ -227,6 +234,9 @@ impl<'a> Feed<'a> {
         }
         let rejected = self.sender.rejected();
         let outcome = self.send_input(&mut input, counted);
+        if outcome.is_ok() && input.source.is_exhausted() {
+            input.parser.finish(&mut self.sender);
+        }
         if outcome.is_ok()
             && !input.source.is_exhausted()
             && self.drains(&input.source)

@@ -2,13 +2,17 @@
 
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, bail};
 use indicatif::ProgressBar;
+use klamm_cli_base::format::input::Splitter;
+use klamm_cli_base::output::Severity;
 use klamm_cli_base::text_file::{ByteOrderMark, Utf16Decoder};
 
-use super::{Feed, Input};
+use super::{Feed, Input, WRITER_EXIT_MS};
 use crate::produce::decompress::{IfCompressed, reject_nested};
-use crate::produce::encoding::{HEAD_BYTES, may_become_tar, not_lines, reject_tar, reject_utf16};
+use crate::produce::encoding::{
+    HEAD_BYTES, examine_lines, indented_json, may_become_tar, reject_tar, reject_utf16,
+};
 use crate::produce::parser::{Parser, Survey, Syntax, is_array};
 use crate::produce::session::Session;
 use crate::produce::signatures::Compressed;
@@ -33,7 +37,7 @@ impl Feed<'_> {
         input.source.decompress(ProgressBar::hidden()).with_context(|| input.source.name.clone())
     }
 
-    /// Reads a whole table for its types. It stops at the first problem, which the pass that sends it reports.
+    /// Reads as much of a table as its types depend on. It stops at the first problem, which the pass that sends it reports.
     pub(super) fn survey(&self, mut source: Source) -> Option<Survey> {
         if self.if_compressed == IfCompressed::Decompress {
             source.decompress(ProgressBar::hidden()).ok()?;
@@ -50,6 +54,7 @@ impl Feed<'_> {
             let length = parser.survey(bytes, is_last, &mut survey)?;
             source.consume(length);
             if is_last
+                || survey.is_complete
                 || self.sender.is_over()
                 || !source.fill(self.sender.input_bytes_max()).unwrap_or(false)
             {
@@ -91,7 +96,7 @@ impl Feed<'_> {
                     reject_nested(&source.name, bytes)?;
                 }
             } else if self.if_compressed != IfCompressed::Keep {
-                self.sender.warn_of_content(format.warning(&source.name, source.path()));
+                self.misread(source, &format.split_error(&source.name, source.path()))?;
             }
             return Ok(true);
         }
@@ -117,14 +122,34 @@ impl Feed<'_> {
         if splitter.reads_text() {
             let head = &bytes[..bytes.len().min(HEAD_BYTES)];
             reject_utf16(&source.name, head)?;
-            *array = structure.is_none() && is_array(head);
-            if let Some(warning) = not_lines(&source.name, head, self.syntax.terminator()) {
-                self.sender.warn_of_content(warning);
+            let takes_lines = matches!(splitter, Splitter::Delimited(_))
+                && matches!(self.syntax.terminator(), Some(b"\n" | b"\r\n"))
+                && !self.options.fields.keeps_lines();
+            if takes_lines && let Some(why) = indented_json(&source.name, head) {
+                self.misread(source, &why)?;
+            } else {
+                *array = structure.is_none() && is_array(head);
+            }
+            match examine_lines(&source.name, head, self.syntax) {
+                Some((Severity::Failure, why)) => self.misread(source, &why)?,
+                Some((severity, advice)) => self.sender.report_content(severity, &advice),
+                None => {}
             }
         }
         if mark == Some(ByteOrderMark::Utf8) {
             source.consume(ByteOrderMark::Utf8.bytes().len());
         }
         Ok(true)
+    }
+
+    /// Refuses an input that is not what its flags say. That of a running program is sent anyway, because it exists nowhere else.
+    fn misread(&mut self, source: &Source, why: &str) -> anyhow::Result<()> {
+        let is_stream = source.is_pipe || source.is_terminal;
+        if !is_stream || source.bytes().1 || source.closes_within(WRITER_EXIT_MS) {
+            bail!("{why}; nothing of it was sent");
+        }
+        self.sender
+            .report_content(Severity::Failure, &format!("{why}; it is sent anyway, since it has not ended"));
+        Ok(())
     }
 }

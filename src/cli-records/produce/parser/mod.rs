@@ -16,6 +16,9 @@ pub(super) use self::json_array::is_array;
 use super::error::SendError;
 use super::signatures::Compressed;
 
+/// So many lines before the first that fits `--record-start` are no banner, and not the rest of a stack trace.
+const UNMATCHED_LINES_MAX: usize = 50;
+
 /// How the command line says that input is to be read.
 pub(super) struct Syntax {
     pub(super) splitter: Splitter,
@@ -93,6 +96,11 @@ pub(super) trait Receiver {
 
     fn warn(&mut self, place: Place, warning: &str);
 
+    /// Input that is passed on, but evidently not as it was meant.
+    fn misread(&mut self, place: Place, why: &str) {
+        self.warn(place, why);
+    }
+
     /// The first line of an input that begins with compressed data. It is passed on like any other.
     fn compressed_line(&mut self, place: Place, format: Compressed);
 }
@@ -128,6 +136,8 @@ pub(super) struct Parser<'a> {
     is_lenient: bool,
     /// Until compressed data has been found.
     expects_plain_lines: bool,
+    /// With `--record-start`, the lines that have been joined although none has matched. `None` once one has, or after the error.
+    unmatched_lines: Option<usize>,
     state: State<'a>,
 }
 
@@ -150,6 +160,7 @@ impl<'a> Parser<'a> {
             syntax,
             is_lenient: is_lenient && syntax.splitter.reads_text(),
             expects_plain_lines: syntax.expects_plain_lines,
+            unmatched_lines: Some(0),
             state,
         }
     }
@@ -180,6 +191,32 @@ impl<'a> Parser<'a> {
                 Ok(self.check_rows(bytes, taken, receiver))
             }
             State::JsonArray(expected) => json_array::take(expected, bytes, is_last, receiver),
+        }
+    }
+
+    /// Call it when the whole input has been taken.
+    pub(super) fn finish(&mut self, receiver: &mut dyn Receiver) {
+        self.report_unmatched(1, receiver);
+    }
+
+    /// `record` is the input of one record, and `rest` is what follows it in the buffer.
+    fn check_record_start(&mut self, (record, rest): (&[u8], &[u8]), receiver: &mut dyn Receiver) {
+        let (Splitter::Joined(joined), Some(before)) = (&self.syntax.splitter, self.unmatched_lines) else {
+            return;
+        };
+        self.unmatched_lines = match joined.unmatched_lines(record) {
+            // A matching line has ended it.
+            _ if !rest.is_empty() => None,
+            Some(0 | 1) => Some(before),
+            count => count.map(|count| before + count),
+        };
+        self.report_unmatched(UNMATCHED_LINES_MAX, receiver);
+    }
+
+    fn report_unmatched(&mut self, lines_min: usize, receiver: &mut dyn Receiver) {
+        if self.unmatched_lines.take_if(|count| *count >= lines_min).is_some() {
+            let why = "'--record-start' fits no line, so all of them are joined; it must match the first line of each record";
+            receiver.misread(Place::Input, why);
         }
     }
 
@@ -296,6 +333,7 @@ impl<'a> Parser<'a> {
                     }
                     receiver.record(&mut record, &rest[..length])?;
                     receiver.skip(splitter.further_lines(&rest[..length]));
+                    self.check_record_start(rest.split_at(length), receiver);
                     if is_empty_whole {
                         break;
                     }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use klamm_cli_base::output::message_time;
+use klamm_cli_base::output::{Severity, message_time};
 use klamm_types::{MessageLimit, duration_of_ms, print_duration};
 
 use crate::produce::line_time::LineTime;
@@ -47,7 +47,7 @@ pub(in crate::produce) struct Lines {
     /// For lines that get the current time, which a warning about another log must not hide.
     current_time_limit: MessageLimit,
     /// Until they are taken.
-    warnings: VecDeque<String>,
+    warnings: VecDeque<(Cause, String)>,
     given_tips: Vec<&'static str>,
 }
 
@@ -55,7 +55,7 @@ impl Lines {
     /// Counts a line that is sent anyway. `effect` completes "such lines are sent anyway".
     pub(super) fn add(&mut self, lack: &Lack, effect: &str) {
         if self.admit(lack.cause, 1) {
-            self.warn(&lack.why, effect, lack.tip);
+            self.warn(lack.cause, &lack.why, effect, lack.tip);
         }
     }
 
@@ -70,15 +70,20 @@ impl Lines {
         if waited_ms >= LONG_WAIT_MS && (now_ms - self.long_wait_warned_ms).abs() >= LONG_WAIT_MS {
             self.long_wait_warned_ms = now_ms;
             let waited = print_duration(duration_of_ms(waited_ms));
-            self.warn(&format!("{}; no line has had a time for {waited}", lack.why), effect, lack.tip);
+            self.warn(
+                lack.cause,
+                &format!("{}; no line has had a time for {waited}", lack.why),
+                effect,
+                lack.tip,
+            );
         } else if is_due {
-            self.warn(&lack.why, effect, lack.tip);
+            self.warn(lack.cause, &lack.why, effect, lack.tip);
         }
     }
 
     pub(super) fn add_rejected_times(&mut self, count: u64, why: &str, effect: &str) {
         if self.admit(Cause::RejectedTime, count) {
-            self.warn(why, effect, Some(ZONE_REMEDY));
+            self.warn(Cause::RejectedTime, why, effect, Some(ZONE_REMEDY));
         }
     }
 
@@ -88,9 +93,9 @@ impl Lines {
         self.limits[cause as usize].admit(message_time())
     }
 
-    fn warn(&mut self, why: &str, effect: &str, tip: Option<&'static str>) {
+    fn warn(&mut self, cause: Cause, why: &str, effect: &str, tip: Option<&'static str>) {
         let warning = self.with_tips(format!("{why}; such lines are sent anyway, {effect}"), tip);
-        self.warnings.push_back(warning);
+        self.warnings.push_back((cause, warning));
     }
 
     /// Appends the tips that have not been given yet.
@@ -108,9 +113,12 @@ impl Lines {
         message
     }
 
+    /// Input that `expects_misfits` may have lines without a key or time, but a time that is replaced is always a change.
     #[inline]
-    pub(in crate::produce) fn take_warning(&mut self) -> Option<String> {
-        self.warnings.pop_front()
+    pub(in crate::produce) fn take_message(&mut self, expects_misfits: bool) -> Option<(Severity, String)> {
+        let (cause, message) = self.warnings.pop_front()?;
+        let is_expected = expects_misfits && cause != Cause::RejectedTime;
+        Some((if is_expected { Severity::Warning } else { Severity::Failure }, message))
     }
 
     pub(super) fn count(&self, cause: Cause) -> u64 {

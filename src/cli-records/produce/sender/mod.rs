@@ -33,7 +33,7 @@ use klamm_cli_base::exit::is_signalled;
 use klamm_cli_base::format::input::Delimited;
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::format::{InputRecord, seconds_warning};
-use klamm_cli_base::output::{Output, warn_directly};
+use klamm_cli_base::output::{Output, Severity, warn_directly};
 use klamm_client::{
     AppendError, Bootstrap, Delivery, DeliveryCause, InvalidRecords, Mark, NewRecord, Producer,
     ProducerOptions, TopicHandle,
@@ -214,9 +214,12 @@ impl<'a> Sender<'a> {
     }
 
     /// Says why the current input does not seem to be lines of text.
-    pub(super) fn warn_of_content(&mut self, warning: String) {
+    pub(super) fn report_content(&mut self, severity: Severity, message: &str) {
         self.warnings.counts_returns = false;
-        self.output.warn(warning);
+        match severity {
+            Severity::Warning => self.output.warn(message),
+            _ => self.reporter.misread(message, self.output),
+        }
     }
 
     /// Call it before each block of input.
@@ -485,8 +488,8 @@ impl<'a> Sender<'a> {
         let of_time =
             record.timestamp_ms.filter(|_| is_due).and_then(|time_ms| options.fields.time_warning(time_ms));
         self.warnings.has_told_of_seconds |= of_time.is_some();
-        while let Some(warning) = self.lines.take_warning() {
-            self.warn(Place::NextLine, &warning);
+        while let Some((severity, message)) = self.lines.take_message(options.fields.keeps_lines()) {
+            self.output.report(severity, format_args!("{}: {message}", self.reporter.name(Place::NextLine)));
         }
         of_time.inspect(|warning| self.warn(Place::NextLine, warning));
         Ok(Ok(()))
@@ -656,6 +659,10 @@ impl Receiver for Sender<'_> {
 
     fn warn(&mut self, place: Place, warning: &str) {
         self.output.warn(format_args!("{}: {warning}", self.reporter.name(place)));
+    }
+
+    fn misread(&mut self, place: Place, why: &str) {
+        self.reporter.misread(&format!("{}: {why}", self.reporter.name(place)), self.output);
     }
 
     fn compressed_line(&mut self, place: Place, format: Compressed) {

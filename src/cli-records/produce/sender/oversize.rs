@@ -25,7 +25,8 @@ pub(in crate::produce) struct SizeLimit {
     expansion: usize,
     /// `--json` and `-f` are used to copy topics, so they use the topic's limit unless `max.request.size` is set.
     pub(super) follows_topic: bool,
-    is_csv: bool,
+    /// What follows the error, if a mistake in the syntax can make a record large.
+    cause: &'static str,
 }
 
 impl SizeLimit {
@@ -38,7 +39,11 @@ impl SizeLimit {
             expansion: if is_copy || is_indented || has_schema { EXPANSION_MAX } else { 1 },
             follows_topic: is_copy
                 && options.request_bytes_max == ProducerOptions::default().request_bytes_max,
-            is_csv: matches!(syntax.structure, Some(Structure::Csv(_))),
+            cause: match (&syntax.structure, &syntax.splitter) {
+                (Some(Structure::Csv(_)), _) => "; perhaps a quote is never closed",
+                (_, Splitter::Joined(_)) => "; perhaps '--record-start' does not fit its lines",
+                _ => "",
+            },
         }
     }
 
@@ -67,7 +72,7 @@ impl SizeLimit {
             if is_whole { "" } else { "more than " },
             self.record_bytes,
             if self.follows_topic { "max.message.bytes" } else { "max.request.size" },
-            if self.is_csv { "; perhaps a quote is never closed" } else { "" }
+            self.cause
         )
     }
 

@@ -73,8 +73,8 @@ pub(super) struct Reporter {
     denied: HashMap<Arc<str>, MessageLimit>,
     /// The topic and size of the largest record that was too large.
     oversize: Option<(String, usize)>,
-    /// Whether compressed data has been taken for lines.
-    has_compressed_lines: bool,
+    /// Whether input has been sent that was evidently meant otherwise, such as compressed data as lines.
+    has_misread: bool,
     /// Whether one transaction covers the whole input.
     is_all_or_nothing: bool,
     /// The fatal error that halted the producer.
@@ -132,22 +132,27 @@ impl Reporter {
     }
 
     pub(super) fn has_failures(&self) -> bool {
-        self.failed > 0 || (self.has_compressed_lines && self.is_all_or_nothing)
+        self.failed > 0 || (self.has_misread && self.is_all_or_nothing)
     }
 
     pub(super) fn has_errors(&self) -> bool {
-        self.failed > 0 || self.has_compressed_lines
+        self.failed > 0 || self.has_misread
     }
 
-    /// Reports compressed data among lines. The input goes on, because a program may be writing to it.
+    /// The input goes on, because a program may be writing to it. A transaction that covers all of it is aborted.
+    pub(super) fn misread(&mut self, message: &str, output: &mut Output) {
+        self.has_misread = true;
+        output.error(message);
+    }
+
+    /// Reports compressed data among lines.
     pub(super) fn compressed_line(&mut self, place: Place, format: Compressed, output: &mut Output) {
-        self.has_compressed_lines = true;
         let remedy = if self.is_all_or_nothing {
             "name each file instead of joining them"
         } else {
             "the plain lines were sent, so send only the compressed files again, and name each instead of joining them"
         };
-        output.error(format_args!("{}: {}; {remedy}", self.name(place), format.among_lines_error()));
+        self.misread(&format!("{}: {}; {remedy}", self.name(place), format.among_lines_error()), output);
     }
 
     /// Whether lines have been rejected since the last commit, and none was sent.

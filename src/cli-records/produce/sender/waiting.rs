@@ -128,8 +128,9 @@ impl Sender<'_> {
             }
             Event::Notice(ProducerNotice::TimestampsReplaced { tags, why }) => {
                 self.lines.add_rejected_times(tags.len() as u64, &why, self.lines.time.describe());
-                if let Some((warning, tag)) = self.lines.take_warning().zip(tags.iter().next()) {
-                    self.output.warn(format_args!("{}: {warning}", self.reporter.name_of(tag)));
+                let message = self.lines.take_message(self.options.fields.keeps_lines());
+                if let Some(((severity, message), tag)) = message.zip(tags.iter().next()) {
+                    self.output.report(severity, format_args!("{}: {message}", self.reporter.name_of(tag)));
                 }
             }
         }

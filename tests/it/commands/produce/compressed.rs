@@ -93,9 +93,10 @@ fn a_line_that_begins_like_a_signature_leaves_an_open_pipe() {
 }
 
 #[test]
-fn other_delimiters_and_a_flag_keep_the_bytes() {
+fn the_bytes_are_kept_in_one_record_or_with_a_flag() {
     let dir = LogDir::new();
-    assert!(dir.produce(&["t", "-D", "\\n--\\n"], GZIP).contains("use --decompress"));
+    assert!(dir.klamm(&["produce", "t", "-D", "\\n--\\n"], GZIP).failed(1).contains("use --decompress"));
+    assert_eq!(dir.produce(&["t", "-D", "\\n--\\n", "--no-decompress"], GZIP), "");
     for arguments in [&["t", "--no-decompress"][..], &["t", "-D", ""], &["t", "-f", "%v"]] {
         assert_eq!(dir.produce(arguments, GZIP), "", "{arguments:?}");
     }

@@ -33,17 +33,25 @@ fn a_mark_is_skipped_before_lines_and_before_a_format_that_begins_with_digits() 
 }
 
 #[test]
-fn binary_files_are_sent_as_lines_with_one_warning() {
+fn binary_lines_are_sent_with_one_warning() {
     let dir = LogDir::new();
-    for input in [&b"\x1f\x8b\0\0a\r\nb"[..], b"\x89PNG\r\n\x1a\0"] {
-        let message = dir.produce(&["t"], input);
-        assert!(message.contains("binary") && message.lines().count() == 1, "{message}");
-        assert_eq!(dir.produce(&["whole", "-D", ""], input), "");
+    let input = b"\x1f\x8b\0\0a\r\nb";
+    let message = dir.produce(&["t"], input);
+    assert!(message.contains("binary") && message.lines().count() == 1, "{message}");
+    assert_eq!(dir.produce(&["whole", "-D", ""], input), "");
+    assert_eq!(dir.consume("t", "%o"), "01");
+}
+
+#[test]
+fn a_file_that_evidently_has_no_lines_is_refused() {
+    let dir = LogDir::new();
+    for (input, words, delimiter) in [(&b"\x89PNG\r\n\x1a\0"[..], "PNG", ""), (b"a\rb\r", "\\r alone", "\\r")]
+    {
+        let message = dir.klamm(&["produce", "t"], input).failed(1);
+        assert!(message.contains(words) && message.lines().count() == 1, "{message}");
+        assert_eq!(dir.produce(&["other", "-D", delimiter], input), "");
     }
-    assert_eq!(dir.consume("t", "%o"), "0123");
-    let message = dir.produce(&["t"], b"a\rb\r");
-    assert!(message.contains("\\r alone") && message.lines().count() == 1, "{message}");
-    assert_eq!(dir.produce(&["t", "-D", "\\r"], b"a\rb\r"), "");
+    assert_eq!([dir.consume("t", "%o"), dir.consume("other", "%o")], ["", "012"]);
 }
 
 #[test]

@@ -69,11 +69,13 @@ fn a_failed_expression_is_an_error_with_its_reason_and_tips_are_given_once() {
 }
 
 #[test]
-fn a_default_replaces_a_failed_expression_with_a_warning_and_a_missing_field_without() {
+fn a_default_replaces_a_failed_expression_with_an_error_and_a_missing_field_without() {
     let dir = LogDir::new();
     let arguments = ["t", FAILING[0], FAILING[1], "-k", "none", "--timestamp", "now"];
     assert_eq!(dir.produce(&arguments, b"{}\n{\"u\":null,\"t\":null}\n"), "");
-    let message = dir.produce(&arguments, "{\"u\":5,\"t\":7}\n".repeat(2).as_bytes());
+    let message = dir
+        .klamm(&[&["produce"][..], &arguments].concat(), "{\"u\":5,\"t\":7}\n".repeat(2).as_bytes())
+        .failed(1);
     let counts = ["cannot use 5", "key of -k", "cannot use 7", "time of --timestamp", "failed for 2 lines"];
     assert_eq!(counts.map(|words| message.matches(words).count()), [1, 1, 1, 1, 2], "{message}");
     assert_eq!(dir.consume("t", "%k|"), "none|".repeat(4));
@@ -105,7 +107,8 @@ fn every_reader_gives_the_reason_of_a_failed_expression() {
         let output = dir.klamm(&Vec::from_iter(line.split(' ')), b"");
         assert_eq!(output.err.matches("cannot index 5").count(), 1, "{line}: {output:?}");
     }
-    assert_eq!(dir.consume("t", "%s{.a.b}|"), "||");
+    let output = dir.klamm(&["consume", "t", "-e", "-f", "%s{.a.b}|"], b"");
+    assert_eq!((output.code, &*output.out), (Some(1), "||"));
 }
 
 #[test]
@@ -113,9 +116,13 @@ fn a_header_gets_the_first_time_that_the_topic_accepts_unless_there_is_a_default
     let dir = LogDir::new();
     let input = b"#\n{\"t\":9000000000}\n{\"t\":2}\n";
     let flags = ["--parse=json", "--timestamp-field=.t"];
-    assert!(dir.produce(&["t", flags[0], flags[1]], input).contains("with the time of the first dated line"));
+    assert!(
+        dir.klamm(&["produce", "t", flags[0], flags[1]], input)
+            .failed(1)
+            .contains("with the time of the first dated line")
+    );
     assert_eq!(dir.consume("t", "%T|"), "2000|2000|2000|");
-    dir.produce(&["default", flags[0], flags[1], "--timestamp=1"], input);
+    dir.klamm(&["produce", "default", flags[0], flags[1], "--timestamp=1"], input).failed(1);
     assert_eq!(dir.consume("default", "%T|"), "1000|1000|2000|");
 }
 

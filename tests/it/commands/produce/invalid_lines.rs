@@ -8,7 +8,8 @@ use super::words;
 use crate::support::random::Random;
 use crate::support::{CommandOutput, Server, klamm, run};
 
-const CRASH: &str = "{\"t\":1700000000}\npanic: nil map\n\n{\"t\":\"2099-01-01\"}\n{\"t\":1700000009}\n";
+const CRASH: &str =
+    "{\"t\":1700000000}\npanic: nil map\n\n{\"t\":\"2099-01-01T00:00Z\"}\n{\"t\":1700000009}\n";
 const CRASH_TIMES: &str = "1700000000000 1700000000000 1700000000000 1700000000000 1700000009000 ";
 
 /// A working directory with `a.log`, and the target of its commands.
@@ -41,9 +42,12 @@ impl Site {
     #[track_caller]
     fn ship(&self, flags: &str, good: u64, bad: u64) -> CommandOutput {
         let line = format!("produce t --resume a.log {flags}");
-        let row = &self.run(&format!("{line} --dry-run --json")).json()[0];
+        let preview = self.run(&format!("{line} --dry-run --json"));
+        let row: serde_json::Value = serde_json::from_str(&preview.out).unwrap();
         assert_eq!([&row["records_to_send"], &row["bad_lines"]], [good, bad], "{flags}");
-        self.run(&line)
+        let shipped = self.run(&line);
+        assert!(preview.code == Some(0) || preview.code == shipped.code, "{preview:?} {shipped:?}");
+        shipped
     }
 }
 
@@ -55,13 +59,13 @@ fn a_shipper_and_parse_json_keep_a_panic_and_a_future_line_with_the_time_before(
         piped.run("produce t a.log --timestamp-field .t --parse json"),
     ];
     for (site, ended) in [shipped, piped].iter().zip(ended) {
-        let said = ended.failed(0);
+        let said = ended.failed(1);
         assert!(said.contains("a.log:2") && said.contains("a.log:4: its timestamp 2099"), "{said}");
         assert_eq!([site.values(), site.times()], [CRASH, CRASH_TIMES]);
         assert!(site.run("consume t -e --jq .t").failed(1).contains("--parse json"));
         assert_eq!(
             site.run("consume t -e --jq .t --parse json").succeeded(),
-            "1700000000\n2099-01-01\n1700000009\n"
+            "1700000000\n2099-01-01T00:00Z\n1700000009\n"
         );
     }
 }
@@ -77,7 +81,7 @@ fn a_shipper_that_may_not_read_the_limits_learns_them_from_the_broker() {
         site.run(&format!("acls allow User:ANONYMOUS {right} topic:t")).succeeded();
     }
     site.run("configs get topic:t").failed(1);
-    assert!(site.ship("--timestamp-field .t", 5, 0).failed(0).contains("a.log:4: its timestamp"));
+    assert!(site.ship("--timestamp-field .t", 5, 0).failed(1).contains("a.log:4: its timestamp"));
     assert_eq!([site.values(), site.times()], [CRASH, CRASH_TIMES]);
 }
 

@@ -21,7 +21,7 @@ fn signalled(dir: &LogDir, flags: &str) -> Process {
 
 #[test]
 fn a_pipe_is_read_to_its_end_except_for_a_torn_line() {
-    for (flags, code) in [("", 130), ("--transactional-id x --commit-every 1000", 0)] {
+    for (flags, code) in [("", 130), ("--transactional-id x --commit-every 1000", 1)] {
         let dir = LogDir::new();
         let mut producer = signalled(&dir, &format!("--drain 1h {flags}"));
         producer.write("after\ntor");

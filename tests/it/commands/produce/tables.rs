@@ -125,10 +125,47 @@ fn a_single_column_comes_back_with_its_semicolons_and_blank_cells() {
 }
 
 #[test]
-fn a_repeated_header_is_pointed_out() {
-    let output = LogDir::new().klamm(&["produce", "t", "--csv"], b"a,b\n1,2\na,b\n3,4\n");
-    assert!(
-        output.code == Some(0) && output.err.contains("stdin:3: the row repeats the header"),
-        "{output:?}"
-    );
+fn a_pattern_that_fits_no_line_is_an_error_but_a_banner_is_not() {
+    let dir = LogDir::new();
+    let lines = |count: usize| String::from_iter((0..count).map(|number| format!("{number}\n")));
+    let arguments = ["produce", "t", "--record-start", "^E "];
+    for count in [2, 300] {
+        let said = dir.klamm(&arguments, lines(count).as_bytes()).failed(1);
+        assert_eq!(said.matches("fits no line").count(), 1, "{said}");
+    }
+    for input in
+        [lines(300) + "E one\n", format!("E one\n{}", lines(300)), "  at a\n  at b\n".to_owned(), lines(1)]
+    {
+        assert_eq!(dir.produce(&arguments[1..], input.as_bytes()), "");
+    }
+    let log = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&log, lines(300)).unwrap();
+    let shipping = [&arguments[..], &["--resume", "--flush=0", log.path().to_str().unwrap()]].concat();
+    assert!(dir.klamm(&shipping, b"").failed(1).contains("fits no line"));
+}
+
+const INDENTED: &str = "{\n  \"a\": 1\n}\n";
+
+#[test]
+fn indented_json_is_refused_once_unless_a_flag_says_how_to_read_it() {
+    let dir = LogDir::new();
+    for flags in [&[][..], &["--key-field", ".a"]] {
+        let said = dir.klamm(&[&["produce", "t"], flags].concat(), INDENTED.as_bytes()).failed(1);
+        assert!(said.contains("jq -c .") && said.contains("-D ''") && said.lines().count() == 1, "{said}");
+    }
+    assert_eq!(dir.consume("t", "%o"), "");
+    for flags in [["-D", ""], ["--record-start", "^[{]"], ["-f", "%v\\n"]] {
+        dir.produce(&[&["t"][..], &flags].concat(), INDENTED.as_bytes());
+    }
+    assert_eq!(dir.consume("t", "%o"), "01234");
+}
+
+#[test]
+fn a_running_program_that_begins_with_indented_json_loses_no_line() {
+    let dir = LogDir::new();
+    let mut producer = Process::with_input(&mut dir.command(&["produce", "t"]), INDENTED);
+    producer.wait_for_log("jq -c .");
+    producer.write("later\n");
+    producer.finish().failed(1);
+    assert_eq!(dir.consume("t", "%v\\n"), format!("{INDENTED}later\n"));
 }

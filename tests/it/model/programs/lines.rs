@@ -13,7 +13,7 @@ pub fn compare(
 ) -> Result<Option<usize>, &'static str> {
     let (timed_out, rejected): (Vec<&str>, Vec<&str>) = messages
         .lines()
-        .filter(|line| line.starts_with("error"))
+        .filter(|line| line.starts_with("error") && !line.contains("are sent anyway"))
         .partition(|line| line.contains("not acknowledged within"));
     let mut unnamed: usize = rejected.iter().filter_map(|line| number_after(line, "… and ")).sum();
     let (timed_out, rejected) = (named_lines(&timed_out), named_lines(&rejected));

@@ -32,6 +32,8 @@ pub struct World {
     address: String,
     pipeline: Option<Pipeline>,
     has_other_writer: bool,
+    /// Whether the topic has rejected the time of a line.
+    has_future_time: bool,
     /// How many pipelines have been started, and how many commands they have got.
     runs: u32,
     commands: u32,
@@ -44,7 +46,16 @@ impl World {
         let mut shell = shell.unwrap_or_else(|| Shell::start(binary));
         shell.must(PROGRAM).unwrap();
         let address = format!("127.0.0.1:{}", free_port());
-        Self { shell, has_small_disk, address, pipeline: None, has_other_writer: false, runs: 0, commands: 0 }
+        Self {
+            shell,
+            has_small_disk,
+            address,
+            pipeline: None,
+            has_other_writer: false,
+            has_future_time: false,
+            runs: 0,
+            commands: 0,
+        }
     }
 
     pub fn step(&mut self, step: &Step) -> Result<(), Violation> {
@@ -58,6 +69,7 @@ impl World {
                 self.tell(r#"log "$(lines 1; echo "panic: $step"; seq -f "  at f$step:%.0f" 12)""#)
             }
             Step::WrongClock(by) => {
+                self.has_future_time |= by.starts_with('+') && pipeline.format != Format::Plain;
                 self.tell(&format!(r#"log "$(i=a lines 40; lines 1 "{by}"; i=b lines 40)""#))
             }
             Step::Settle => self.settle(),
@@ -249,8 +261,9 @@ impl World {
         let ended = self.shell.run(&format!("{line}; exec 3>&-; wait $writer"))?;
         let missing = self.missing_lines()?;
         self.require(missing.is_some(), "lines are missing and not reported")?;
-        let has_failed =
-            missing != Some(0) || self.shell.read("klamm.log").contains("may still have been written");
+        let has_failed = std::mem::take(&mut self.has_future_time)
+            || missing != Some(0)
+            || self.shell.read("klamm.log").contains("may still have been written");
         self.require(ended.code == code.unwrap_or(has_failed.into()), "the exit code is wrong")?;
         self.end_other_writer(false)?;
         if self.has_broker() {
