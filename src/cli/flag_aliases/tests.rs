@@ -150,6 +150,14 @@ fn a_time_is_not_directed_to_a_flag_that_names_a_source() {
 }
 
 #[test]
+fn a_range_of_lines_is_not_directed_to_the_flag_that_delays_them() {
+    for flag in ["--since", "--from", "--from-end", "--from-start", "--until", "--start-time"] {
+        let error = answer(&mut crate::command(), &format!("produce t --follow a.log {flag}")).unwrap_err();
+        assert!(!error.contains("'--at"), "{error}");
+    }
+}
+
+#[test]
 fn only_a_typing_mistake_has_a_similar_name() {
     let mut tree = crate::command();
     for guess in [

@@ -87,7 +87,9 @@ fn for_flag(command: &Command, flag: &str) -> Vec<String> {
     }
     let mut meant: Vec<&Arg> = Vec::new();
     for arg in targets(FLAGS, flag).filter_map(|target| find_argument(command, target)) {
-        if !arg.is_hide_set() && !meant.contains(&arg) {
+        // Elsewhere it selects records by their time, which is what its synonyms mean.
+        let is_delay = path_of(command) == "produce" && arg.get_long() == Some("at");
+        if !arg.is_hide_set() && !is_delay && !meant.contains(&arg) {
             meant.push(arg);
         }
     }

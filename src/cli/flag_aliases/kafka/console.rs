@@ -77,6 +77,8 @@ pub(super) fn formatter(given: &[Given]) -> Result<Vec<String>, String> {
     const ADVICE: &str = "'-f FORMAT' prints any field, and '--schemas URL' decodes with a schema registry";
     let properties = Properties::parse(given, ADVICE)?;
     match given.iter().rfind(|(flag, _)| flag == "--formatter").map(|(_, class)| class_name(class)) {
+        // These ask for what is printed anyway, and so leave the format to other flags.
+        None | Some("DefaultMessageFormatter") if properties.0.is_empty() => return Ok(Vec::new()),
         None | Some("DefaultMessageFormatter") => {}
         Some(class) if DECODERS.contains(&class) => {
             return Ok(vec!["--decode".to_owned(), "--key-delimiter=\t".to_owned()]);
