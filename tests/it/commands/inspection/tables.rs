@@ -30,7 +30,7 @@ const TABLES: &[&str] = &[
     "acls can anna read topic:t",
     "acls list",
     "acls of anna",
-    "acls revoke anna --all",
+    "acls revoke anna",
     "audit audit --all",
     "backup safe",
     "backup safe --status",
