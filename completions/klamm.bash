@@ -1645,7 +1645,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__cluster__subcmd__nodes)
-            opts="-b -F -X -h --fail-if-fenced --programs --json --bootstrap --timeout --command-config --help"
+            opts="-b -F -X -h --fail-if-fenced --json --bootstrap --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -2647,7 +2647,7 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__get)
-            opts="-a -A -p -f -D -K -Z -R -b -d -F -X -h --table --all --all-partitions --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --raw-input --parse --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
+            opts="-a -p -f -D -K -Z -R -b -d -F -X -h --table --all --partitions --partitioner --key-encoding --format --delimiter --key-delimiter --null --json --json-values --jq --csv --columns --align --separator --decimal-comma --bom --raw --schema --message --key-schema --key-message --union-branches --legacy-encoding --no-schemas --raw-input --parse --uncommitted --schemas --schemas-user --time-zone --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 2 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
@@ -5175,20 +5175,12 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__alter)
-            opts="-e -p -b -d -F -X -h --regex --internal --partitions --replica-assignment --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
+            opts="-p -b -d -F -X -h --internal --partitions --replica-assignment --dry-run --validate-only --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
-                --regex)
-                    COMPREPLY=()
-                    return 0
-                    ;;
-                -e)
-                    COMPREPLY=()
-                    return 0
-                    ;;
                 --partitions)
                     COMPREPLY=()
                     return 0
@@ -5311,17 +5303,13 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__delete)
-            opts="-e -b -d -F -X -h --regex --internal --execute --dry-run --if-exists --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --internal --regex --execute --dry-run --if-exists --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
                 --regex)
-                    COMPREPLY=()
-                    return 0
-                    ;;
-                -e)
                     COMPREPLY=()
                     return 0
                     ;;
@@ -5365,20 +5353,12 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__describe)
-            opts="-e -b -d -F -X -h --regex --internal --under-replicated --unavailable --offline --at-min-isr --under-min-isr --fail-if-any --json --bootstrap --dir --timeout --command-config --help"
+            opts="-b -d -F -X -h --internal --under-replicated --unavailable --offline --at-min-isr --under-min-isr --fail-if-any --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
-                --regex)
-                    COMPREPLY=()
-                    return 0
-                    ;;
-                -e)
-                    COMPREPLY=()
-                    return 0
-                    ;;
                 --bootstrap)
                     COMPREPLY=()
                     return 0
@@ -5419,20 +5399,12 @@ _klamm() {
             return 0
             ;;
         klamm__subcmd__topics__subcmd__list)
-            opts="-e -l -b -d -F -X -h --regex --internal --long --json --bootstrap --dir --timeout --command-config --help"
+            opts="-l -b -d -F -X -h --internal --long --json --bootstrap --dir --timeout --command-config --help"
             if [[ ${cur} == -* || ${COMP_CWORD} -eq 3 ]] ; then
                 COMPREPLY=( $(compgen -W "${opts}" -- "${cur}") )
                 return 0
             fi
             case "${prev}" in
-                --regex)
-                    COMPREPLY=()
-                    return 0
-                    ;;
-                -e)
-                    COMPREPLY=()
-                    return 0
-                    ;;
                 --bootstrap)
                     COMPREPLY=()
                     return 0

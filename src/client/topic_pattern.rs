@@ -70,7 +70,10 @@ mod tests {
             ("p*o*-*", "prod-eu"),
         ] {
             let pattern: TopicPattern = text.parse().unwrap();
-            assert_eq!(Vec::from_iter(names.into_iter().filter(|it| pattern.is_match(it))).join(" "), expected);
+            assert_eq!(
+                Vec::from_iter(names.into_iter().filter(|it| pattern.is_match(it))).join(" "),
+                expected
+            );
         }
         for text in ["^(", "prod*:0", "a|b*"] {
             assert!(text.parse::<TopicPattern>().is_err(), "{text}");

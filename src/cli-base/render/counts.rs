@@ -170,7 +170,8 @@ impl Counter {
                 Ok(Err(why)) => problems.failed.add(input, || why),
                 Err(error @ QueryError::NotJson) => {
                     // A group counts the record as one without the field, but a statistic leaves it out.
-                    let kind = if index < self.by.len() { &mut problems.misfits } else { &mut problems.failed };
+                    let kind =
+                        if index < self.by.len() { &mut problems.misfits } else { &mut problems.failed };
                     kind.add(input, || format!("{error}; {NOT_JSON_REMEDY}"));
                 }
                 Err(error @ QueryError::Misfit) => problems.misfits.add(input, || error.to_string()),

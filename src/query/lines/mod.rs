@@ -320,7 +320,7 @@ mod tests {
             ("logfmt", r#"a=1 b="x \"y\" \u00e4" c d= "#),
         ] {
             for text in (0..=line.len()).filter_map(|length| json(format, &line[..length])) {
-                assert!(scan::is_valid(text.as_bytes(), 3), "{text}");
+                assert!(scan::is_valid(text.as_bytes(), 4), "{text}");
             }
         }
     }

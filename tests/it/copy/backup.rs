@@ -185,7 +185,8 @@ fn what_the_source_deletes_is_kept_and_a_gap_is_reported() {
         [scene.saved("old.1.t"), scene.saved("gone"), scene.saved("t")],
         [old, gone, scene.given("t")]
     );
-    assert_eq!(on(scene.dir(), "consume trimmed -e").succeeded(), "0\n1\n2\n3\n7\n8\n");
+    let trimmed = on(scene.dir(), "consume trimmed -e");
+    assert_eq!((trimmed.code, trimmed.out.as_str()), (Some(3), "0\n1\n2\n3\n7\n8\n"));
     assert!(
         !on(scene.dir(), "groups list").succeeded().contains("classic"),
         "the offsets were those of the old topic"
@@ -369,7 +370,8 @@ fn records_that_were_lost_together_with_the_empty_batch_of_a_gap_are_reported() 
     run(klamm().args(["verify", "--repair"]).arg(scene.dir())).succeeded();
     assert!(scene.back_up(&["u"]).failed(1).contains("offsets 4 to 5"));
     scene.back_up(&["u", "--cut"]).failed(3);
-    assert_eq!(on(scene.dir(), "consume u -e").succeeded(), "0\n1\n4\n5\n6\n7\n");
+    let read = on(scene.dir(), "consume u -e");
+    assert_eq!((read.code, read.out.as_str()), (Some(3), "0\n1\n4\n5\n6\n7\n"));
 }
 
 #[test]

@@ -44,7 +44,8 @@ fn groups_are_combinations_and_have_statistics() {
 fn a_bare_word_is_a_field_of_an_object() {
     let home = tempfile::tempdir().unwrap();
     let target = Target::dir(home.path());
-    let record = r#"{"level":"info","status-code":200,"end":1,"log.level":"a","user":{"id":7},"ms":2,"type":"x"}"#;
+    let record =
+        r#"{"level":"info","status-code":200,"end":1,"log.level":"a","user":{"id":7},"ms":2,"type":"x"}"#;
     target.produce(&["t"], format!("{record}\n{record}\n"));
     for (word, value) in [
         ("level", "info"),
@@ -58,7 +59,10 @@ fn a_bare_word_is_a_field_of_an_object() {
         let counted = target.run(&["count", "t", "--by", word, "--sum", "ms", "--percentiles", "50=ms"]);
         assert_eq!(counted.succeeded(), format!("{value}\t2\t4\t2\n"));
     }
-    assert_eq!(target.run(&["count", "t", "-R", "--by", "length"]).succeeded(), format!("{}\t2\n", record.len()));
+    assert_eq!(
+        target.run(&["count", "t", "-R", "--by", "length"]).succeeded(),
+        format!("{}\t2\n", record.len())
+    );
 }
 
 #[test]

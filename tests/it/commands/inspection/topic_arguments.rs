@@ -243,7 +243,9 @@ fn readers_take_partitions_and_patterns_and_deleters_take_no_pattern() {
         assert!(with("web-a:0").failed(2).contains("partitions cannot be selected"));
     });
 
-    assert_has_only_web(&fixture.run("consume web* -g all -e -X auto.offset.reset=earliest", "-b").succeeded());
+    assert_has_only_web(
+        &fixture.run("consume web* -g all -e -X auto.offset.reset=earliest", "-b").succeeded(),
+    );
     assert_has_only_web(&fixture.run("topics --describe --topic w.*", "-b").succeeded());
     fixture.run("topics list -e web.*", "-b").failed(2);
     assert_has_only_web(&fixture.run("topics delete --regex web.*", "-b").succeeded());

@@ -130,9 +130,11 @@ impl Backup {
         run(&mut command(&format!("backup --status {} {flags}", self.path().display())))
     }
 
+    /// The exit code must be 3 if the reader passes a gap, and else 0.
     #[track_caller]
     fn values(&self, line: &str) -> String {
         let read = run(&mut command(&format!("consume {line} -e -d {}", self.path().display())));
-        read.succeeded().split_whitespace().collect::<Vec<_>>().join(" ")
+        read.failed(if read.err.contains("are lost: a backup did not get them") { 3 } else { 0 });
+        read.out.split_whitespace().collect::<Vec<_>>().join(" ")
     }
 }

@@ -56,8 +56,9 @@ fn damage_before_the_end_is_reported_by_every_reader_and_saved_by_a_writer() {
     assert_eq!(crashed.lines(READERS[0]), intact);
     let [kept] = &crashed.files_with(&next)[..] else { panic!("{:?}", crashed.files_with(&next)) };
     assert_eq!(crashed.lines(&format!(r"dump-segment {} -f %s\n", kept.display())), [next]);
-    let erasure = crashed.run("erase t --grep absent -d data --execute");
-    assert!(erasure.err.contains("the damaged bytes of a journal"), "{erasure:?}");
+    crashed.run("erase t --grep absent -d data --execute").succeeded();
+    let erasure = crashed.run("erase t --grep . -d data");
+    assert!(erasure.failed(1).contains("the damaged bytes of a journal"));
 }
 
 #[test]
