@@ -56,12 +56,11 @@ impl Side {
         self.may_have_id(self.of(record), record.headers.iter().map(|header| header.key))
     }
 
-    /// A stricter test, which the binary numbers and UUIDs that begin with a zero do not pass.
+    /// A stricter test, which binary numbers, and nearly all UUIDs that begin with a zero, do not pass.
     pub fn probably_has_id_in(self, record: &RecordRef<'_>) -> bool {
         let Some(bytes) = self.of(record) else { return false };
         let has_usual_id = matches!(prefix::split(bytes), Some((SchemaId::Id(1..USUAL_ID_END), _)));
-        (has_usual_id && !matches!(bytes.len(), 8 | 16))
-            || record.headers.iter().any(|it| it.key == self.header())
+        (has_usual_id && bytes.len() != 8) || record.headers.iter().any(|it| it.key == self.header())
     }
 }
 

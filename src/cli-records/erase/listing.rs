@@ -8,7 +8,7 @@ use anyhow::bail;
 use indicatif::ProgressBar;
 use klamm_cli_base::format::terminal::escape_text;
 use klamm_cli_base::format::{RecordView, json};
-use klamm_cli_base::output::Output;
+use klamm_cli_base::output::{Output, Severity};
 use klamm_directory::erase::{Places, Reason};
 use klamm_types::{TopicName, plural, suggest};
 use serde_json::{Map, Value, json};
@@ -225,7 +225,7 @@ impl Listing {
             let verb = if self.executes { "cleared" } else { "would clear" };
             output.info(format_args!("{verb} {}, which was deleted or unfinished", path.display()));
         }
-        let other_places = report_places(places, output);
+        let other_places = report_places(places, selection, output);
         if self.unreadable > 0 {
             output.error(format_args!(
                 "the selection cannot read {}, which may be among those meant; '--values' shows them and why, '-R', \
@@ -264,7 +264,7 @@ impl Listing {
 }
 
 /// Returns the names of the places besides the topic's logs that may have the records.
-fn report_places(places: &Places, output: &mut Output) -> Vec<String> {
+fn report_places(places: &Places, selection: &Selection, output: &mut Output) -> Vec<String> {
     let mut names = Vec::new();
     for (path, what) in &places.files {
         let path = path.display();
@@ -280,8 +280,10 @@ fn report_places(places: &Places, output: &mut Output) -> Vec<String> {
             .error(format_args!("selected records may be left in {disks}: give each log directory with -d"));
         names.push(disks);
     }
+    // Only then have the other topics been searched.
+    let severity = if selection.is_by_content { Severity::Failure } else { Severity::Warning };
     for (topic, why) in &places.topics {
-        output.warn(format_args!("the records may also be in topic {topic}: {why}"));
+        output.report(severity, format_args!("the records may also be in topic {topic}: {why}"));
         names.push(format!("topic {topic}"));
     }
     names

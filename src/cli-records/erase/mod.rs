@@ -16,13 +16,13 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::render::PatternFlags;
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs, Side};
 use klamm_cli_base::zones::ZoneFlag;
-use klamm_directory::erase::{LogErasure, Node, for_a_cluster};
+use klamm_directory::erase::{LogErasure, Node, Places, for_a_cluster};
 use klamm_storage::StorageError;
 use klamm_types::{TargetFlags, TopicPartition, plural, suggest};
 
 use self::listing::Listing;
 use self::selection::{Records, Selection};
-use self::selector::{Run, SchemaDoubts, apply_limits};
+use self::selector::{Copies, Run, SchemaDoubts, apply_limits};
 use crate::get::KeyEncoding;
 use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEADING, Setup};
 use crate::read::sink::Sink;
@@ -269,16 +269,28 @@ fn erase(
         drop(logs);
         places = node.places_of(&selection.topic)?;
     }
-    for (path, what) in std::mem::take(&mut places.files) {
-        if node.may_have_match(&path, &selection.topic, &mut run)? {
-            places.files.push((path, what));
-        }
-    }
+    keep_matching(&mut places, &node, &mut run)?;
     listing.conclude(selection, &discarded, &places, output)?;
     if !args.execute && node.is_in_use() {
         output.info("another process is using the directory, and has to stop first");
     }
     Ok(Exit::Done)
+}
+
+/// Removes the places that have no selected record. Offsets and times alone cannot tell that of another topic.
+fn keep_matching(places: &mut Places, node: &Node, run: &mut Run<'_>) -> anyhow::Result<()> {
+    let selection = run.selection;
+    for (path, what) in std::mem::take(&mut places.files) {
+        if node.may_have_match(&path, &selection.topic, run)? {
+            places.files.push((path, what));
+        }
+    }
+    for (topic, why) in std::mem::take(&mut places.topics) {
+        if !selection.is_by_content || node.may_have_match_in_topic(&topic, &mut Copies(run))? {
+            places.topics.push((topic, why));
+        }
+    }
+    Ok(())
 }
 
 fn progress_of_rewriting(logs: &Logs, output: &Output) -> ProgressBar {

@@ -99,6 +99,8 @@ pub(super) struct Selection {
     records: Option<RecordSet>,
     /// The flag with which another run may select other records among the same.
     pub(super) moving: Option<&'static str>,
+    /// Whether a key, a pattern or a condition is among the flags.
+    pub(super) is_by_content: bool,
     is_only_trimmed: bool,
 }
 
@@ -158,6 +160,7 @@ impl Selection {
             key: args.key.as_deref().map(|key| key_of(key, args.key_encoding)).transpose()?,
             records: (!args.record.is_empty()).then(|| ranges.collect()),
             moving,
+            is_by_content: args.key.is_some() || args.filters.is_given(),
             is_only_trimmed: !selects,
         })
     }

@@ -15,6 +15,9 @@ use super::selection::{RecordSet, Selection};
 use super::{Args, Logs};
 use crate::read::sink::Sink;
 
+/// The header in which a dead letter names the topic of its job.
+const DEAD_LETTER_SOURCE: &[u8] = b"__dlq.errors.topic";
+
 pub(super) struct Run<'a> {
     pub(super) selection: &'a Selection,
     pub(super) sink: &'a mut Sink,
@@ -160,6 +163,33 @@ impl Search for Run<'_> {
         // A schema turns other bytes into the text that is sought.
         let prefilter = self.sink.prefilter(0);
         prefilter.is_none_or(|it| it.is_opaque.is_some() || it.required.find(bytes).is_some())
+    }
+}
+
+/// The search of another topic for copies of the selected records, which have other offsets and times there.
+pub(super) struct Copies<'r, 'a>(pub(super) &'r mut Run<'a>);
+
+impl Search for Copies<'_, '_> {
+    fn may_select(
+        &mut self,
+        _: Option<i32>,
+        batch: &BatchHeader,
+        record: &RecordRef<'_>,
+    ) -> anyhow::Result<bool> {
+        let topic = self.0.selection.topic.as_str().as_bytes();
+        let is_of_other_queue = record
+            .headers
+            .iter()
+            .any(|header| header.key == DEAD_LETTER_SOURCE && header.value != Some(topic));
+        if is_of_other_queue {
+            return Ok(false);
+        }
+        let in_log = self.0.in_log(batch, record);
+        Ok(self.0.sink.test(in_log)? != Some(false))
+    }
+
+    fn may_be_in(&self, _: Option<i32>, bytes: &[u8]) -> bool {
+        self.0.may_be_in(None, bytes)
     }
 }
 

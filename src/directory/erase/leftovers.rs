@@ -40,6 +40,20 @@ impl Node {
         self.search(path, topic, search, 0).with_context(|| format!("cannot search {}", path.display()))
     }
 
+    /// Like [`Self::may_have_match`], for the logs that this node has of another topic.
+    pub fn may_have_match_in_topic(
+        &self,
+        topic: &TopicName,
+        search: &mut dyn Search,
+    ) -> anyhow::Result<bool> {
+        for log in self.directories.iter().flat_map(|directory| &directory.logs) {
+            if log.partition.topic == *topic && self.may_have_match(&log.path, topic, search)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     fn search(
         &self,
         path: &Path,

@@ -87,6 +87,8 @@ fn an_unknown_id_fails_only_where_a_schema_is_to_be_expected() {
     assert_eq!(project.run("count numbers --by '$partition'").succeeded(), "0\t2\n");
     project.run("consume numbers -e --schemas auto").failed(1);
     project.run("erase numbers --grep secret").succeeded();
+    project.store("long", &[Some(b"\0\0\0\0\x09as a UUID's")]);
+    project.run("erase long --grep secret -d data").failed(1);
     assert_eq!(project.run("consume sales -c 1 -R --where true -f %s{hex}").succeeded(), "000000000118");
 
     project.run("backup copy --exclude _schemas").succeeded();

@@ -98,7 +98,9 @@ fn a_backup_names_the_superseded_logs_that_may_have_the_records() {
     served(&home, &[BACKUP, "topics delete t --execute -b SOURCE", "topics create t -b SOURCE"]);
     let server = home.serve("d");
     home.run(&BACKUP.replace("SOURCE", server.address()));
-    assert!(home.erase(&format!("t --grep {SECRET} -d copy")).err.contains("topic old.1.t"));
+    assert!(
+        home.run(&format!("erase t --grep {SECRET} -d copy --execute")).failed(1).contains("topic old.1.t")
+    );
     home.erase(&format!("old.1.t --grep {SECRET} -d copy"));
     assert_eq!(home.files_with_secret("copy"), [""; 0]);
 }

@@ -105,7 +105,7 @@ fn deleted_files_are_cleared_and_other_places_are_listed() {
     for suffix in [".0.kept", ".old"] {
         fs::copy(home.path(&segment(0)), home.path(&(segment(0) + suffix))).unwrap();
     }
-    home.produce("dlq.t", "x");
+    home.produce("dlq.t", &format!("x{SECRET}"));
     home.out("configs set group:g errors.deadletterqueue.topic.name=dlq.t");
     // A command that writes would remove these.
     copy_directory(&home.path("d/t-0"), &home.path(&format!("d/t-0.{UNIQUE}-delete")));
@@ -116,7 +116,10 @@ fn deleted_files_are_cleared_and_other_places_are_listed() {
     let messages = home.run(&format!("erase t --grep {SECRET} --execute")).failed(1);
     assert!(listed.iter().map(String::as_str).chain(["dlq.t"]).all(|it| messages.contains(it)), "{messages}");
     let left = home.files_with_secret("d");
-    assert!(left.iter().all(|file| listed.iter().any(|place| file.starts_with(place))), "{left:?}");
+    let is_listed =
+        |file: &String| listed.iter().any(|it| file.starts_with(it)) || file.starts_with("d/dlq.t-");
+    assert!(left.iter().all(is_listed), "{left:?}");
+    assert!(!home.run("erase t --grep absent").err.contains("dlq.t"));
     assert_eq!(home.records("t"), "1=a 3=b 5=c 7=d");
 }
 
