@@ -175,7 +175,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand consume" -s f -l format -d '
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s D -l delimiter -d 'The delimiter to print after each record. It may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
-complete -c klamm -n "__fish_klamm_using_subcommand consume" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
+complete -c klamm -n "__fish_klamm_using_subcommand consume" -l columns -d 'Like --csv, with these columns: id,user.name. A column that begins with . or $ is a jq expression: .tags[0],$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand consume" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r
@@ -237,7 +237,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand tail" -s f -l format -d 'Pri
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s D -l delimiter -d 'The delimiter to print after each record. It may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
-complete -c klamm -n "__fish_klamm_using_subcommand tail" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
+complete -c klamm -n "__fish_klamm_using_subcommand tail" -l columns -d 'Like --csv, with these columns: id,user.name. A column that begins with . or $ is a jq expression: .tags[0],$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand tail" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r
@@ -285,7 +285,7 @@ complete -c klamm -n "__fish_klamm_using_subcommand get" -s f -l format -d 'Prin
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s D -l delimiter -d 'The delimiter to print after each record. It may be empty. Escapes: \\n \\t \\r \\0 \\xNN' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -s K -l key-delimiter -d 'Print the key first, followed by this delimiter' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l jq -d 'Print the results of a jq program for each value. Each is one line: a string without its quotes, anything else as compact JSON. The variables are those of --where' -r
-complete -c klamm -n "__fish_klamm_using_subcommand get" -l columns -d 'Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key' -r
+complete -c klamm -n "__fish_klamm_using_subcommand get" -l columns -d 'Like --csv, with these columns: id,user.name. A column that begins with . or $ is a jq expression: .tags[0],$key' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l separator -d 'With --csv, the character between cells, such as \';\' or \'\\t\' [default: ,]' -r
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l schema -d 'Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No registry and no include paths are needed' -r -F
 complete -c klamm -n "__fish_klamm_using_subcommand get" -l message -d 'With --schema, the name of the values\' message or Avro type, if there are several' -r

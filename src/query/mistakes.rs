@@ -44,6 +44,9 @@ fn is_error(term: &Term<'_>) -> bool {
 
 fn check_call(name: &str, arguments: &[Term<'_>]) -> Result<(), String> {
     match (name, arguments) {
+        ("select", [condition]) if tests_assignment(condition) => {
+            Err("'=' assigns, which is always true in select; '==' compares".to_owned())
+        }
         ("test" | "match" | "capture" | "scan" | "splits", [source]) | ("sub" | "gsub", [source, _]) => {
             check_pattern(name, source, None)
         }

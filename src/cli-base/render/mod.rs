@@ -14,6 +14,7 @@ mod spool;
 mod statistics;
 mod table;
 mod view;
+mod words;
 
 use std::io;
 
@@ -28,6 +29,7 @@ pub use selection::{Filter, PatternFlags, Selection};
 pub use statistics::{Numbers, Statistic};
 pub use table::CsvTable;
 pub use view::{LongValues, View, has_colors};
+pub use words::field_expression;
 
 use crate::format::highlight::Highlighter;
 use crate::format::output::FormatError;

@@ -10,6 +10,7 @@ use klamm_query::{DEPTH_MAX, Input, LineFormat, Misorder, Printed, Query, QueryE
 use super::CONTEXT_MARGIN;
 use super::rows::{Cell, Rows, TableStyle};
 use super::spool::Spool;
+use super::words::field_expression;
 use crate::exit::usage;
 use crate::format::output::FormatError;
 use crate::output::{Output, error_directly};
@@ -76,9 +77,14 @@ impl CsvTable {
         let names = Some(crate::csv::list(columns))
             .filter(|names| !names.is_empty() && !names.iter().any(String::is_empty));
         for name in &names.ok_or_else(|| usage("'--columns' has an empty name: write them as in id,name"))? {
-            let query = name.starts_with(['.', '$']).then(|| Query::compile_for(name, lines)).transpose();
+            let (expression, title) = match name.strip_prefix(['.', '$']) {
+                Some(title) => (Some(name.clone()), title),
+                None if name.contains('.') => (field_expression(name), name.as_str()),
+                None => (None, name.as_str()),
+            };
+            let query = expression.map(|text| Query::compile_for(&text, lines)).transpose();
             let query = query.map_err(|why| usage(format!("'--columns': {name}: {why}")))?;
-            let name = if query.is_some() { &name[1..] } else { name };
+            let name = title;
             if table.columns.iter().any(|column| column.name == name) {
                 return Err(usage(format!("'--columns' has two columns with the name {name}")));
             }
@@ -271,11 +277,9 @@ impl CsvTable {
         for Column { name, query, .. } in self.columns.iter().filter(|it| !it.was_found) {
             if query.is_some() {
                 output.warn(format_args!("'--columns': {name} is null for every record"));
-                continue;
+            } else {
+                output.warn(format_args!("'--columns': no record has a field {name}"));
             }
-            let hint =
-                if name.contains('.') { format!("; for a nested one, write .{name}") } else { String::new() };
-            output.warn(format_args!("'--columns': no record has a field {name}{hint}"));
         }
     }
 }

@@ -13,7 +13,9 @@ use klamm_cli_base::durations::parse_period;
 use klamm_cli_base::exit::{Exit, StdoutClosed, usage};
 use klamm_cli_base::output::{Output, Severity};
 use klamm_cli_base::process::explain_lack_of_memory;
-use klamm_cli_base::render::{Counter, Counts, Group, Measure, PatternFlags, Periods, Problems, Statistic};
+use klamm_cli_base::render::{
+    Counter, Counts, Group, Measure, PatternFlags, Periods, Problems, Statistic, field_expression,
+};
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::{self, ZoneFlag};
 use klamm_query::{LineFormat, Printed, Query};
@@ -144,24 +146,14 @@ fn parse_per(text: &str) -> Result<Duration, String> {
     Ok(period.length)
 }
 
-/// Compiles a jq expression, or a bare word as the name of a field.
+/// Compiles a jq expression, or a bare word as the name of a field. Lines of text have none, so there `length` is jq's function.
 fn compile_field(flag: &str, text: &str, lines: Option<&LineFormat>) -> anyhow::Result<Query> {
-    let is_word = text.starts_with(|first: char| first.is_alphabetic() || "_@".contains(first))
-        && text.chars().all(|it| it.is_alphanumeric() || "_@-.".contains(it));
-    if !is_word {
-        return compile_query(flag, text, lines);
+    match field_expression(text) {
+        Some(field) if !matches!(lines, Some(LineFormat::Raw)) => {
+            Query::compile_for(&field, lines).map_err(|why| usage(format!("'{flag} {text}': {why}")))
+        }
+        _ => compile_query(flag, text, lines),
     }
-    let mut field = format!(".\"{text}\"");
-    if text.contains('.') {
-        // Logs have both nested fields and names with dots.
-        let nested = text.replace('.', "\".\"");
-        field = format!("if has(\"{text}\") then {field} else .\"{nested}\" end");
-    }
-    // Only an object has fields. For other values, such as lines of text, `length` is jq's function.
-    if Query::compile(text).is_ok() {
-        field = format!("if isobject then {field} else {text} end");
-    }
-    Query::compile_for(&field, lines).map_err(|why| usage(format!("'{flag} {text}': {why}")))
 }
 
 /// The fields whose numbers are gathered, and what is printed of them.

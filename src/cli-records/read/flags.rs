@@ -67,7 +67,7 @@ pub(crate) struct FormatFlags {
     #[arg(long, group = "tabular", conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
     csv: bool,
 
-    /// Like --csv, with these columns: id,name. A column that begins with . or $ is a jq expression: .user.id,$key
+    /// Like --csv, with these columns: id,user.name. A column that begins with . or $ is a jq expression: .tags[0],$key
     #[arg(long, value_name = "LIST", group = "tabular", conflicts_with_all = OTHER_FORMATS, help_heading = OUTPUT_HEADING)]
     columns: Option<String>,
 

@@ -41,7 +41,7 @@ fn groups_are_combinations_and_have_statistics() {
 }
 
 #[test]
-fn a_bare_word_is_a_field_of_an_object() {
+fn a_bare_word_is_a_field() {
     let home = tempfile::tempdir().unwrap();
     let target = Target::dir(home.path());
     let record =
@@ -63,6 +63,11 @@ fn a_bare_word_is_a_field_of_an_object() {
         target.run(&["count", "t", "-R", "--by", "length"]).succeeded(),
         format!("{}\t2\n", record.len())
     );
+    let table = target.run(&["consume", "t", "-c", "1", "--columns", "user.id,log.level"]);
+    assert_eq!(table.succeeded(), "user.id,log.level\n7,a\n");
+    target.produce(&["t", "-k", "deleted", "-Z"], "\n");
+    assert_eq!(target.run(&["count", "t", "--by", "env", "--by", "a.b"]).succeeded(), "null\tnull\t3\n");
+    target.run(&["consume", "t", "-e", "--jq", "select(.ms = 2)"]).failed(2);
 }
 
 #[test]
