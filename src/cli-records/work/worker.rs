@@ -81,6 +81,7 @@ pub(super) struct Worker<'a> {
     /// A signal or a closed stdout has ended the run.
     is_cut_short: bool,
     has_failed: bool,
+    has_damage: bool,
 }
 
 impl<'a> Worker<'a> {
@@ -124,6 +125,7 @@ impl<'a> Worker<'a> {
             signalled: None,
             is_cut_short: false,
             has_failed: false,
+            has_damage: false,
         }
     }
 
@@ -191,6 +193,7 @@ impl<'a> Worker<'a> {
         match self.signalled {
             _ if self.has_failed || !unconfirmed.is_empty() => Exit::Failed,
             Some(Exit::Interrupted) => Exit::Interrupted,
+            _ if self.has_damage => Exit::Damage,
             _ => Exit::failed_if(self.guard.is_holding() || (self.args.exit && !self.tally.are_all_done())),
         }
     }
@@ -283,12 +286,16 @@ impl<'a> Worker<'a> {
                 key_and_headers,
             });
         });
-        match format_error.or(read.err().map(|(offset, error)| (offset, error.to_string()))) {
-            Some((offset, why)) => {
-                bail!("{}-{}, offset {offset}: {why}", self.args.topic, acquired.fetched.partition)
-            }
-            None => Ok(()),
+        let (topic, partition) = (&self.args.topic, acquired.fetched.partition);
+        if let Some((offset, why)) = format_error {
+            bail!("{topic}-{partition}, offset {offset}: {why}");
         }
+        if let Err((offset, error)) = read {
+            self.output.damage(format_args!("{topic}-{partition}, offset {offset}: {error}"));
+            self.has_damage = true;
+            self.left = 0;
+        }
+        Ok(())
     }
 
     fn start_jobs(&mut self) -> anyhow::Result<()> {

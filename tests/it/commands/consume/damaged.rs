@@ -43,6 +43,7 @@ fn a_checksum_that_fails_is_reported_with_the_offset_behind_the_batch() {
         let output = broker.target.run(arguments).failed(3);
         assert!(output.contains("klamm groups reset g t:0 --to 4 --execute"), "{output}");
     }
+    broker.target.run(&["work", "t", "-g", "workers", "-e", "--", "cat"]).failed(3);
     broker.target.run(&["groups", "reset", "g", "t:0", "--to", "4", "--execute"]).succeeded();
     assert_eq!(broker.target.run(&["consume", "t", "-g", "g", "-e"]).succeeded(), "4\n5\n");
 }
