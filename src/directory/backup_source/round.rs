@@ -100,22 +100,25 @@ impl Round {
 
     fn left_out_of(&self, partition: &TopicPartition) -> Vec<SkippedItem> {
         let Some(Ok(Some(log))) = self.logs.get(partition) else { return Vec::new() };
-        let mut reasons = Vec::new();
+        // A backup that follows gets the records later.
+        let is_last_run = !self.directory.findings.is_following();
+        let warning = |why: &str| SkippedItem::warning(SkippedKind::Records, partition, why);
+        let mut items = Vec::new();
         if let Some(beyond) = self.directory.uncommitted(partition, &log.reader) {
-            reasons.push(format!(
+            let why = format!(
                 "offsets {} to {} are beyond the checkpointed high watermark; back up from a broker with -b. If the cluster \
                  is lost, 'klamm restore' with '--to-log-end' takes them from the node's directory",
                 beyond.start,
                 beyond.end.previous()
-            ));
+            );
+            items.push(SkippedItem { is_failure: is_last_run, ..warning(&why) });
         }
         if self.directory.is_out_of_sync(partition) {
-            reasons.push("this node is not among its in-sync replicas, and may be behind".to_owned());
+            let why = "this node is not among its in-sync replicas, and may be behind";
+            let is_failure = is_last_run && self.directory.is_falling_behind(partition);
+            items.push(SkippedItem { is_failure, ..warning(why) });
         }
-        let is_failure = !self.directory.findings.is_following();
-        let item =
-            |why| SkippedItem { is_failure, ..SkippedItem::warning(SkippedKind::Records, partition, why) };
-        reasons.iter().map(item).collect()
+        items
     }
 
     /// Warns of lost records, also of those that the backup has. Those that it lacks become gaps, if their offsets are known.

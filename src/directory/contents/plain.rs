@@ -143,7 +143,7 @@ fn note_replicas(directory: &Directory, choice: Choice<'_>, contents: &mut Conte
         let Ok(Some(log)) = directory.log(&partition) else { continue };
         if directory.is_out_of_sync(&partition) {
             contents
-                .defects
+                .warnings
                 .push(format!("{partition} may be behind: this node was not among its in-sync replicas"));
         }
         if let Some(beyond) = directory.uncommitted(&partition, &log) {

@@ -44,7 +44,7 @@ impl Directory {
                  broker, with -b, knows whether they are committed",
                 end.previous()
             )
-        } else if self.is_out_of_sync(partition) {
+        } else if self.is_falling_behind(partition) {
             format!(
                 "this replica of {partition} is not in sync, and may lack records; read from a broker with -b"
             )
@@ -52,6 +52,11 @@ impl Directory {
             return None;
         };
         Some(Finding::new(Severity::Failure, text))
+    }
+
+    /// Whether a running node's replica is out of sync. A stopped node has left every ISR, and shows the time of its stop.
+    pub(crate) fn is_falling_behind(&self, partition: &TopicPartition) -> bool {
+        self.is_out_of_sync(partition) && self.reader.is_in_use().unwrap_or(true)
     }
 
     /// A clean stop checkpoints every high watermark. Without one, no record of a replica is known to be committed.

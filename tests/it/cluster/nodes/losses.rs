@@ -112,8 +112,8 @@ fn a_lost_segment_of_a_compacted_replica_is_reported_and_repaired_after_a_clean_
     run(klamm().arg("verify").arg(&dir)).failed(3);
     run(klamm().args(["verify", "--repair"]).arg(&dir).arg("--from").arg(nodes.dir(1))).succeeded();
     // The follower may not have learned that the last record is committed.
-    let values = run(klamm().args(words("consume c -e -d")).arg(&dir)).succeeded();
-    assert!(values.starts_with("old\nnew\n"), "{values}");
+    let values = run(klamm().args(words("consume c -c 2 -d")).arg(&dir)).succeeded();
+    assert_eq!(values, "old\nnew\n");
 }
 
 #[tokio::test]

@@ -39,9 +39,11 @@ async fn with_a_follower_that(goes_away: impl FnOnce(&mut Nodes), flags: &[&str]
     nodes
 }
 
+/// The stopped node may not know that its last tombstone is committed.
 fn values_of_third(nodes: &Nodes) -> String {
     let read = run(klamm().args(words("consume t -e -d")).arg(nodes.dir(2)));
-    read.succeeded().split_whitespace().collect::<Vec<_>>().join(" ")
+    read.failed(i32::from(read.err.contains("beyond the checkpointed high watermark")));
+    read.out.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
 #[tokio::test]
