@@ -100,27 +100,38 @@ impl Plan {
             omissions: Vec::new(),
             rejections: Vec::new(),
         };
-        plan.choose_actions(args, topics).await?;
-        plan.skip_foreign_schemas(args);
-        plan.choose_positions(args)?;
-        plan.note_group_choices(args, std::mem::take(&mut contents.group_choices));
-        let keeps_offsets = plan.produce_reason.is_none();
-        plan.warnings
-            .extend(plan.steps.iter().filter_map(|step| retention::deleted_since(step, keeps_offsets)));
-        plan.choose_settings().await?;
-        if keeps_offsets {
-            plan.compare_starts();
-        }
-        plan.choose_access(args, &contents);
-        plan.check_defects(args, contents.defects, contents.is_of_broker);
-        plan.check_settings().await?;
-        plan.check_groups().await;
-        if args.name.is_none() {
-            plan.name_moved_groups(&contents.all_groups).await;
-        }
-        plan.check_acls().await?;
-        plan.check_quotas().await;
+        plan.decide(args, topics, contents).await?;
         Ok(plan)
+    }
+
+    /// Chooses what is written, and finds what the target would refuse.
+    async fn decide(
+        &mut self,
+        args: &Args,
+        topics: Vec<StoredTopic>,
+        mut contents: Contents,
+    ) -> anyhow::Result<()> {
+        self.choose_actions(args, topics).await?;
+        self.skip_foreign_schemas(args);
+        self.choose_positions(args)?;
+        self.note_group_choices(args, std::mem::take(&mut contents.group_choices));
+        let keeps_offsets = self.produce_reason.is_none();
+        self.warnings
+            .extend(self.steps.iter().filter_map(|step| retention::deleted_since(step, keeps_offsets)));
+        self.choose_settings().await?;
+        if keeps_offsets {
+            self.compare_starts();
+        }
+        self.choose_access(args, &contents);
+        self.check_defects(args, contents.defects, contents.is_of_broker);
+        self.check_settings().await?;
+        self.check_groups().await;
+        if args.name.is_none() {
+            self.name_moved_groups(&contents.all_groups).await;
+        }
+        self.check_acls().await?;
+        self.check_quotas().await;
+        Ok(())
     }
 
     pub(super) fn is_rejected(&self) -> bool {

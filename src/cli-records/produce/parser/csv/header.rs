@@ -96,15 +96,20 @@ pub(super) fn find(
         check_title(bytes, longer.as_ref().unwrap_or(sample), index)?;
     }
     if index >= sample.rows.len() {
-        let is_empty = bytes[start..].iter().all(|byte| byte.is_ascii_whitespace() || b",;".contains(byte));
-        return is_empty
-            .then(|| Some(empty(bytes)))
-            .ok_or_else(|| "a quote in the header is never closed".to_owned());
+        return without_rows(bytes, start).map(Some);
     }
     let doubt = if search == Search::Continued { None } else { check_names(bytes, sample, index, options)? };
     let mut header = header_at(bytes, start, sample, index, has_comments)?;
     header.warnings.extend(doubt);
     Ok(Some(header))
+}
+
+/// The header of an input in which no row ends after `start`.
+fn without_rows(bytes: &[u8], start: usize) -> Result<Header, String> {
+    if bytes[start..].iter().all(|byte| byte.is_ascii_whitespace() || b",;".contains(byte)) {
+        return Ok(empty(bytes));
+    }
+    Err("a quote in the header is never closed".to_owned())
 }
 
 /// Fails if the row at `index` is evidently data, or has another separator. Returns a warning if it may be data.
