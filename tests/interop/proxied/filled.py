@@ -47,7 +47,7 @@ def of_partition(values: Sequence[str], partition: int) -> list[str]:
 
 
 def has_excused_gap(trial: Trial, run: Running) -> bool:
-    """If a broker never gives some records, a command may pass their offsets with a warning that names them."""
+    """If a broker never gives some records, a command may pass their offsets with an error that names them."""
     return any(hit.fault in (ALWAYS_EMPTY, NEVER_ANY_RECORDS) for hit in trial.hits) and wording.names_passed_offsets(run.said)
 
 

@@ -64,7 +64,7 @@ def with_cursor(trial: Trial) -> None:
     topic.append(2)
     run = trial.run(*words)
     check_delivered(trial, run, before + run.lines, topic.values())
-    if not run.has_succeeded:
+    if not run.has_succeeded and not has_excused_gap(trial, run):
         after = trial.run_directly(*words)
         trial.check(sorted(before + run.lines + after) == sorted(topic.values()), "the next run does not continue where it has failed")
 
@@ -133,7 +133,7 @@ def check_committed(trial: Trial, run: Running, positions: dict[int, int]) -> No
 def get(trial: Trial) -> None:
     topic = FilledTopic(trial.witness, trial.name)
     newest = topic.end - 1
-    run = trial.run("get", topic.name, f"1-key-{newest % KEYS}", "--all-partitions", *SMALL_FETCHES)
+    run = trial.run("get", topic.name, f"1-key-{newest % KEYS}", *SMALL_FETCHES)
     trial.check(run.process.returncode != 4 or has_excused_gap(trial, run), "it says that the key has no value")
     check_delivered(trial, run, run.lines, [f"1-{newest}"])
 

@@ -38,7 +38,7 @@ def names_cause(said: str, error: str) -> bool:
 
 
 def names_passed_offsets(said: str) -> bool:
-    return bool(re.search(r"^warning: .*\bskipping offsets? \d", said, re.MULTILINE))
+    return bool(re.search(r"^error: .*\bskipping offsets? \d", said, re.MULTILINE))
 
 
 def warns_of_duplicates(said: str) -> bool:

@@ -248,7 +248,7 @@ fn an_idle_time_that_passes_during_the_join_is_reported() {
     let broker = Server::start(&["--set", "group.initial.rebalance.delay.ms=1000"]);
     produce(&broker, 1..=1);
     let ended = consume(&broker, &["--idle", "10ms"]);
-    assert_eq!((ended.out.as_str(), ended.code), ("", Some(0)));
+    assert_eq!((ended.out.as_str(), ended.code), ("", Some(1)));
     assert!(ended.err.contains("before group g assigned its partitions"), "{ended:?}");
 }
 

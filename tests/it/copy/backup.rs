@@ -193,7 +193,7 @@ fn what_the_source_deletes_is_kept_and_a_gap_is_reported() {
     );
     scene.assert_sound();
     scene.back_up(&["--keep", "1ms"]).succeeded();
-    assert_eq!(on(scene.dir(), "consume trimmed -e").succeeded().lines().last(), Some("8"));
+    assert_eq!(on(scene.dir(), "consume trimmed -e -o 7").succeeded(), "7\n8\n");
     let topics = on(scene.dir(), "topics list").succeeded();
     assert!(!topics.contains("old.1.t") && !topics.contains("gone"), "{topics}");
     assert_eq!(scene.saved("t"), scene.given("t"));

@@ -98,6 +98,14 @@ impl Reading {
         self.offsets(partition).next_back()
     }
 
+    /// Whether the reader has met a corrupt batch, at which it gives its partition up.
+    pub fn has_stopped_at_damage(&self) -> bool {
+        self.output.code == 3
+            && ["skips the batch", "skip the batch", "unreadable", "is corrupt"]
+                .iter()
+                .any(|it| self.output.stderr.contains(it))
+    }
+
     pub fn violation(&self, kind: &'static str) -> Violation {
         Violation::new(kind, &self.output)
     }
@@ -188,8 +196,9 @@ impl Reading {
         let follows_doubt =
             || partition.records.iter().any(|it| it.offset < record.offset && partition.is_in_doubt(it));
         match code {
-            // The reader has stopped at damage, and says that its result is incomplete.
+            // The reader has stopped, and says that its result is incomplete.
             1 => Ok(()),
+            3 if !partition.damages.is_empty() && self.has_stopped_at_damage() => Ok(()),
             3 if is_lost && stderr.contains(&format!("{}-{number}", self.topic)) => Ok(()),
             _ if is_warned && follows_doubt() => Ok(()),
             _ if is_lost => Err("a damaged record is missing, and the reader does not say so"),

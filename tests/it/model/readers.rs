@@ -169,8 +169,8 @@ impl World {
         reading.check(&model.topics[topic], |_, _| true)?;
         let counted = self.shell.run(&format!("klamm count {topic} -d {}", self.directory))?;
         let is_right = counted.stdout == format!("{}\n", reading.count());
-        // At a corrupt batch, consume stops with 1, and count prints no figure and reports damage.
-        let has_stopped = (reading.output.code, counted.code) == (1, 3) && counted.stdout.is_empty();
+        // At a corrupt batch, consume stops, and count prints no figure.
+        let has_stopped = reading.has_stopped_at_damage() && counted.code == 3 && counted.stdout.is_empty();
         if !has_stopped && (counted.code != reading.output.code || !(is_right || counted.code == 1)) {
             return Err(Violation::new("count and consume disagree", &counted));
         }

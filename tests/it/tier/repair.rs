@@ -105,7 +105,7 @@ fn nothing_is_given_up_while_the_tier_cannot_be_read() {
     scene.bucket.fail(|_| Some(crate::support::bucket::Fault::Status(403, "AccessDenied")));
     let refused = scene.offline("verify DIR --repair");
     assert!(
-        refused.code == Some(3) && refused.err.contains("its tier may have what it has lost"),
+        refused.code == Some(1) && refused.err.contains("its tier may have what it has lost"),
         "{refused:?}"
     );
     assert_eq!(fs::read(&path).unwrap(), damaged);

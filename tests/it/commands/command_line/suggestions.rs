@@ -52,11 +52,11 @@ fn each_remedy_for_a_corrupt_batch_can_be_pasted() {
     let shell = Shell::new();
     shell.out("for word in one two six; do echo $word | klamm produce t -d=-x; done; cp -a ./-x COPY");
     shell.out("LC_ALL=C sed -i s/two/twx/ ./-x/t-0/*.log");
-    let error = shell.run("klamm consume t -e -d=-x").failed(1);
+    let error = shell.run("klamm consume t -e -d=-x").failed(3);
     let [from_copy, repair, intact, next] = suggested(&error)[..] else { panic!("{error}") };
     assert_eq!(shell.run(intact).out, "one\nsix\n");
     assert_eq!(shell.out(&format!("{next} -e")), "six");
-    assert!(!shell.run("cp ./-x/t-0/*0.log copy.log; klamm consume ./copy.log").failed(1).contains(" -d "));
+    assert!(!shell.run("cp ./-x/t-0/*0.log copy.log; klamm consume ./copy.log").failed(3).contains(" -d "));
     shell.out(&format!("{repair}; klamm verify ./-x"));
     assert!(shell.out(from_copy).contains("restored from COPY"));
 }

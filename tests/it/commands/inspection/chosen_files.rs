@@ -13,7 +13,7 @@ fn segments_that_are_not_named_are_not_missing() {
     cwd.save(&second, [marker(2, 7, true), batch(3, None, &["c"])].concat());
     cwd.save(&third, batch(4, None, &["d"]));
     cwd.save("t-0/leader-epoch-checkpoint", "0\n1\n0 0\n");
-    for flags in [&[][..], &["--skip-damaged"], &["--tail", "5"], &["-o", "@1970-01-01"]] {
+    for flags in [&[][..], &["--skip-damaged"], &["--tail", "5"], &["-o", "@1970-01-01T00:00Z"]] {
         for (files, expected) in
             [(&[second.as_str()][..], "c\n"), (&[first.as_str(), third.as_str()][..], "a\nb\nd\n")]
         {

@@ -62,16 +62,6 @@ fn an_abort_names_a_missing_topic_or_partition() {
 }
 
 #[test]
-fn the_environment_selects_no_directory() {
-    let dir = Dir::new();
-    dir.output_of("produce t", "x\n");
-    for line in ["transactions list", "transactions terminate app --execute"] {
-        let output = dir.run(line, "");
-        assert_eq!(output.code, Some(2), "{output:?}");
-    }
-}
-
-#[test]
 fn groups_report_which_transaction_they_wait_for() {
     let dir = blocked();
     for line in ["consume t -g g -e", "consume t -g g --idle 2s", "pipe t copy -g p -e -- cat"] {

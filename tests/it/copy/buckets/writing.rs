@@ -194,7 +194,8 @@ fn a_gap_is_reported_and_keep_drops_a_topic_that_the_source_has_deleted() {
     scene.at_source("topics delete gone --execute").succeeded();
     scene.produce("t -p 0", 30..31);
     scene.back_up().failed(3);
-    assert_eq!(scene.in_bucket("count t gone").succeeded(), "22\n");
+    let count = scene.in_bucket("count t gone");
+    assert_eq!((count.code, count.out.as_str()), (Some(3), "22\n"));
     assert!(scene.run("backup --status s3://b/p").succeeded().contains("t-0 has a gap"));
     scene.at_source("backup s3://b/p --keep 1ms").succeeded();
     assert!(!scene.in_bucket("topics list").succeeded().contains("gone"));

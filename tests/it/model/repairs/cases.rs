@@ -18,8 +18,8 @@ pub(super) fn with_backup() -> User {
 fn the_advice_for_a_corrupt_batch_brings_it_back_and_keeps_newer_records() {
     let mut user = with_backup();
     user.run(r"echo new | klamm produce t -d d; sed -i 's/0\.2/0.X/' d/t-0/*4.log; rm d/t-0/*00.log", 0);
-    for (reader, code) in [("consume t -e -d d", 1), ("verify d", 3), ("dump-segment d/t-0", 3)] {
-        user.hears(&format!("klamm {reader}"), code, &["'klamm verify --repair d --from COPY'"]);
+    for reader in ["consume t -e -d d", "verify d", "dump-segment d/t-0"] {
+        user.hears(&format!("klamm {reader}"), 3, &["'klamm verify --repair d --from COPY'"]);
     }
     let output = user.run(REPAIR, 0);
     assert!(

@@ -106,7 +106,7 @@ fn a_corrupt_batch_is_named_with_the_offset_behind_it_and_no_recovery_drops_what
     // In the records of the segment's second batch.
     Fault::Flipped.apply(&dir.path().join(segment(3, "log")), 150 * 8);
     let read = on(dir.path(), "consume t -e", "");
-    assert_eq!((read.code, read.out), (Some(1), committed(START..62)));
+    assert_eq!((read.code, read.out), (Some(3), committed(START..62)));
     for part in [&segment(3, "log"), "offsets 62 to 63 are unreadable", "klamm verify", "-p 0 -o 64"] {
         assert!(read.err.contains(part), "{part}: {}", read.err);
     }

@@ -97,7 +97,7 @@ fn a_changed_byte_in_a_sealed_segment_costs_no_later_segment_after_a_crash() {
     make_unsynced(dir.path());
     // In the records of the segment's second batch.
     Fault::Flipped.apply(&dir.path().join(segment(1, "log")), 150 * 8);
-    assert!(on(dir.path(), "consume t -e -g g", "").failed(1).contains("offsets 22 to 23 are unreadable"));
+    assert!(on(dir.path(), "consume t -e -g g", "").failed(3).contains("offsets 22 to 23 are unreadable"));
     on(dir.path(), "produce t", "new\n").succeeded();
     let intact = committed((START..22).chain(24..80)) + "new\n";
     assert_eq!(rescue(dir.path()), (intact.clone(), false));
