@@ -6,7 +6,7 @@ import subprocess
 from collections import Counter, defaultdict
 from pathlib import Path
 
-from harness import expect, wait_until
+from harness import Mismatch, expect, wait_until
 from shifted_host import DAY_SECONDS, SESSION_MS, Host, feed, kcat
 
 RETENTION_DAYS = 21
@@ -187,11 +187,25 @@ class BackedUpShipper(Setup):
 
 
 class DailyGroups(Setup):
-    """`pipe -e` and `consume -g -e` from cron."""
+    """`pipe -e` and `consume -g -e` from cron. If the pipe's offsets have expired, its owner says where it has ended."""
+
+    def start(self) -> None:
+        self.piped_at = self.host.now()
 
     def run_day(self, lines: list[str], partition: int) -> Arrivals:
+        ends = self.host.objects(f"offsets get app {self.to}")
         self.produce(lines, partition)
-        self.host.run(f"pipe app out -g piping -e {self.member} -- tee -a mailed")
+        pipe = f"pipe app out -g piping -e {self.member} -- tee -a mailed"
+        may_have_expired = self.host.now() - self.piped_at > 7 * DAY_SECONDS
+        self.piped_at = self.host.now()
+        try:
+            self.host.run(pipe)
+        except Mismatch as refusal:
+            if not (may_have_expired and "groups reset piping" in str(refusal)):
+                raise
+            for end in ends:
+                self.host.run(f"groups reset piping app:{end['partition']} --to {end['offset']} --execute {self.to}")
+            self.host.run(pipe)
         printed = self.host.run(f"consume app -g printing -e {self.member}")
         return {"out": self.gained("out"), "mailed": self.host.new_lines("mailed"), "printed": printed}
 
