@@ -6,12 +6,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use klamm_client::{Assignment, Consumer, ConsumerEvent};
+use klamm_client::{Assignment, Consumer, ConsumerEvent, Fetched};
 
 use super::held::{Held, Order, PartitionId, id_of};
+use super::pipeline::{Outcome, PIPE_BYTES, Pipeline};
 use super::progress::Direction;
 use super::reader::{Next, Reader};
+use super::rendered::{Lines, Rendered};
 use super::source::Span;
 
 /// Beyond this much memory for held records, partitions are paused.
@@ -21,13 +24,21 @@ const HELD_BYTES_MAX: usize = 1 << 30;
 const READ_BYTES_MIN: usize = 16 << 10;
 
 struct Merge {
-    held: Held,
+    waiting: Waiting,
+    /// It renders the output that waits, and is otherwise empty.
+    pipeline: Pipeline,
     partitions: BTreeMap<PartitionId, Partition>,
     /// The unfinished partitions, by the time up to which they have been read.
     unfinished: BTreeSet<(i64, PartitionId)>,
     /// The memory use at which the consumer is restarted next.
     restart_bytes: usize,
     has_overflowed: bool,
+}
+
+/// What has been read and not printed.
+enum Waiting {
+    Records(Held),
+    Output(Rendered),
 }
 
 struct Partition {
@@ -63,28 +74,72 @@ pub(crate) fn print_existing(reader: &mut Reader<'_>, spans: &mut Vec<Span>) -> 
 }
 
 fn print(reader: &mut Reader<'_>, spans: &[Span]) -> anyhow::Result<BTreeMap<PartitionId, Partition>> {
-    let mut merge = Merge::new(spans);
+    let mut merge = Merge::new(spans, reader);
     let mut consumer = merge.start(reader)?;
     while !reader.is_done() {
         let Some((_, slowest)) = merge.unfinished.first() else { break };
         if merge.partitions.get(slowest).is_some_and(|it| it.is_paused)
-            || merge.held.bytes() > merge.restart_bytes
+            || merge.waiting.bytes() > merge.restart_bytes
         {
             for event in reader.stop(&mut consumer) {
                 merge.handle(&event, reader)?;
             }
+            merge.finish_jobs(reader, |pipeline| !pipeline.is_empty())?;
             consumer = merge.start(reader)?;
             continue;
         }
-        let Next::Event(event) = reader.next(&mut consumer)? else { break };
-        merge.handle(&event, reader)?;
+        match reader.ready(&mut consumer, Duration::MAX) {
+            Some(Next::Event(event)) => merge.handle(&event, reader)?,
+            Some(_) => break,
+            None if !merge.pipeline.is_empty() => merge.finish_job(reader)?,
+            None => {
+                let Next::Event(event) = reader.next(&mut consumer)? else { break };
+                merge.handle(&event, reader)?;
+            }
+        }
     }
-    reader.print_held(&mut merge.held, |_| true)?;
+    merge.finish_jobs(reader, |pipeline| !pipeline.is_empty())?;
+    merge.waiting.print_while(reader, |_, _| true)?;
     Ok(merge.partitions)
 }
 
+impl Waiting {
+    fn bytes(&self) -> usize {
+        match self {
+            Self::Records(held) => held.bytes(),
+            Self::Output(rendered) => rendered.bytes(),
+        }
+    }
+
+    fn bytes_of(&self, partition_id: &PartitionId) -> usize {
+        match self {
+            Self::Records(held) => held.bytes_of(partition_id),
+            Self::Output(rendered) => rendered.bytes_of(partition_id),
+        }
+    }
+
+    /// `is_due` gets the time and the partition of the oldest record, and the memory in use.
+    fn print_while(
+        &mut self,
+        reader: &mut Reader<'_>,
+        is_due: impl Fn((i64, &PartitionId), usize) -> bool,
+    ) -> anyhow::Result<()> {
+        match self {
+            Self::Records(held) => reader.print_held(held, |held| {
+                held.oldest().is_some_and(|rank| is_due((rank.time_ms, &rank.partition_id), held.bytes()))
+            }),
+            Self::Output(_) if reader.is_done() => Ok(()),
+            Self::Output(rendered) => {
+                Ok(reader.sink.print_rendered(rendered, reader.output, |rendered| {
+                    rendered.oldest().is_some_and(|oldest| is_due(oldest, rendered.bytes()))
+                })?)
+            }
+        }
+    }
+}
+
 impl Merge {
-    fn new(spans: &[Span]) -> Self {
+    fn new(spans: &[Span], reader: &mut Reader<'_>) -> Self {
         let partition = |span: &Span| {
             let assignment = span.assignment(span.start, Some(span.latest));
             (
@@ -95,8 +150,15 @@ impl Merge {
         let partitions: BTreeMap<_, _> =
             spans.iter().filter(|span| span.start < span.latest).map(partition).collect();
         let unfinished = partitions.keys().map(|partition_id| (i64::MIN, partition_id.clone())).collect();
+        let waiting = if reader.sink.is_stateless() {
+            reader.output.grow_pipe(PIPE_BYTES);
+            Waiting::Output(Rendered::new(partitions.keys().cloned()))
+        } else {
+            Waiting::Records(Held::new(Order::Merged, usize::MAX))
+        };
         Self {
-            held: Held::new(Order::Merged, usize::MAX),
+            waiting,
+            pipeline: Pipeline::for_merge(),
             partitions,
             unfinished,
             restart_bytes: HELD_BYTES,
@@ -111,29 +173,20 @@ impl Merge {
         let mut assignments = Vec::new();
         for (position, (_, partition_id)) in self.unfinished.iter().enumerate() {
             let Some(partition) = self.partitions.get_mut(partition_id) else { continue };
-            partition.is_paused = position > 0 && self.held.bytes_of(partition_id) > share;
+            partition.is_paused = position > 0 && self.waiting.bytes_of(partition_id) > share;
             assignments.extend((!partition.is_paused).then(|| partition.assignment.clone()));
         }
-        self.restart_bytes = HELD_BYTES.max(self.held.bytes() + HELD_BYTES / 2);
+        self.restart_bytes = HELD_BYTES.max(self.waiting.bytes() + HELD_BYTES / 2);
         let read_bytes = i32::try_from((share / 2).max(READ_BYTES_MIN))?;
         reader.start_part(assignments, Direction::Forward, Some(read_bytes))
     }
 
     fn handle(&mut self, event: &ConsumerEvent, reader: &mut Reader<'_>) -> anyhow::Result<()> {
         match event {
-            ConsumerEvent::Data(fetched) => {
-                let reached_ms = if self.partitions.len() == 1 {
-                    reader.print(fetched).map(|()| None)?
-                } else {
-                    reader.hold(fetched, &mut self.held)?.reached_ms
-                };
-                let partition_id = (Arc::clone(&fetched.topic), fetched.partition);
-                self.advance(partition_id, fetched.next_position().0, reached_ms);
-            }
-            ConsumerEvent::PositionReset { partition, to, .. } => {
-                self.advance(id_of(partition), *to, None);
-            }
+            ConsumerEvent::Data(fetched) => self.take(fetched, reader)?,
+            ConsumerEvent::PositionReset { partition, to, .. } => self.advance(&id_of(partition), *to),
             ConsumerEvent::Ended(partition) | ConsumerEvent::Failed(partition, _) => {
+                self.finish_jobs(reader, |pipeline| !pipeline.is_empty())?;
                 let partition_id = id_of(partition);
                 if let Some(partition) = self.partitions.get_mut(&partition_id) {
                     partition.has_failed = matches!(event, ConsumerEvent::Failed(..));
@@ -142,21 +195,70 @@ impl Merge {
             }
             _ => {}
         }
-        let slowest = self.unfinished.first();
-        reader.print_held(&mut self.held, |held| {
-            let is_safe = |(time_ms, partition_id): &(i64, PartitionId)| {
-                held.oldest()
-                    .is_some_and(|rank| (rank.time_ms, &rank.partition_id) <= (*time_ms, partition_id))
-            };
-            slowest.is_none_or(is_safe)
-        })?;
-        self.print_excess(reader)?;
+        self.print_due(reader)?;
         reader.report(event);
         Ok(())
     }
 
-    fn print_excess(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<()> {
-        if self.held.bytes() <= HELD_BYTES_MAX || reader.is_done() {
+    fn take(&mut self, fetched: &Fetched, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        let partition_id = (Arc::clone(&fetched.topic), fetched.partition);
+        self.advance(&partition_id, fetched.next_position().0);
+        let Waiting::Records(held) = &mut self.waiting else {
+            if !self.pipeline.submit(fetched, reader.sink) {
+                self.render(fetched, reader)?;
+            }
+            return self.finish_jobs(reader, Pipeline::is_full);
+        };
+        if self.partitions.len() == 1 {
+            return reader.print(fetched);
+        }
+        let reached_ms = reader.hold(fetched, held)?.reached_ms;
+        self.note_time(partition_id, reached_ms);
+        Ok(())
+    }
+
+    fn finish_jobs(&mut self, reader: &mut Reader<'_>, is_due: fn(&Pipeline) -> bool) -> anyhow::Result<()> {
+        while is_due(&self.pipeline) && !reader.is_done() {
+            self.finish_job(reader)?;
+        }
+        Ok(())
+    }
+
+    fn finish_job(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        let Some(Outcome { job, lines, rest_from }) = self.pipeline.take_oldest(reader.sink) else {
+            return Ok(());
+        };
+        for lines in lines {
+            self.add(&job, lines);
+        }
+        if let Some(from) = rest_from {
+            self.render(&Fetched { from, ..job }, reader)?;
+        }
+        reader.reset_idle();
+        self.print_due(reader)
+    }
+
+    fn render(&mut self, fetched: &Fetched, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        let lines = reader.sink.render(fetched, reader.output);
+        self.add(fetched, lines.map_err(|error| reader.notices.explain(error, fetched, reader.output))?);
+        Ok(())
+    }
+
+    fn add(&mut self, fetched: &Fetched, lines: Lines) {
+        let Waiting::Output(rendered) = &mut self.waiting else { return };
+        let partition_id = (Arc::clone(&fetched.topic), fetched.partition);
+        let reached_ms = rendered.add(&partition_id, lines);
+        for buffer in rendered.spent.drain(..) {
+            self.pipeline.recycle(buffer);
+        }
+        self.note_time(partition_id, reached_ms);
+    }
+
+    /// Prints the records that no unread one can precede, and any that exceed the memory.
+    fn print_due(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<()> {
+        let slowest = self.unfinished.first().map(|(time_ms, partition_id)| (*time_ms, partition_id));
+        self.waiting.print_while(reader, |oldest, _| slowest.is_none_or(|slowest| oldest <= slowest))?;
+        if self.waiting.bytes() <= HELD_BYTES_MAX || reader.is_done() {
             return Ok(());
         }
         if !std::mem::replace(&mut self.has_overflowed, true) {
@@ -165,16 +267,21 @@ impl Merge {
                  partitions at once with '-p'",
             );
         }
-        reader.print_held(&mut self.held, |held| held.bytes() > HELD_BYTES_MAX)
+        self.waiting.print_while(reader, |_, bytes| bytes > HELD_BYTES_MAX)
     }
 
-    fn advance(&mut self, partition_id: PartitionId, offset: i64, reached_ms: Option<i64>) {
-        let Some(partition) = self.partitions.get_mut(&partition_id) else { return };
-        partition.assignment.start = partition.assignment.end.map_or(offset, |end| offset.min(end));
-        if let Some(reached_ms) = reached_ms {
-            self.unfinished.remove(&(partition.reached_ms, partition_id.clone()));
-            self.unfinished.insert((reached_ms, partition_id));
-            partition.reached_ms = reached_ms;
-        }
+    fn advance(&mut self, partition_id: &PartitionId, offset: i64) {
+        let Some(Partition { assignment, .. }) = self.partitions.get_mut(partition_id) else { return };
+        assignment.start = assignment.end.map_or(offset, |end| offset.min(end));
+    }
+
+    /// Notes the time up to which a partition has been read, if that is known.
+    fn note_time(&mut self, partition_id: PartitionId, reached_ms: Option<i64>) {
+        let Some((partition, reached_ms)) = self.partitions.get_mut(&partition_id).zip(reached_ms) else {
+            return;
+        };
+        self.unfinished.remove(&(partition.reached_ms, partition_id.clone()));
+        self.unfinished.insert((reached_ms, partition_id));
+        partition.reached_ms = reached_ms;
     }
 }

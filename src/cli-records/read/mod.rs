@@ -15,8 +15,8 @@
 //!
 //! A read that has an end finishes with [`overtaking`].
 //!
-//! Records that are printed in another order than they arrive wait in [`held`]. `consume -g` has its own event loop,
-//! and uses only the sink and [`progress`].
+//! Records that are printed in another order than they arrive wait in [`held`], or their output in `rendered`.
+//! `consume -g` has its own event loop, and uses only the sink and [`progress`].
 
 pub(crate) mod backward;
 mod buffer;
@@ -38,6 +38,7 @@ mod pipeline;
 pub(crate) mod progress;
 pub(crate) mod reader;
 mod reads;
+mod rendered;
 pub(crate) mod reverse;
 pub(crate) mod search_flags;
 pub(crate) mod sink;

@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 use std::io::{self, Write as _};
 use std::num::NonZero;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::thread;
@@ -19,6 +19,7 @@ use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
 use parking_lot::Mutex;
 
+use super::rendered::Lines;
 use super::sink::Sink;
 
 /// More threads do not help, since one thread reads and one writes.
@@ -34,6 +35,7 @@ pub(super) const PIPE_BYTES: i32 = 256 << 10;
 const JOBS_PER_THREAD: usize = 3;
 const PENDING_BYTES_MAX: usize = 16 << 20;
 const CHUNKS_PER_JOB: usize = 6;
+const SPARE_BUFFERS_MAX: usize = 64;
 const RECORD_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Default)]
@@ -44,11 +46,21 @@ pub(super) struct Pipeline {
     pending: VecDeque<(Fetched, Receiver<Chunk>)>,
     pending_bytes: usize,
     has_grown_pipe: bool,
+    /// Whether the output is merged by time, and so needs that of each record.
+    is_for_merge: bool,
     spare: SpareBuffers,
 }
 
 /// Reused, because the kernel would have to clear the pages of new ones.
 type SpareBuffers = Arc<Mutex<Vec<Vec<u8>>>>;
+
+/// What the threads have made of a job.
+pub(super) struct Outcome {
+    pub(super) job: Fetched,
+    pub(super) lines: Vec<Lines>,
+    /// The offset from which the sink has to render it.
+    pub(super) rest_from: Option<i64>,
+}
 
 /// They end when this is dropped.
 struct Threads {
@@ -58,7 +70,7 @@ struct Threads {
 
 /// The output for the records up to `next_offset`.
 struct Chunk {
-    text: Vec<u8>,
+    lines: Lines,
     printed: u64,
     totals: Totals,
     /// `None` if the job is complete.
@@ -66,6 +78,10 @@ struct Chunk {
 }
 
 impl Pipeline {
+    pub(super) fn for_merge() -> Self {
+        Self { is_for_merge: true, ..Self::default() }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.pending.is_empty()
     }
@@ -80,7 +96,9 @@ impl Pipeline {
         if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || !sink.is_stateless()) {
             return false;
         }
-        let threads = self.threads.get_or_insert_with(|| Threads::start(sink, &self.spare));
+        let threads = self
+            .threads
+            .get_or_insert_with(|| Threads::start(|| Worker::new(sink, &self.spare, self.is_for_merge)));
         if threads.count == 0 {
             return false;
         }
@@ -102,7 +120,7 @@ impl Pipeline {
     ) -> io::Result<Option<Fetched>> {
         let Some((mut rest, chunks)) = self.pending.pop_front() else { return Ok(None) };
         self.pending_bytes -= rest.batches.len();
-        for Chunk { mut text, printed, totals, next_offset } in chunks {
+        for Chunk { lines: Lines { text, .. }, printed, totals, next_offset } in chunks {
             if printed >= sink.remaining() {
                 break;
             }
@@ -113,12 +131,32 @@ impl Pipeline {
             sink.printed += printed;
             sink.renderer.add_totals(totals);
             sink.advance(&rest, next_offset.unwrap_or_else(|| rest.next_position().0));
-            text.clear();
-            self.spare.lock().push(text);
+            self.recycle(text);
             let Some(next_offset) = next_offset else { return Ok(None) };
             rest.from = next_offset;
         }
         Ok(Some(rest))
+    }
+
+    /// Waits for the oldest job.
+    pub(super) fn take_oldest(&mut self, sink: &mut Sink) -> Option<Outcome> {
+        let (job, chunks) = self.pending.pop_front()?;
+        self.pending_bytes -= job.batches.len();
+        let mut outcome = Outcome { lines: Vec::new(), rest_from: Some(job.from), job };
+        for Chunk { lines, totals, next_offset, .. } in chunks {
+            sink.renderer.add_totals(totals);
+            outcome.lines.push(lines);
+            outcome.rest_from = next_offset;
+        }
+        Some(outcome)
+    }
+
+    pub(super) fn recycle(&self, mut buffer: Vec<u8>) {
+        let mut spare = self.spare.lock();
+        if spare.len() < SPARE_BUFFERS_MAX {
+            buffer.clear();
+            spare.push(buffer);
+        }
     }
 }
 
@@ -141,12 +179,12 @@ fn divide(fetched: &Fetched) -> Vec<Fetched> {
 }
 
 impl Threads {
-    fn start(sink: &Sink, spare: &SpareBuffers) -> Self {
+    fn start(new_worker: impl Fn() -> Worker) -> Self {
         let (jobs, queue) = channel();
         let queue = Arc::new(Mutex::new(queue));
         let spawn = |_: &usize| {
             let queue = Arc::clone(&queue);
-            let mut worker = Worker::new(sink, spare);
+            let mut worker = new_worker();
             let take = move || queue.lock().recv().ok();
             let run = move || std::iter::from_fn(take).for_each(|(job, chunks)| worker.run(&job, &chunks));
             thread::Builder::new().name("format".to_owned()).spawn(run).is_ok()
@@ -162,6 +200,8 @@ struct Worker {
     reading: ReadState,
     /// Whether the sink decodes records with a schema ID.
     expects_ids: bool,
+    /// For a merge, the timestamps that can be selected.
+    merged_ms: Option<Range<i64>>,
     spare: SpareBuffers,
 }
 
@@ -175,21 +215,23 @@ impl From<(i64, BatchError)> for Stopped {
 }
 
 impl Worker {
-    fn new(sink: &Sink, spare: &SpareBuffers) -> Self {
+    fn new(sink: &Sink, spare: &SpareBuffers, is_for_merge: bool) -> Self {
         let mut renderer = sink.renderer.clone();
         renderer.take_totals();
         let mut reading = ReadState::default();
         reading.shows_control = sink.reading.shows_control;
-        reading.prefilter = sink.prefilter(0);
+        // The last record of a batch tells a merge how far its partition has come.
+        reading.prefilter = sink.prefilter(is_for_merge.into());
+        let merged_ms = if is_for_merge { Some(sink.selectable_ms()) } else { None };
         renderer.speculate();
-        Self { renderer, reading, expects_ids: sink.expects_ids(), spare: Arc::clone(spare) }
+        Self { renderer, reading, expects_ids: sink.expects_ids(), merged_ms, spare: Arc::clone(spare) }
     }
 
     fn run(&mut self, job: &Fetched, chunks: &SyncSender<Chunk>) {
-        let Self { renderer, reading, expects_ids, spare } = self;
+        let Self { renderer, reading, expects_ids, merged_ms, spare } = self;
         let empty = |next_offset| {
-            let text = spare.lock().pop().unwrap_or_default();
-            Chunk { text, printed: 0, totals: Totals::default(), next_offset }
+            let lines = Lines::in_buffer(spare.lock().pop().unwrap_or_default());
+            Chunk { lines, printed: 0, totals: Totals::default(), next_offset }
         };
         let mut chunk = empty(Some(job.from));
         let read = job.read(reading, |batch, record| {
@@ -198,10 +240,13 @@ impl Worker {
             }
             let fetched = LogRecord::of(job, batch, record);
             let is_selected =
-                renderer.render(fetched, Decoded::NONE, 0, &mut chunk.text).map_err(|_| Stopped)?;
+                renderer.render(fetched, Decoded::NONE, 0, &mut chunk.lines.text).map_err(|_| Stopped)?;
+            if let Some(times_ms) = merged_ms {
+                chunk.lines.note(record.timestamp_ms, is_selected, times_ms);
+            }
             chunk.printed += u64::from(is_selected);
             chunk.next_offset = Some(record.offset.0 + 1);
-            if chunk.text.len() >= CHUNK_BYTES {
+            if chunk.lines.text.len() >= CHUNK_BYTES {
                 chunk.totals = renderer.take_totals();
                 let next = empty(chunk.next_offset);
                 chunks.send(std::mem::replace(&mut chunk, next)).map_err(|_| Stopped)?;

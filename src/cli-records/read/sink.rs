@@ -2,7 +2,7 @@
 //! them to stdout in large chunks.
 
 use std::io;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use super::context::Context;
 use super::cursor_file::CursorFile;
 use super::decoding::Decoder;
 use super::held::{Added, Held};
+use super::rendered::{Lines, Rendered};
 use super::writer::{ChunkedWriter, Pause};
 use crate::audit_tally::Tally;
 
@@ -286,6 +287,48 @@ impl Sink {
         });
         self.reading = reading;
         added
+    }
+
+    pub(super) fn selectable_ms(&self) -> Range<i64> {
+        self.renderer.selection.times_ms().unwrap_or(i64::MIN..i64::MAX)
+    }
+
+    /// The output for `fetched`, of a sink that [is stateless](Self::is_stateless).
+    pub(super) fn render(&mut self, fetched: &Fetched, output: &mut Output) -> Result<Lines, PrintError> {
+        let writer = &mut ChunkedWriter::new(output, None, false);
+        let times_ms = self.selectable_ms();
+        let mut lines = Lines::default();
+        let mut reading = std::mem::take(&mut self.reading);
+        let read = fetched.read(&mut reading, |batch, record| {
+            let in_log = LogRecord::of(fetched, batch, record);
+            let mut own = None;
+            let mut is_selected = false;
+            if let Some(decoded) = self.decode_into(&mut own, in_log, writer)? {
+                match self.renderer.render(in_log, decoded, 0, &mut lines.text) {
+                    Ok(is_rendered) => is_selected = is_rendered,
+                    Err(error) => self.skip(in_log, error, writer)?,
+                }
+            }
+            lines.note(record.timestamp_ms, is_selected, &times_ms);
+            Ok::<_, PrintError>(ControlFlow::Continue(()))
+        });
+        self.reading = reading;
+        read.map(|_| lines)
+    }
+
+    /// Prints and removes the oldest records for as long as `is_due` holds.
+    pub(super) fn print_rendered(
+        &mut self,
+        rendered: &mut Rendered,
+        output: &mut Output,
+        is_due: impl Fn(&Rendered) -> bool,
+    ) -> io::Result<()> {
+        let writer = &mut ChunkedWriter::new(output, None, false);
+        while !self.is_done() && rendered.oldest().is_some() && is_due(rendered) {
+            rendered.move_oldest(&mut self.buffer);
+            self.count_printed(writer)?;
+        }
+        writer.write_rest(&mut self.buffer)
     }
 
     /// Prints a record that [`Self::hold`] has selected.

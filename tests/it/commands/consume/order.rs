@@ -1,6 +1,9 @@
 //! `consume --json` and `consume --since` merge partitions by time. No reader passes deleted records in silence.
 
+use serde_json::json;
+
 use super::{Target, on_both};
+use crate::support::random::Random;
 
 /// Each value is its age in minutes. Partition 0 has one that is out of order.
 fn fill(target: &Target) {
@@ -28,6 +31,32 @@ fn partitions_are_merged_by_time_and_each_keeps_its_order() {
         assert_eq!(String::from_iter((0..6).map(|_| follower.line())), "987564");
         target.produce(&["t", "-p", "0"], "0");
         assert_eq!(follower.line(), "0");
+    });
+}
+
+#[test]
+fn threads_merge_large_partitions_as_one_does() {
+    let mut random = Random::new();
+    let mut record = |number: usize| {
+        // Now and then a time is out of order, or a value is left to the thread that prints.
+        let timestamp = 1_700_000_000_000 + number / 3 - if number % 5_000 == 250 { 900 } else { 0 };
+        let value =
+            if number.is_multiple_of(3_000) { "text".to_owned() } else { json!({ "n": number }).to_string() };
+        format!("{}\n", json!({ "partition": random.below(3), "value": value, "timestamp": timestamp }))
+    };
+    let lines: String = (0..30_000).map(&mut record).collect();
+    on_both(|target| {
+        target.run(&["topics", "create", "t", "-p", "3"]).succeeded();
+        target.produce(&["t", "--json", "--keep-partition", "-X", "batch.size=50000"], &lines);
+        for flags in [&["--json"][..], &["--json", "--grep", "77"], &["--since", "2020-01-01", "--jq", ".n"]]
+        {
+            let consume = [&["consume", "t", "-e"], flags].concat();
+            let [threads, one] = [&[][..], &["-u"]].map(|flag| target.run(&[&consume, flag].concat()));
+            assert!(
+                threads.out.lines().count() > 500 && (&threads.out, threads.code) == (&one.out, one.code),
+                "{flags:?}"
+            );
+        }
     });
 }
 
