@@ -21,6 +21,9 @@ use super::source::Span;
 pub(super) const HELD_BYTES: usize = 16 << 20;
 /// Beyond this much, records are printed even if older ones may follow.
 const HELD_BYTES_MAX: usize = 1 << 30;
+/// With a smaller share for each partition, the consumer would be restarted for every few. All have at most the second limit.
+const SHARE_BYTES_MIN: usize = 64 << 10;
+const SHARES_BYTES_MAX: usize = 64 << 20;
 const READ_BYTES_MIN: usize = 16 << 10;
 
 struct Merge {
@@ -169,14 +172,16 @@ impl Merge {
     /// Starts reading the partitions that have no more than their share of the memory, and the one that the others
     /// wait for.
     fn start(&mut self, reader: &mut Reader<'_>) -> anyhow::Result<Consumer> {
-        let share = HELD_BYTES / 2 / self.unfinished.len().max(1);
+        let count = self.unfinished.len().max(1);
+        let shares = (count * SHARE_BYTES_MIN).clamp(HELD_BYTES / 2, SHARES_BYTES_MAX);
+        let share = shares / count;
         let mut assignments = Vec::new();
         for (position, (_, partition_id)) in self.unfinished.iter().enumerate() {
             let Some(partition) = self.partitions.get_mut(partition_id) else { continue };
             partition.is_paused = position > 0 && self.waiting.bytes_of(partition_id) > share;
             assignments.extend((!partition.is_paused).then(|| partition.assignment.clone()));
         }
-        self.restart_bytes = HELD_BYTES.max(self.waiting.bytes() + HELD_BYTES / 2);
+        self.restart_bytes = shares + shares.max(self.waiting.bytes());
         let read_bytes = i32::try_from((share / 2).max(READ_BYTES_MIN))?;
         reader.start_part(assignments, Direction::Forward, Some(read_bytes))
     }

@@ -62,6 +62,12 @@ struct Queue {
     bytes: usize,
 }
 
+impl Queue {
+    fn printed_bytes(&self) -> usize {
+        self.printed.checked_sub(1).map_or(0, |last| self.lines[0].ends[last].1)
+    }
+}
+
 impl Rendered {
     /// `partitions` are sorted.
     pub(super) fn new(partitions: impl Iterator<Item = PartitionId>) -> Self {
@@ -84,8 +90,10 @@ impl Rendered {
         self.bytes
     }
 
+    /// Without the text that is printed, but not yet freed.
     pub(super) fn bytes_of(&self, partition_id: &PartitionId) -> usize {
-        self.index_of(partition_id).map_or(0, |index| self.queues[index].bytes)
+        let Some(index) = self.index_of(partition_id) else { return 0 };
+        self.queues[index].bytes - self.queues[index].printed_bytes()
     }
 
     /// Returns the time up to which the partition has been read, if `lines` show that.
@@ -129,8 +137,7 @@ impl Rendered {
         let Reverse((time_ms, index)) = &mut *first;
         let queue = &mut self.queues[*index];
         let Some(lines) = queue.lines.front() else { return };
-        let start = queue.printed.checked_sub(1).map_or(0, |before| lines.ends[before].1);
-        out.extend_from_slice(&lines.text[start..lines.ends[queue.printed].1]);
+        out.extend_from_slice(&lines.text[queue.printed_bytes()..lines.ends[queue.printed].1]);
         queue.printed += 1;
         if let Some(lines) = queue.lines.pop_front_if(|lines| lines.ends.len() == queue.printed) {
             queue.printed = 0;
