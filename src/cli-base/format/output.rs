@@ -228,7 +228,7 @@ impl OutputFormat {
                 Step::Text(text, TextForm::Raw) => self.write_raw(*text, text.of(record), out)?,
                 Step::Text(text, form) => self.write_text(text.of(record), *form, out)?,
                 Step::Field(field) => {
-                    self.write_raw(field.text, self.find(field, record)?.as_deref(), out)?
+                    self.write_raw(field.text, self.find(field, record)?.as_deref(), out)?;
                 }
                 Step::Number(number, form) => form.write(number.of(record, iteration), out)?,
                 Step::Time(form) => form.write(record.timestamp_ms, out)?,

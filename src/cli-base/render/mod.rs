@@ -20,7 +20,7 @@ use std::io;
 
 pub use binary_advice::BinaryAdvice;
 pub use conditions::{Conditions, NOT_JSON_REMEDY, Skipped};
-pub use counts::{Counter, Counts, Group, Measure, Periods, Problems};
+pub use counts::{Counter, Counts, Failures, Group, Measure, Periods, Problems};
 pub use groups::{CONTEXT_MARGIN, Role};
 use klamm_query::{Query, QueryError};
 pub use record::LogRecord;

@@ -14,7 +14,7 @@ use klamm_cli_base::exit::{Exit, StdoutClosed, usage};
 use klamm_cli_base::output::{Output, Severity};
 use klamm_cli_base::process::explain_lack_of_memory;
 use klamm_cli_base::render::{
-    Counter, Counts, Group, Measure, PatternFlags, Periods, Problems, Statistic, field_expression,
+    Counter, Counts, Failures, Group, Measure, PatternFlags, Periods, Problems, Statistic, field_expression,
 };
 use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
 use klamm_cli_base::zones::{self, ZoneFlag};
@@ -343,18 +343,15 @@ fn of_problems(
     failed: impl Fn(&str) -> String,
 ) -> Vec<(Severity, String)> {
     let Some(problems) = problems else { return Vec::new() };
-    let doubted = |records: &str| format!("{name} may be wrong for {records}");
-    let kinds: [(_, _, &dyn Fn(&str) -> String); 3] = [
-        (Severity::Failure, &problems.failed, &failed),
-        (Severity::Failure, &problems.misordered, &doubted),
-        (Severity::Warning, &problems.misfits, &failed),
-    ];
     let mut messages = Vec::new();
-    for (severity, records, words) in kinds {
+    let mut add = |severity, records: &Failures, words: &dyn Fn(&str) -> String| {
         if let Some(first) = &records.first {
             messages
                 .push((severity, format!("{}, first at {first}", words(&plural(records.count, "record")))));
         }
-    }
+    };
+    add(Severity::Failure, &problems.failed, &failed);
+    add(Severity::Failure, &problems.misordered, &|records| format!("{name} may be wrong for {records}"));
+    add(Severity::Warning, &problems.misfits, &failed);
     messages
 }

@@ -40,7 +40,7 @@ struct Merge {
 
 /// What has been read and not printed.
 enum Waiting {
-    Records(Held),
+    Records(Box<Held>),
     Output(Rendered),
 }
 
@@ -157,7 +157,7 @@ impl Merge {
             reader.output.grow_pipe(PIPE_BYTES);
             Waiting::Output(Rendered::new(partitions.keys().cloned()))
         } else {
-            Waiting::Records(Held::new(Order::Merged, usize::MAX))
+            Waiting::Records(Box::new(Held::new(Order::Merged, usize::MAX)))
         };
         Self {
             waiting,
