@@ -337,6 +337,10 @@ def cases(world: World, book: Book) -> None:
         return
     # If that fails, the probes say what is missing.
     subprocess.run([HERE / "peers/clients", "mkfs"], check=False)
+    # Another suite's new namespace would copy these mounts. A file system that is shut down would then outlast its unmounting.
+    with contextlib.suppress(PermissionError):
+        os.unshare(os.CLONE_NEWNS)
+        command("mount", "--make-rprivate", "/")
     systems = []
     for system in MKFS:
         if why := why_unavailable(world, system):
