@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use anyhow::{Context as _, bail, ensure};
 use klamm_bucket::{BucketError, MANIFEST_KEY, is_bucket};
-use klamm_log_reader::verify::is_log_directory;
+use klamm_log_reader::is_log_directory;
 use klamm_storage::RealDisk;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::OpenDirectory;

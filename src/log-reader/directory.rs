@@ -17,6 +17,16 @@ use klamm_storage::{OffsetCheckpoints, PartitionDir, RecoveryPreview, StorageErr
 use klamm_types::{Offset, Order as _, TopicPartition};
 use parking_lot::Mutex;
 
+/// Whether `path` contains the files of a log directory.
+pub fn is_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
+    for name in [META_PROPERTIES_FILE, RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE, LOCK_FILE] {
+        if disk.stat(&path.join(name))?.is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 /// The current state of a log directory.
 pub fn state_of(disk: &dyn Disk, path: &Path) -> io::Result<State> {
     if disk.is_locked(&path.join(LOCK_FILE))? {
@@ -101,7 +111,8 @@ impl DirectoryReader {
         Ok(Self::at(disk, path))
     }
 
-    pub(crate) fn at(disk: Arc<dyn Disk>, path: &Path) -> Self {
+    /// Like [`Self::open`], for a directory that is known to exist.
+    pub fn at(disk: Arc<dyn Disk>, path: &Path) -> Self {
         Self {
             disk,
             path: path.to_owned(),

@@ -16,12 +16,13 @@ mod lone_segments;
 mod preallocation;
 pub mod verify;
 
-pub use directory::{DirectoryReader, state_of};
+pub use directory::{DirectoryReader, is_log_directory, state_of};
 pub use klamm_storage::gaps::{CleanupPolicy, CompactionState, GapCause, GapDetector, GapVerdict, State};
 pub use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
 pub use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource};
 pub use log::{
     LogCursor, LogReader, LogTransactions, OpenTransactions, OtherTimes, ReadAhead, Splice, Stretch,
+    contradicts_epochs, is_last_batch_of,
 };
 pub use lone_segments::{LoneSegment, LoneSegments, has_original_name};
 pub use preallocation::is_preallocated;

@@ -25,7 +25,7 @@ use klamm_directory::backup_source::FileSource;
 use klamm_directory::paths::split;
 use klamm_directory::require_log_directory;
 use klamm_log_reader::backup::{Backup, Catalog};
-use klamm_log_reader::verify::is_log_directory;
+use klamm_log_reader::is_log_directory;
 use klamm_storage::RealDisk;
 use klamm_storage::backup::Marker;
 use klamm_types::shipping::POSITIONS_TOPIC;

@@ -9,8 +9,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_log_reader::verify::{DirectoryInfo, KnownMetadata, compaction_state, is_log_directory};
-use klamm_log_reader::{CleanupPolicy, State};
+use klamm_log_reader::verify::{DirectoryInfo, KnownMetadata, compaction_state};
+use klamm_log_reader::{CleanupPolicy, State, is_log_directory};
 use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_storage::listing::{Listing, Role};
 use klamm_storage::log_files::Suffix;

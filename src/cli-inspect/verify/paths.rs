@@ -8,7 +8,7 @@ use klamm_cli_base::exit::usage;
 use klamm_cli_base::partitions::no_such_topic;
 use klamm_cli_base::selector::{self, TopicSelector};
 use klamm_directory::paths::split;
-use klamm_log_reader::verify::is_log_directory;
+use klamm_log_reader::is_log_directory;
 use klamm_storage::{DirKind, PartitionDir};
 use klamm_types::Order as _;
 

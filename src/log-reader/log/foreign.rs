@@ -67,7 +67,7 @@ impl LogReader {
     }
 
     /// Whether one other file contradicts a segment, so that either may be from another log.
-    pub(crate) fn may_have_foreign_segment(&self) -> bool {
+    pub fn may_have_foreign_segment(&self) -> bool {
         let Ok(segments) = self.segments() else { return false };
         let mut found = (0..segments.len()).filter_map(|slot| self.foreign_segment(&segments, slot).ok()?);
         found.any(|damage| damage.kind == DamageKind::Possible)
@@ -177,7 +177,7 @@ impl LogReader {
     }
 
     /// The entries of a producer snapshot, by the last offset of each producer. None if it is missing or corrupt.
-    pub(crate) fn snapshot_at(&self, offset: Offset) -> BTreeMap<Offset, SnapshotEntry> {
+    pub fn snapshot_at(&self, offset: Offset) -> BTreeMap<Offset, SnapshotEntry> {
         let read =
             || producer_snapshot::parse(&self.source.read(&file_name(offset, Suffix::Snapshot)).ok()??).ok();
         read().into_iter().flatten().map(|entry| (entry.last_offset, entry)).collect()
@@ -227,18 +227,14 @@ impl LogReader {
 }
 
 /// The checkpoint has no epochs from before the log start offset, and may lack the latest ones until the next flush.
-pub(crate) fn contradicts_epochs(
-    listed: &[(LeaderEpoch, Offset)],
-    epoch: LeaderEpoch,
-    offset: Offset,
-) -> bool {
+pub fn contradicts_epochs(listed: &[(LeaderEpoch, Offset)], epoch: LeaderEpoch, offset: Offset) -> bool {
     let count = listed.partition_point(|(_, start)| *start <= offset);
     let Some((expected, _)) = listed[..count].last() else { return false };
     let may_be_unflushed = count == listed.len() && epoch > *expected;
     epoch != LeaderEpoch::UNKNOWN && epoch != *expected && !may_be_unflushed
 }
 
-pub(crate) fn is_last_batch_of(entry: &SnapshotEntry, batch: &ScannedBatch) -> bool {
+pub fn is_last_batch_of(entry: &SnapshotEntry, batch: &ScannedBatch) -> bool {
     batch.header.is_some_and(|header| {
         // A marker replaces the entry's timestamp, and a command's exit removes it, and the cleaner may lower the batch's.
         let may_differ = entry.coordinator_epoch >= 0

@@ -18,7 +18,7 @@ use super::LogReader;
 
 impl LogReader {
     /// The base offset of each leftover among `segments`, with that of the segment which has replaced it.
-    pub(crate) fn leftovers(&self, segments: &[SegmentFile]) -> Result<Vec<(Offset, Offset)>, StorageError> {
+    pub fn leftovers(&self, segments: &[SegmentFile]) -> Result<Vec<(Offset, Offset)>, StorageError> {
         let mut found = Vec::new();
         // The active segment is never compacted.
         let mut rest = &segments[..segments.len().saturating_sub(1)];

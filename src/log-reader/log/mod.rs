@@ -22,7 +22,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 pub use cursor::LogCursor;
-pub(crate) use foreign::{contradicts_epochs, is_last_batch_of};
+pub use foreign::{contradicts_epochs, is_last_batch_of};
 use klamm_storage::advice::Place;
 use klamm_storage::checkpoint::{
     self, CLEANER_OFFSET_FILE, CheckpointError, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE,

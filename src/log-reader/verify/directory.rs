@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{
-    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
-    META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE,
+    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE, MetaProperties,
+    RECOVERY_POINT_FILE,
 };
 use klamm_storage::disk::Disk;
 use klamm_storage::journal::check_journal;
@@ -24,8 +24,8 @@ use super::info::{DirectoryInfo, KnownMetadata, Offsets};
 use super::log::LogCheck;
 use super::outcome::LogOutcome;
 use super::quorum;
-use crate::State;
 use crate::inspect::Content;
+use crate::{State, is_log_directory};
 
 /// The logs to verify in one directory.
 #[derive(Debug)]
@@ -43,16 +43,6 @@ pub struct Plan {
     has_partitions: bool,
     /// The partition directories that are not planned yet.
     dirs: Vec<PartitionDir>,
-}
-
-/// Whether `path` contains the files of a log directory.
-pub fn is_log_directory(disk: &dyn Disk, path: &Path) -> io::Result<bool> {
-    for name in [META_PROPERTIES_FILE, RECOVERY_POINT_FILE, HIGH_WATERMARK_FILE, LOCK_FILE] {
-        if disk.stat(&path.join(name))?.is_some() {
-            return Ok(true);
-        }
-    }
-    Ok(false)
 }
 
 /// Whether `serve --tls`, `serve --user` or `users --client-files` writes such a file. Those of further users have `-USER` in their names.

@@ -38,7 +38,7 @@ mod transactions;
 mod unit;
 
 pub use cross_check::{DirectoryListing, Node};
-pub use directory::{Plan, is_log_directory};
+pub use directory::Plan;
 pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
 pub use info::{
     DirectoryInfo, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, compaction_state,

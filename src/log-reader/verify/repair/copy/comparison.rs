@@ -17,7 +17,7 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::holes::{Hole, Holes};
 use super::parts::{Part, Parts};
 use super::{Lack, LogCopy, RepairTarget};
-use crate::log::is_last_batch_of;
+use crate::is_last_batch_of;
 
 /// The remedies that end a refusal.
 const WRONG_COPY: &str = "; name another copy, or only the folders of other partitions";

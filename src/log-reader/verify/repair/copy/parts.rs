@@ -11,8 +11,7 @@ use klamm_storage::scan::ScannedBatch;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::{Lack, OPEN_END};
-use crate::log::contradicts_epochs;
-use crate::{LogCursor, LogReader};
+use crate::{LogCursor, LogReader, contradicts_epochs};
 
 const READ_BYTES: usize = 1 << 20;
 
