@@ -6,12 +6,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_log_reader::verify::{LogCheck, ScanBuffers};
 use klamm_record::{BatchRef, FRAME_SIZE};
 use klamm_storage::DirKind;
 use klamm_storage::{Disk, Log, LogDirContext, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::{Offset, TopicPartition};
+use klamm_verify::{LogCheck, ScanBuffers};
 use libfuzzer_sys::fuzz_target;
 
 /// The files of a folder, in the order of the pieces.

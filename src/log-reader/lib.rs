@@ -1,6 +1,6 @@
 //! Reads logs without a broker, for every command that works on a log directory. It prints nothing.
 //!
-//! Nothing is locked or mapped, and only a repair writes. All reads use pread, so a broker may append, roll, truncate,
+//! Nothing is locked, mapped or written. All reads use pread, so a broker may append, roll, truncate,
 //! delete and compact concurrently.
 //!
 //! [`DirectoryReader`] is a log directory. [`LogReader`] is one log, whose files come from a [`SegmentSource`]. Every
@@ -14,7 +14,6 @@ pub mod inspect;
 mod log;
 mod lone_segments;
 mod preallocation;
-pub mod verify;
 
 pub use directory::{DirectoryReader, is_log_directory, state_of};
 pub use klamm_storage::gaps::{CleanupPolicy, CompactionState, GapCause, GapDetector, GapVerdict, State};

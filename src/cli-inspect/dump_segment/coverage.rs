@@ -9,7 +9,6 @@ use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
 use klamm_log_reader::inspect::{Content, OffsetIndexFile, Runs, first_intact};
-use klamm_log_reader::verify::{Severity, compaction_state};
 use klamm_log_reader::{
     CleanupPolicy, DirectoryReader, GapCause, GapDetector, GapVerdict, LogReader, PartitionFiles,
     SegmentFile, State, state_of,
@@ -21,6 +20,7 @@ use klamm_storage::listing::{Listing, Role};
 use klamm_storage::log_files::{SWAP_SUFFIX, Suffix, file_name};
 use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicPartition};
+use klamm_verify::{Severity, compaction_state};
 
 use crate::dump_segment::folder::{LogDirectories, LogDirectory};
 use crate::dump_segment::lines::Target;

@@ -7,9 +7,9 @@ use indicatif::ProgressBar;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Selection;
-use klamm_log_reader::verify::RegularFiles;
 use klamm_record::Scratch;
 use klamm_storage::disk::Disk;
+use klamm_verify::RegularFiles;
 
 use crate::dump_segment::lines::{Field, Lines, Target};
 use crate::dump_segment::range::Range;

@@ -9,12 +9,12 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use klamm_log_reader::verify::{DirectoryInfo, KnownMetadata, compaction_state};
 use klamm_log_reader::{CleanupPolicy, State, is_log_directory};
 use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_storage::listing::{Listing, Role};
 use klamm_storage::log_files::Suffix;
 use klamm_types::{Offset, TopicPartition};
+use klamm_verify::{DirectoryInfo, KnownMetadata, compaction_state};
 
 use crate::verify::metadata;
 

@@ -9,13 +9,13 @@ use jiff::Timestamp;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_log_reader::inspect::{Content, LogWalk, RawBatch, Step};
-use klamm_log_reader::verify::RegularFiles;
 use klamm_record::{
     BatchError, BatchRef, Codec, DecompressionLimits, LegacyMessage, MAGIC, NO_TIMESTAMP, Scratch,
 };
 use klamm_storage::DamageKind;
 use klamm_storage::disk::Disk;
 use klamm_types::{ByteSize, Offset};
+use klamm_verify::RegularFiles;
 use serde_json::json;
 
 use crate::dump_segment::coverage::{Coverage, LogSummary};

@@ -10,10 +10,10 @@ use klamm_cli_base::output::Output;
 use klamm_copier::directory_source::StoredLog;
 use klamm_copier::positions::shipped_topics;
 use klamm_log_reader::LogReader;
-use klamm_log_reader::verify::{Lack, LogCopy, MatchedCopy, RepairTarget, Taken};
 use klamm_storage::StorageError;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use klamm_types::{OFFSETS_TOPIC, Offset, Uuid, abbreviated_list, suggest};
+use klamm_verify::{Lack, LogCopy, MatchedCopy, RepairTarget, Taken};
 
 use super::named_copy::{NamedCopy, may_be_same_topic};
 use super::paths::near;

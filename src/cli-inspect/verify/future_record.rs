@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use klamm_log_reader::LogReader;
-use klamm_log_reader::verify::{Finding, KnownMetadata, LogOutcome, Remedy, Severity};
 use klamm_storage::Disk;
 use klamm_types::{Clock as _, FutureRecord, SystemClock, TargetFlags};
+use klamm_verify::{Finding, KnownMetadata, LogOutcome, Remedy, Severity};
 
 /// `None` unless records with earlier times follow it, in a topic that can be trimmed.
 pub(super) fn note(disk: &Arc<dyn Disk>, log: &LogOutcome, known: Option<&KnownMetadata>) -> Option<Finding> {

@@ -6,9 +6,6 @@ use std::sync::Arc;
 use klamm_cli_base::exit::in_one_line;
 use klamm_directory::read_image;
 use klamm_log_reader::LogReader;
-use klamm_log_reader::verify::{
-    Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy,
-};
 use klamm_metadata::snapshot::SnapshotName;
 use klamm_metadata::{Image, PartitionRegistration, Replay};
 use klamm_protocol::messages::leader_change_message::LeaderChangeMessage;
@@ -19,6 +16,7 @@ use klamm_storage::Disk;
 use klamm_storage::disk::read_small;
 use klamm_storage::tier_file::read_tier_url;
 use klamm_types::{METADATA_TOPIC, Offset, Order as _, Uuid};
+use klamm_verify::{Finding, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, Remedy};
 
 const READ_BYTES: usize = 1 << 20;
 

@@ -4,7 +4,7 @@
 //! Without `--repair` it never writes, and the directory may be in use. Findings that a running broker could have
 //! caused are checked again before they are reported as damage.
 //!
-//! `check_files` takes these steps, and the checks themselves are in `log-reader/verify`:
+//! `check_files` takes these steps, and the checks themselves are in the crate `verify`:
 //!
 //! 1. [`paths`] resolves the arguments, and a [`pass`] plans their logs.
 //! 2. The [`workers`] read the logs, and the pass compares them with the [`metadata`] and the [`tier`].

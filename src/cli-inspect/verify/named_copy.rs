@@ -9,12 +9,12 @@ use klamm_cli_base::exit::usage;
 use klamm_directory::paths::{keep_source, shown, split};
 use klamm_directory::{CopyOptions, Directory, Findings, check_log_directory, has_segments};
 use klamm_log_reader::backup::{Backup, Run};
-use klamm_log_reader::verify::{LogCopy, RepairTarget};
 use klamm_log_reader::{DirectoryReader, LogReader, PartitionFiles};
 use klamm_storage::PartitionDir;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::disk::OpenDirectory;
 use klamm_types::{Offset, TopicName, TopicPartition, suggest};
+use klamm_verify::{LogCopy, RepairTarget};
 
 pub(super) struct NamedCopy {
     pub(super) name: String,

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use klamm_log_reader::State;
-use klamm_log_reader::verify::{KnownMetadata, LogOutcome, Remedy, Severity};
 use klamm_storage::advice::{Loss, Place, Role, advice, for_tiered_partitions};
 use klamm_types::abbreviated_list;
+use klamm_verify::{KnownMetadata, LogOutcome, Remedy, Severity};
 
 use super::paths::near;
 use super::{Checked, Pass};

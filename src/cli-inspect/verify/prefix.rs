@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use klamm_bucket::{Location, TIER_FOLDER, TierTopic, TierView};
 use klamm_directory::{Directory, Findings, TieredTopic};
-use klamm_log_reader::verify::{Finding, Remedy, Severity};
 use klamm_storage::PartitionDir;
 use klamm_types::suggest;
+use klamm_verify::{Finding, Remedy, Severity};
 
 const PUT_BACK: Remedy = Remedy::Manual("nothing is repaired in a bucket");
 

@@ -9,10 +9,6 @@ use anyhow::anyhow;
 use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_log_reader::State;
-use klamm_log_reader::verify::{
-    DirectoryInfo, Finding, LogOutcome, Remedy, RepairAction, check_repair_space, repair_checkpoints,
-    repair_directory_files, repair_partition, repair_time_ranges,
-};
 use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{CLEAN_SHUTDOWN_FILE, parse_clean_shutdown, render_clean_shutdown};
 use klamm_storage::disk::{read_small, replace_file};
@@ -20,6 +16,10 @@ use klamm_storage::last_command::LAST_COMMAND_FILE;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::{Disk, NoSpace, disk_full_hint};
 use klamm_types::{Clock, SystemClock};
+use klamm_verify::{
+    DirectoryInfo, Finding, LogOutcome, Remedy, RepairAction, check_repair_space, repair_checkpoints,
+    repair_directory_files, repair_partition, repair_time_ranges,
+};
 
 use crate::verify::copy_repair::Copies;
 use crate::verify::pass::{Checked, Pass};

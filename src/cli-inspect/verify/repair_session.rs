@@ -10,9 +10,6 @@ use klamm_bucket::Location;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::output::Output;
 use klamm_directory::paths::shown;
-use klamm_log_reader::verify::{
-    DirectoryInfo, Finding, LogOutcome, MatchedCopy, RegularFiles, Remedy, RepairTarget, Taken,
-};
 use klamm_log_reader::{State, state_of};
 use klamm_storage::checkpoint::LOCK_FILE;
 use klamm_storage::disk::{DiskLock, LockError};
@@ -20,6 +17,9 @@ use klamm_storage::journal::{JournalDamage, write_back};
 use klamm_storage::listing::finish_swap;
 use klamm_storage::{Disk, PartitionDir};
 use klamm_types::{Offset, suggest};
+use klamm_verify::{
+    DirectoryInfo, Finding, LogOutcome, MatchedCopy, RegularFiles, Remedy, RepairTarget, Taken,
+};
 
 use super::pass::{Checked, Pass, Target};
 use super::report::{self, ReportOptions};

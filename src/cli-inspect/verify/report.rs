@@ -7,8 +7,8 @@ use klamm_cli_base::buckets::WithTraffic;
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table, columns_of};
 use klamm_log_reader::State;
-use klamm_log_reader::verify::{Finding, Remedy, RepairAction, Severity};
 use klamm_types::ByteSize;
+use klamm_verify::{Finding, Remedy, RepairAction, Severity};
 use serde_json::json;
 
 use crate::verify::pass::{Checked, Pass};

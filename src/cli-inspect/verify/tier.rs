@@ -5,12 +5,12 @@ use std::path::Path;
 
 use klamm_bucket::{Location, PartitionKey, TIER_FOLDER, Tier, TierManifest};
 use klamm_directory::{Directory, Findings, first_difference};
-use klamm_log_reader::verify::{Finding, Remedy, Severity};
 use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_metadata::TierUse;
 use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{DirKind, PartitionDir, RealDisk};
 use klamm_types::{Offset, suggest};
+use klamm_verify::{Finding, Remedy, Severity};
 
 use super::paths::near;
 

@@ -7,9 +7,9 @@ use std::sync::Arc;
 use klamm_bucket::{PartitionKey, Tier};
 use klamm_cli_base::output::Output;
 use klamm_directory::first_difference;
-use klamm_log_reader::verify::{KnownMetadata, LogOutcome, MatchedCopy};
 use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
 use klamm_storage::Disk;
+use klamm_verify::{KnownMetadata, LogOutcome, MatchedCopy};
 
 use super::repair_session::{Session, repairable_logs};
 use super::report;

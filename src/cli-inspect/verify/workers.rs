@@ -2,7 +2,7 @@
 
 use std::io;
 
-use klamm_log_reader::verify::{LogCheck, ScanBuffers};
+use klamm_verify::{LogCheck, ScanBuffers};
 use parking_lot::{Condvar, Mutex};
 
 /// How many units of a log, per thread, may be read ahead of the oldest unmerged one. Their results are held in memory.

@@ -10,8 +10,8 @@ use std::path::{Path, PathBuf};
 
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::verify::{Checked, Pass};
-use klamm_log_reader::verify::{Finding, Severity};
 use klamm_record::BatchRef;
+use klamm_verify::{Finding, Severity};
 
 use crate::support::in_process::{TestBroker, batch_at as batch_at_time, idempotent, now_ms};
 use crate::support::random::Random;

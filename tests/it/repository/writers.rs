@@ -34,7 +34,6 @@ const WRITERS: &[(&str, usize, Space)] = &[
     ("controller/quorum/follower.rs", 1, NotNeeded("the metadata log may use the reserve")),
     ("copier/directory_target/append.rs", 1, CheckedBy(".make_room(")),
     ("copier/mirror_target/saved.rs", 1, CheckedBy("Demand::of(")),
-    ("log-reader/verify/repair/edits.rs", 2, IN_PLACE),
     ("replication/follower.rs", 4, CheckedBy(".has_space_to_follow(")),
     ("replication/refetch.rs", 1, CheckedBy(".make_room(")),
     ("storage/cleaner/cleaning/mod.rs", 2, CheckedBy(".make_room(")),
@@ -67,6 +66,7 @@ const WRITERS: &[(&str, usize, Space)] = &[
     ("storage/segment/recover.rs", 2, IN_PLACE),
     ("storage/time_ranges/writer.rs", 1, CheckedBy(".has_space(")),
     ("storage/transaction_index.rs", 2, SMALL),
+    ("verify/repair/edits.rs", 2, IN_PLACE),
 ];
 
 #[test]
@@ -135,8 +135,6 @@ const CHANGERS: &[(&str, Journal)] = &[
     ("directory/contents/", NO_SEGMENT),
     ("directory/erase/", ERASURE),
     ("directory/reader/stream.rs", NO_SEGMENT),
-    ("log-reader/verify/regular.rs", A_DISK),
-    ("log-reader/verify/repair/", REPAIR),
     ("node/start/topic_defaults.rs", NO_SEGMENT),
     ("server/access/audit_log.rs", NO_SEGMENT),
     ("storage/directory/transfer.rs", WrittenBackBy("storage/directory/mod.rs")),
@@ -144,6 +142,8 @@ const CHANGERS: &[(&str, Journal)] = &[
     ("storage/erasure.rs", ERASURE),
     ("storage/", Guarded),
     ("test-support/", A_DISK),
+    ("verify/regular.rs", A_DISK),
+    ("verify/repair/", REPAIR),
 ];
 
 #[test]

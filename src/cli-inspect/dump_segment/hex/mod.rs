@@ -12,8 +12,8 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::Output;
-use klamm_log_reader::verify::RegularFiles;
 use klamm_storage::Disk;
+use klamm_verify::RegularFiles;
 pub(super) use select::Requested;
 
 use crate::dump_segment::offsets::OffsetFlag;

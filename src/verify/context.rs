@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use klamm_log_reader::{CompactionState, PartitionFiles, SegmentFile, State};
 use klamm_storage::disk::Disk;
 use klamm_storage::log_files::{Suffix, file_name, swap_name};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition};
 
-use super::finding::Severity;
-use crate::{CompactionState, PartitionFiles, SegmentFile, State};
+use crate::finding::Severity;
 
 #[derive(Debug)]
 pub(super) struct Context {

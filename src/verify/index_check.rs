@@ -8,10 +8,10 @@ use klamm_record::{BatchRef, DecompressionLimits, NO_TIMESTAMP, Scratch};
 use klamm_storage::log_files::Suffix;
 use klamm_types::Offset;
 
-use super::context::Context;
-use super::entries::{Entries, Entry, OffsetEntries, Tail, TimeEntries, TimeEntry};
-use super::finding::{Finding, Findings, Remedy, Severity};
-use super::plan_units::Unit;
+use crate::context::Context;
+use crate::entries::{Entries, Entry, OffsetEntries, Tail, TimeEntries, TimeEntry};
+use crate::finding::{Finding, Findings, Remedy, Severity};
+use crate::plan_units::Unit;
 
 const TIME_ENTRY_SIZE: u64 = 12;
 

@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_log_reader::State;
 use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
 use klamm_storage::listing::Listing;
@@ -16,10 +17,9 @@ use klamm_storage::log_files::Suffix;
 use klamm_storage::{DirKind, OffsetCheckpoints, PartitionDir};
 use klamm_types::{METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid, abbreviated_to};
 
-use super::finding::{Finding, Remedy, Severity};
-use super::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded};
-use super::text;
-use crate::State;
+use crate::finding::{Finding, Remedy, Severity};
+use crate::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded};
+use crate::text;
 
 const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id and node.id: write what is right by \
                            hand; other nodes' meta.properties have the cluster's id too";

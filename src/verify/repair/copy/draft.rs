@@ -11,7 +11,7 @@ use klamm_storage::log_files::{Suffix, UNFINISHED_REPAIR_FILE, file_name};
 use klamm_storage::{CopyFile, Reserve};
 use klamm_types::Offset;
 
-use crate::verify::repair::edits::remove_indexes;
+use crate::repair::edits::remove_indexes;
 
 const BUFFER_BYTES: usize = 1 << 20;
 /// An offset index cannot address more.

@@ -4,15 +4,15 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use klamm_log_reader::State;
 use klamm_storage::disk::{Access, DiskFile};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::transaction_index::AbortedTransaction;
 use klamm_types::{Offset, ProducerId};
 
-use super::context::Context;
-use super::finding::{Finding, Remedy, Severity};
-use super::producers::Aborted;
-use crate::State;
+use crate::context::Context;
+use crate::finding::{Finding, Remedy, Severity};
+use crate::producers::Aborted;
 
 const ENTRY_SIZE: usize = 34;
 /// Entries per read.

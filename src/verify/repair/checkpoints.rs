@@ -14,9 +14,9 @@ use klamm_storage::{DirKind, StorageError};
 use klamm_types::{METADATA_TOPIC, Offset, TopicPartition};
 
 use super::RepairAction;
-use crate::verify::finding::{Finding, Remedy};
-use crate::verify::info::{DirectoryInfo, KnownMetadata, Offsets};
-use crate::verify::outcome::LogOutcome;
+use crate::finding::{Finding, Remedy};
+use crate::info::{DirectoryInfo, KnownMetadata, Offsets};
+use crate::outcome::LogOutcome;
 
 /// A log after the repair. Each method takes its old entry in one checkpoint, and returns the new one.
 struct CheckedLog<'a> {

@@ -6,6 +6,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_log_reader::State;
 use klamm_record::{
     BatchHeader, BatchRef, DecompressionLimits, LegacyMessage, Scratch, StoredBatchError, check_records,
 };
@@ -17,14 +18,13 @@ use klamm_storage::scan::{ScanError, ScannedBatch, Scanner, TRUSTED_SIZE_MAX};
 use klamm_storage::time_ranges::TimeRange;
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::context::Context;
-use super::finding::{Finding, Findings, Remedy};
-use super::index_check::{IndexCheck, IndexReport};
-use super::order::{Misplaced, Order};
-use super::plan_units::Unit;
-use super::producers::{Event, ProducerEvents};
-use super::time_ranges::TimeRangeCheck;
-use crate::State;
+use crate::context::Context;
+use crate::finding::{Finding, Findings, Remedy};
+use crate::index_check::{IndexCheck, IndexReport};
+use crate::order::{Misplaced, Order};
+use crate::plan_units::Unit;
+use crate::producers::{Event, ProducerEvents};
+use crate::time_ranges::TimeRangeCheck;
 
 /// A stored batch may decompress to a large size. It is streamed, so the limit can be high.
 const LIMITS: DecompressionLimits = DecompressionLimits { floor_bytes: 4 << 30, ratio: 1_000 };

@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use klamm_log_reader::{CleanupPolicy, PartitionFiles, SegmentFile, SegmentSource as _};
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader};
 use klamm_storage::StorageError;
 use klamm_storage::disk::ReadFile;
@@ -14,7 +15,6 @@ use klamm_storage::scan::{SCAN_WINDOW, ScanError, ScannedBatch, Scanner};
 use klamm_types::{LeaderEpoch, Offset, ProducerId};
 
 use super::{OPEN_END, RepairTarget};
-use crate::{CleanupPolicy, PartitionFiles, SegmentFile, SegmentSource as _};
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Hole {

@@ -3,15 +3,15 @@
 use std::ops::Range;
 use std::path::PathBuf;
 
+use klamm_log_reader::SegmentFile;
 use klamm_storage::DirKind;
 use klamm_storage::advice::Role;
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition};
 
-use super::finding::{Findings, Remedy, Severity};
-use super::info::{DirectoryInfo, KnownMetadata};
-use super::losses::{Losses, lost_offsets};
-use super::unit::Counts;
-use crate::SegmentFile;
+use crate::finding::{Findings, Remedy, Severity};
+use crate::info::{DirectoryInfo, KnownMetadata};
+use crate::losses::{Losses, lost_offsets};
+use crate::unit::Counts;
 
 /// The result of verifying one log.
 #[derive(Debug)]

@@ -16,9 +16,9 @@ use klamm_storage::source::PartitionFiles;
 use klamm_types::{LeaderEpoch, Offset, Order as _};
 
 use super::{Hole, PartitionRepair, RepairAction};
-use crate::verify::finding::{Finding, Remedy};
-use crate::verify::outcome::LogOutcome;
-use crate::verify::text;
+use crate::finding::{Finding, Remedy};
+use crate::outcome::LogOutcome;
+use crate::text;
 
 /// The holes of each `.log`.
 pub(super) type Holes = BTreeMap<PathBuf, Vec<Hole>>;

@@ -13,20 +13,20 @@ use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 
+use klamm_log_reader::{CleanupPolicy, GapDetector, GapVerdict, State};
 use klamm_storage::checkpoint::LEADER_EPOCH_FILE;
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::{DamageKind, StorageError, producer_snapshot};
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::context::Context;
-use super::entries::TimeEntry;
-use super::finding::{Finding, Findings, Remedy, Severity};
-use super::plan_units::Unit;
-use super::producers::{End, Event, ProducerAnomaly, Producers};
-use super::transactions::{MarkerFindings, Transactions};
-use super::unit::{Counts, EpochTally, ScanBuffers, UnitReport, WrongEpoch, read_unit};
-use crate::{CleanupPolicy, GapDetector, GapVerdict, State};
+use crate::context::Context;
+use crate::entries::TimeEntry;
+use crate::finding::{Finding, Findings, Remedy, Severity};
+use crate::plan_units::Unit;
+use crate::producers::{End, Event, ProducerAnomaly, Producers};
+use crate::transactions::{MarkerFindings, Transactions};
+use crate::unit::{Counts, EpochTally, ScanBuffers, UnitReport, WrongEpoch, read_unit};
 
 #[derive(Debug, Default)]
 pub(super) struct Merger {

@@ -29,6 +29,7 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_log_reader::{LogReader, SegmentSource as _, State};
 use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::render_partition_metadata;
 use klamm_storage::disk::{Disk, replace_file};
@@ -48,7 +49,6 @@ use self::transactions::{Holes, Replacements};
 use super::finding::{Finding, Remedy, Severity};
 use super::info::DirectoryInfo;
 use super::outcome::LogOutcome;
-use crate::{LogReader, SegmentSource as _, State};
 
 /// A writer leaves less than this of the active segment to the next one.
 const UNINDEXED_BYTES_MAX: u64 = 4 * INDEXED_BYTES_MIN;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use klamm_log_reader::{CompactionState, LogReader, SegmentFile, State};
 use klamm_storage::backup::Marker;
 use klamm_storage::disk::{Disk, read_small};
 use klamm_storage::kept::KEPT_SUFFIX;
@@ -13,10 +14,9 @@ use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 
 use super::LogCopy;
 use super::parts::Parts;
-use crate::verify::info::{DirectoryInfo, KnownMetadata, compaction_state};
-use crate::verify::losses::Losses;
-use crate::verify::outcome::LogOutcome;
-use crate::{CompactionState, LogReader, SegmentFile, State};
+use crate::info::{DirectoryInfo, KnownMetadata, compaction_state};
+use crate::losses::Losses;
+use crate::outcome::LogOutcome;
 
 #[derive(Debug, Clone)]
 pub struct RepairTarget {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use klamm_log_reader::is_last_batch_of;
 use klamm_record::{Batch, BatchHeader, DecompressionLimits, Record};
 use klamm_storage::fillers::stands_for_loss;
 use klamm_storage::gaps::shows_compaction;
@@ -17,7 +18,6 @@ use klamm_types::{LeaderEpoch, Offset};
 use super::holes::{Hole, Holes};
 use super::parts::{Part, Parts};
 use super::{Lack, LogCopy, RepairTarget};
-use crate::is_last_batch_of;
 
 /// The remedies that end a refusal.
 const WRONG_COPY: &str = "; name another copy, or only the folders of other partitions";

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_log_reader::{CleanupPolicy, CompactionState, State, state_of};
 use klamm_storage::checkpoint::{
     CLEAN_SHUTDOWN_FILE, CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LOCK_FILE, LOG_START_OFFSET_FILE,
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, render_clean_shutdown,
@@ -12,9 +13,8 @@ use klamm_storage::checkpoint::{
 use klamm_storage::disk::{Disk, is_failure_list, read_small};
 use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
 
-use super::finding::{Finding, Findings, Remedy, Severity};
-use super::text::{self, ParsedFile};
-use crate::{CleanupPolicy, CompactionState, State, state_of};
+use crate::finding::{Finding, Findings, Remedy, Severity};
+use crate::text::{self, ParsedFile};
 
 /// The size limit for these files. A checkpoint has one line per partition.
 const SMALL_FILE_BYTES_MAX: u64 = 256 << 20;

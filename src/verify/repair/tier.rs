@@ -1,12 +1,12 @@
 //! Takes the leader epochs and the producer state that a tiered log has lost from its tier.
 
+use klamm_log_reader::LogReader;
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, render_epochs};
 use klamm_storage::disk::{Disk, replace_file};
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::{StorageError, producer_snapshot};
 
-use crate::LogReader;
-use crate::verify::outcome::LogOutcome;
+use crate::outcome::LogOutcome;
 
 /// Recovery rebuilds the leader epochs and the producer state from the local segments. Only the tier knows what came before.
 pub(super) fn restore_state(disk: &dyn Disk, log: &LogOutcome, tier: &LogReader) -> Result<(), StorageError> {

@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_log_reader::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, State};
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::{Access, Disk};
@@ -17,19 +18,18 @@ use klamm_storage::{DamageKind, DirKind, producer_snapshot};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
-use super::context::Context;
-use super::finding::{Finding, Findings, Remedy, Severity};
-use super::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded};
-use super::losses::Losses;
-use super::merge::Merger;
-use super::names::Names;
-use super::outcome::LogOutcome;
-use super::plan_units::{Unit, plan_all_units};
-use super::quorum::{self, MetadataSnapshots};
-use super::text::{self, ParsedFile};
-use super::time_ranges;
-use super::unit::{ScanBuffers, UnitReport, read_unit};
-use crate::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, State};
+use crate::context::Context;
+use crate::finding::{Finding, Findings, Remedy, Severity};
+use crate::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded};
+use crate::losses::Losses;
+use crate::merge::Merger;
+use crate::names::Names;
+use crate::outcome::LogOutcome;
+use crate::plan_units::{Unit, plan_all_units};
+use crate::quorum::{self, MetadataSnapshots};
+use crate::text::{self, ParsedFile};
+use crate::time_ranges;
+use crate::unit::{ScanBuffers, UnitReport, read_unit};
 
 /// The topic id of the metadata log.
 const METADATA_TOPIC_ID: Uuid = Uuid::ONE;

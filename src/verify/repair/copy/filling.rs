@@ -23,9 +23,9 @@ use super::lookahead::Lookahead;
 use super::parts::{Part, Parts};
 use super::selection::{Verdict, is_original};
 use super::{Lack, MatchedCopy, OPEN_END, RepairTarget, Taken};
-use crate::verify::repair::RepairAction;
-use crate::verify::repair::checkpoints::store_log_start;
-use crate::verify::repair::edits::remove_indexes;
+use crate::repair::RepairAction;
+use crate::repair::checkpoints::store_log_start;
+use crate::repair::edits::remove_indexes;
 
 /// Stands for lost offsets next to restored batches. It is no batch, because a mere gap would pass for compaction.
 const STILL_LOST: &[u8] = b"The batches that were here are lost, and a repair has found no copy of them.\n";

@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
+use klamm_log_reader::State;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::time_ranges::{LogId, TimeRange, TimeRangeIndex};
 use klamm_types::Offset;
 
-use super::context::Context;
-use super::finding::{Finding, Findings, Remedy, Severity};
-use super::plan_units::Unit;
-use crate::State;
+use crate::context::Context;
+use crate::finding::{Finding, Findings, Remedy, Severity};
+use crate::plan_units::Unit;
 
 fn note(path: PathBuf, what: &str) -> Finding {
     Finding::damage(path, what, Remedy::RebuildTimeRanges).with_severity(Severity::Note)

@@ -8,7 +8,7 @@ use klamm_storage::advice::Role;
 use klamm_storage::log_files::{SWAP_SUFFIX, parse_file_name};
 use klamm_types::{LeaderEpoch, Offset};
 
-use super::finding::{Finding, Remedy};
+use crate::finding::{Finding, Remedy};
 
 /// A batch, by the base offset of its segment and its position there.
 type BatchPlace = (Offset, u64);

@@ -20,6 +20,7 @@ mod target;
 use std::fmt;
 use std::ops::Range;
 
+use klamm_log_reader::LogReader;
 use klamm_storage::StorageError;
 use klamm_types::{Offset, Uuid};
 
@@ -27,7 +28,6 @@ use self::comparison::Agreement;
 use self::holes::Holes;
 pub use self::target::RepairTarget;
 use super::RepairAction;
-use crate::LogReader;
 
 /// The end of a range whose end is unknown.
 const OPEN_END: Offset = Offset(i64::MAX);

@@ -3,6 +3,7 @@
 use std::io;
 use std::path::Path;
 
+use klamm_log_reader::State;
 use klamm_record::{BatchRef, ControlKey, ControlType, DecompressionLimits, Scratch, check_records};
 use klamm_storage::disk::{Access, Disk};
 use klamm_storage::gaps::has_time_entries;
@@ -11,10 +12,9 @@ use klamm_storage::scan::{SCAN_WINDOW, ScanError, Scanner};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset};
 use serde_json::Value;
 
-use super::context::Context;
-use super::finding::{Finding, Findings, Remedy, Severity};
-use super::info::{KnownMetadata, KnownQuorum, read_bounded};
-use crate::State;
+use crate::context::Context;
+use crate::finding::{Finding, Findings, Remedy, Severity};
+use crate::info::{KnownMetadata, KnownQuorum, read_bounded};
 
 pub(super) const STATE_FILE: &str = "quorum-state";
 

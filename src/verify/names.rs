@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use klamm_log_reader::inspect::Content;
+use klamm_log_reader::{LogReader, SegmentFile, State};
 use klamm_storage::MIRROR_FILE;
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, PARTITION_METADATA_FILE};
 use klamm_storage::disk::Disk;
@@ -15,10 +17,8 @@ use klamm_storage::log_files::{
 };
 use klamm_types::{Offset, Order as _};
 
-use super::finding::{Finding, Findings, Remedy, Severity};
-use super::quorum;
-use crate::inspect::Content;
-use crate::{LogReader, SegmentFile, State};
+use crate::finding::{Finding, Findings, Remedy, Severity};
+use crate::quorum;
 
 /// The files of a partition, by kind.
 #[derive(Default)]

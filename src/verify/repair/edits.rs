@@ -13,7 +13,7 @@ use klamm_types::{Offset, Order as _};
 
 use super::transactions::Replacements;
 use super::{Hole, RepairAction};
-use crate::verify::finding::{Finding, Remedy};
+use crate::finding::{Finding, Remedy};
 
 /// The position of the leader epoch in a batch.
 const LEADER_EPOCH_AT: u64 = 12;

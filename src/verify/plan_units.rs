@@ -2,12 +2,12 @@
 
 use std::io;
 
+use klamm_log_reader::SegmentFile;
 use klamm_storage::log_files::Suffix;
 use klamm_types::Offset;
 
-use super::context::Context;
-use super::entries::OffsetEntries;
-use crate::SegmentFile;
+use crate::context::Context;
+use crate::entries::OffsetEntries;
 
 /// Larger segments are split into units of this size, so that several cores can read one segment.
 const UNIT_BYTES: u64 = 8 << 20;

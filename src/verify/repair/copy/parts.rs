@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::Bytes;
+use klamm_log_reader::{LogCursor, LogReader, contradicts_epochs};
 use klamm_record::{Batch, BatchHeader};
 use klamm_storage::StorageError;
 use klamm_storage::fillers::stands_for_loss;
@@ -11,7 +12,6 @@ use klamm_storage::scan::ScannedBatch;
 use klamm_types::{LeaderEpoch, Offset};
 
 use super::{Lack, OPEN_END};
-use crate::{LogCursor, LogReader, contradicts_epochs};
 
 const READ_BYTES: usize = 1 << 20;
 

@@ -6,6 +6,8 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_log_reader::inspect::Content;
+use klamm_log_reader::{State, is_log_directory};
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{
     CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE, MetaProperties,
@@ -19,13 +21,11 @@ use klamm_storage::tier_file::TIER_FILE;
 use klamm_storage::{DirKind, PartitionDir};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition};
 
-use super::finding::{Finding, Findings, Remedy, Severity};
-use super::info::{DirectoryInfo, KnownMetadata, Offsets};
-use super::log::LogCheck;
-use super::outcome::LogOutcome;
-use super::quorum;
-use crate::inspect::Content;
-use crate::{State, is_log_directory};
+use crate::finding::{Finding, Findings, Remedy, Severity};
+use crate::info::{DirectoryInfo, KnownMetadata, Offsets};
+use crate::log::LogCheck;
+use crate::outcome::LogOutcome;
+use crate::quorum;
 
 /// The logs to verify in one directory.
 #[derive(Debug)]
