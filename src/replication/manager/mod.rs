@@ -298,7 +298,7 @@ impl Partitions {
         for topic in image.topics().iter() {
             let known = before.image.topic_by_id(topic.id).filter(|_| !topic.is_newer_than(&before.image));
             if known.is_none_or(|known| !Arc::ptr_eq(known, topic)) {
-                self.follow(&image, &config, topic, removal);
+                self.follow(&image, &config, known.map(Arc::as_ref), topic, removal);
             }
             let own_changed = !shares_settings && settings_differ(&before.image, &image, &topic.name);
             if known.is_none() || own_changed {
@@ -504,7 +504,14 @@ impl Partitions {
     }
 
     /// Applies a new or changed topic.
-    fn follow(&self, image: &Image, config: &BrokerConfig, topic: &TopicImage, removal: Removal) {
+    fn follow(
+        &self,
+        image: &Image,
+        config: &BrokerConfig,
+        before: Option<&TopicImage>,
+        topic: &TopicImage,
+        removal: Removal,
+    ) {
         let current = self.topic_by_id(topic.id);
         let settings = Arc::new(self.settings_of(image, config, &topic.name));
         let is_here = |index| current.as_ref().is_some_and(|topic| topic.partition(index).is_some());
@@ -541,7 +548,11 @@ impl Partitions {
         if !gone.is_empty() {
             for partition in &gone {
                 let absence = Absence::of(topic.partitions.contains_key(&partition.id().partition));
-                self.discard(partition, removal, absence);
+                if self.may_have_only_copy(partition, before, topic) {
+                    self.discard(partition, Removal::RenameAsStray, absence);
+                } else {
+                    self.discard(partition, removal, absence);
+                }
             }
             self.directories.sync_entries();
         }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use klamm_metadata::{Image, Topic as TopicImage};
+use klamm_metadata::{ElectionSafety, Image, Topic as TopicImage};
 use klamm_storage::{Log, PlannedLog, StorageError};
 use klamm_types::{TopicPartition, random};
 use tracing::{error, warn};
@@ -15,7 +15,8 @@ use crate::partition::Partition;
 pub(super) enum Removal {
     /// A record of the metadata log has deleted or reassigned the replica.
     Delete,
-    /// A snapshot only lacks it, as it also does after most voters have started from older copies.
+    /// The log may be the only one with some records. Either it has missed an election, or a snapshot only lacks it, as it also
+    /// does after most voters have started from older copies.
     RenameAsStray,
 }
 
@@ -65,6 +66,29 @@ impl Partitions {
             .for_each(|partition| self.discard(partition, removal, Absence::NoPartition));
         self.context.removed_traffic().forget(removed.id);
         self.directories.sync_entries();
+    }
+
+    /// Whether a replica that has moved away may have committed records that a leader elected without it lacks.
+    pub(super) fn may_have_only_copy(
+        &self,
+        partition: &Partition,
+        before: Option<&TopicImage>,
+        after: &TopicImage,
+    ) -> bool {
+        let index = partition.id().partition;
+        let Some(registration) = after.partitions.get(&index) else { return false };
+        let earlier = before.and_then(|topic| topic.partitions.get(&index));
+        partition.with_log_exclusive(|log| {
+            let agreed_epoch = match earlier {
+                Some(earlier) if earlier.isr.contains(&self.node.0) => earlier.epoch(),
+                _ => log.last_batch_epoch(),
+            };
+            match registration.elections.since(agreed_epoch) {
+                ElectionSafety::Clean => false,
+                ElectionSafety::Unknown => log.high_watermark() < log.log_end_offset(),
+                ElectionSafety::Unclean => log.local_log_start_offset() < log.log_end_offset(),
+            }
+        })
     }
 
     /// Gives up a replica that was removed from the map.
