@@ -11,14 +11,14 @@ use klamm_cli_base::buckets::{reject_download, reject_misspelled};
 use klamm_cli_base::output::Output;
 use klamm_directory::paths::shown;
 use klamm_log_reader::inspect::Content;
-use klamm_log_reader::{State, state_of};
+use klamm_log_reader::{State, is_log_directory, state_of};
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::{Disk, PartitionDir};
 use klamm_types::Order as _;
 use klamm_verify::{
     Counts, DirectoryListing, Finding, Findings, KnownMetadata, LogCheck, LogOutcome, Node, Plan,
-    RegularFiles, Remedy, Severity, is_log_directory,
+    RegularFiles, Remedy, Severity,
 };
 
 use crate::verify::{future_record, metadata, workers};
