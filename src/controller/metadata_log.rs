@@ -15,7 +15,7 @@ use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_record::{BatchBuilder, Compression};
 use klamm_storage::disk::replace_file;
 use klamm_storage::{AppendOrigin, Disk, Log, LogDirContext, LogOptions, OpenHints, ReadError};
-use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Assignment, LeaderEpoch, METADATA_TOPIC, Offset, TopicName, TopicPartition, Uuid};
 
 use super::brokers::feature_records;
 use super::error::ControllerError;
@@ -286,7 +286,7 @@ fn log_options(config: &BrokerConfig) -> LogOptions {
         retention_ms: -1,
         retention_bytes: -1,
         delete_old_segments: false,
-        is_replicated: config.quorum.is_some(),
+        assignment: if config.quorum.is_some() { Assignment::Replicated } else { Assignment::OnlyReplica },
         ..LogOptions::default()
     }
 }

@@ -129,9 +129,17 @@ impl<'a> PartitionChange<'a> {
             topic_id: self.topic_id,
             ..PartitionChangeRecord::default()
         };
-        self.complete_reassignment();
+        // The leader of an unclean election may be a replica that the reassignment removes.
+        if self.unclean_leader.is_none() && self.is_reassignment_complete(&self.isr) {
+            self.end_reassignment();
+        }
         self.update_elr();
         self.elect(&mut change);
+        // An election can replace the ISR. If no other replica is to join that, no later change would end the reassignment.
+        if self.is_reassignment_complete(change.isr.as_ref().unwrap_or(&self.isr)) {
+            self.end_reassignment();
+            self.update_elr();
+        }
         let loses_replicas = self.partition.replicas.iter().any(|it| !self.replicas.contains(it));
         self.begin_epoch_if(loses_replicas, &mut change);
         self.set_in_sync(&mut change);
@@ -153,24 +161,22 @@ impl<'a> PartitionChange<'a> {
     }
 
     /// A reassignment completes once the added replicas are in sync; if the replication factor falls, all that stay.
-    fn complete_reassignment(&mut self) {
+    fn is_reassignment_complete(&self, isr: &[i32]) -> bool {
         if self.removing.is_empty() && self.adding.is_empty() {
-            return;
+            return false;
         }
-        // An unclean election replaces the ISR, and its leader may be a replica that the reassignment removes.
-        if self.unclean_leader.is_some() {
-            return;
+        let mut staying = self.replicas.iter().filter(|replica| !self.removing.contains(replica));
+        if self.adding.len() < self.removing.len() {
+            return staying.all(|replica| isr.contains(replica));
         }
-        let stays = |replica: &&i32| !self.removing.contains(replica);
-        let isr: Vec<i32> = self.isr.iter().filter(stays).copied().collect();
-        let replicas: Vec<i32> = self.replicas.iter().filter(stays).copied().collect();
-        let awaited = if self.adding.len() < self.removing.len() { &replicas } else { &self.adding };
-        if !isr.is_empty() && awaited.iter().all(|it| isr.contains(it)) {
-            self.isr = isr;
-            self.replicas = replicas;
-            self.removing = Vec::new();
-            self.adding = Vec::new();
-        }
+        self.adding.iter().all(|replica| isr.contains(replica))
+    }
+
+    fn end_reassignment(&mut self) {
+        let removed = std::mem::take(&mut self.removing);
+        self.isr.retain(|replica| !removed.contains(replica));
+        self.replicas.retain(|replica| !removed.contains(replica));
+        self.adding.clear();
     }
 
     /// The lowest `min.insync.replicas` that a leader may apply. With a higher one, the ELR could lack committed records.

@@ -398,8 +398,14 @@ fn check_partition(image: &Image, partition: &PartitionRegistration) -> Result<(
             "who comes or goes is no replica",
         ),
         (tracks_only_active(image, partition, tracks), "a broker that is fenced is in sync"),
+        (!is_move_overdue(partition), "a move goes on although its targets are in sync"),
     ];
     rules.iter().find(|(holds, _)| !holds).map_or(Ok(()), |(_, why)| Err(*why))
+}
+
+fn is_move_overdue(partition: &PartitionRegistration) -> bool {
+    let mut targets = partition.replicas.iter().filter(|id| !partition.removing_replicas.contains(id));
+    super::reassignments::is_moving(partition) && targets.all(|id| partition.isr.contains(id))
 }
 
 /// Without ELR, the last replica stays in the ISR even if its broker is fenced.

@@ -1,11 +1,14 @@
 //! Partition reassignment.
 
+use klamm_metadata::LeaderRecoveryState;
 use klamm_protocol::messages::alter_partition_reassignments_request::{
     AlterPartitionReassignmentsRequest, ReassignablePartition, ReassignableTopic,
 };
+use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
 use klamm_protocol::messages::list_partition_reassignments_request::ListPartitionReassignmentsRequest;
 
 use super::*;
+use crate::elect_leaders::{UNCLEAN, elect_leaders};
 use crate::reassignments;
 
 fn reassign_with(cluster: &mut Cluster, replicas: Option<&[i32]>, may_change_factor: bool) -> ErrorCode {
@@ -112,6 +115,35 @@ fn a_move_is_not_cancelled_where_that_would_lose_records() {
             assert_eq!(reassign_with(&mut cluster, None, true), expected);
         }
     }
+}
+
+fn elect_uncleanly(cluster: &mut Cluster) {
+    let request =
+        ElectLeadersRequest { election_type: UNCLEAN, topic_partitions: None, ..Default::default() };
+    cluster.decide(|context| elect_leaders(context, &request));
+}
+
+#[test]
+fn an_unclean_election_of_its_only_target_ends_a_move() {
+    let mut cluster = four_brokers(&[1]);
+    cluster.kill(1);
+    reassign(&mut cluster, &[2]);
+    elect_uncleanly(&mut cluster);
+    assert_eq!((moving(&mut cluster), cluster.leader_isr_elr("t")), (None, (2, vec![2], vec![])));
+    assert_eq!(cluster.partition("t", 0).replicas, [2]);
+    assert_eq!(cluster.partition("t", 0).leader_recovery_state, LeaderRecoveryState::Recovering);
+}
+
+#[test]
+fn an_unclean_election_of_a_replica_that_leaves_keeps_the_move_open() {
+    let mut cluster = four_brokers(&[1, 2]);
+    cluster.set_isr("t", &[1]);
+    cluster.kill(1);
+    cluster.kill(3);
+    reassign(&mut cluster, &[3]);
+    elect_uncleanly(&mut cluster);
+    assert_eq!(cluster.leader_isr_elr("t"), (2, vec![2], vec![]));
+    assert_eq!(moving(&mut cluster), Some((vec![3, 1, 2], vec![3], vec![1, 2])));
 }
 
 #[test]

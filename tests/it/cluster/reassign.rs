@@ -2,10 +2,11 @@
 
 use std::os::unix::fs::FileExt as _;
 
+use nix::sys::signal::Signal;
 use serde_json::json;
 
 use crate::support::nodes::Nodes;
-use crate::support::{CommandOutput, eventually, eventually_blocking};
+use crate::support::{CommandOutput, eventually, eventually_blocking, run};
 
 #[tokio::test]
 async fn deleting_the_topic_ends_its_reassignment_and_removes_the_throttle() {
@@ -209,4 +210,27 @@ async fn a_plan_warns_of_too_few_replicas_and_a_stopped_broker_learns_that_its_r
     klamm(&nodes, "reassign run t:0=1,2 --execute", "").succeeded();
     nodes.start_one(2);
     nodes.until_logged(2, "the partition has moved to other brokers: stray partition renamed to").await;
+}
+
+#[tokio::test]
+async fn a_move_from_a_silent_broker_ends_at_an_unclean_election_and_that_broker_keeps_its_records() {
+    let mut nodes = Nodes::none();
+    nodes.controllers.truncate(1);
+    let sessions = ["--set", "broker.session.timeout.ms=2000", "--set", "broker.heartbeat.interval.ms=200"];
+    nodes.add(1, &sessions);
+    let silent = nodes.add(2, &sessions);
+    nodes.start_all();
+    klamm(&nodes, "topics create t --replica-assignment 2", "").succeeded();
+    klamm(&nodes, "produce t", "acknowledged\n").succeeded();
+    nodes.signal(silent, Signal::SIGSTOP);
+    nodes.partitions(0, "t", "it has no leader", |it| it.leader_id == -1).await;
+    let on_first = |line: &str| {
+        let address = nodes.bootstrap().split(',').next().unwrap().to_owned();
+        run(crate::support::klamm().args(line.split(' ')).args(["-b", &address])).succeeded();
+    };
+    on_first("reassign run t:0=1 --no-wait");
+    on_first("cluster elect-leaders --unclean --execute");
+    nodes.partitions(0, "t", "the move has ended", |it| it.replica_nodes == [1]).await;
+    nodes.signal(silent, Signal::SIGCONT);
+    nodes.until_logged(silent, "the partition has moved to other brokers: stray partition renamed to").await;
 }
