@@ -45,7 +45,8 @@ pub(super) struct IndexFile<const N: usize> {
     marks: OnceLock<Vec<[u8; N]>>,
     /// The first slot and the entries of the last block read. A lagging consumer stays within it for megabytes.
     block: RefCell<(u32, Vec<[u8; N]>)>,
-    map: OnceLock<Mapped>,
+    /// `None` if the file cannot be mapped, as on FUSE without the page cache.
+    map: OnceLock<Option<Mapped>>,
     sealed: bool,
 }
 
@@ -148,7 +149,7 @@ impl<const N: usize> IndexFile<N> {
         if let Some(index) = from_tail {
             let at = index as usize * N;
             entry.copy_from_slice(&self.tail[at..at + N]);
-        } else if let Some([mapped]) = self.in_map(slot..slot + 1)? {
+        } else if let Some([mapped]) = self.in_map(slot..slot + 1) {
             entry = *mapped;
         } else if let Some(kept) = self.in_block(slot) {
             entry = kept;
@@ -166,12 +167,13 @@ impl<const N: usize> IndexFile<N> {
     }
 
     /// `None` for an active index, and for entries that only a read can get, or explain.
-    fn in_map(&self, slots: Range<u32>) -> io::Result<Option<&[[u8; N]]>> {
+    fn in_map(&self, slots: Range<u32>) -> Option<&[[u8; N]]> {
         if !self.sealed {
-            return Ok(None);
+            return None;
         }
-        let bytes = self.mapped()?.get(slots.start as usize * N..slots.end as usize * N);
-        Ok(bytes.map(|bytes| bytes.as_chunks().0))
+        let map = self.map.get_or_init(|| self.file.map(self.entries as usize * N).ok());
+        let bytes = map.as_ref()?.get(slots.start as usize * N..slots.end as usize * N)?;
+        Some(bytes.as_chunks().0)
     }
 
     fn in_block(&self, slot: u32) -> Option<[u8; N]> {
@@ -182,14 +184,6 @@ impl<const N: usize> IndexFile<N> {
     /// Whether [`Self::last_slot_where`] needs only the cached tail.
     pub(super) fn is_in_tail(&self, fits: impl Fn(&[u8; N]) -> bool) -> bool {
         self.tail_start() == 0 || self.tail.first_chunk().is_some_and(fits)
-    }
-
-    fn mapped(&self) -> io::Result<&Mapped> {
-        if let Some(map) = self.map.get() {
-            return Ok(map);
-        }
-        let map = self.file.map(self.entries as usize * N)?;
-        Ok(self.map.get_or_init(|| map))
     }
 
     pub(super) fn last(&self) -> io::Result<Option<[u8; N]>> {
@@ -215,7 +209,7 @@ impl<const N: usize> IndexFile<N> {
         while low < high {
             // Each access to the map costs a system call, so the last steps share one.
             if high - low <= BLOCK_ENTRIES
-                && let Some(entries) = self.in_map(low..high)?
+                && let Some(entries) = self.in_map(low..high)
             {
                 return Ok((low + entries.partition_point(fits) as u32).checked_sub(1));
             }
@@ -421,6 +415,22 @@ mod tests {
         assert!((0..=3_000).all(|target| find(target).unwrap() == (target as u32).checked_sub(1)));
         file.set_len(0).unwrap();
         assert_eq!(find(7).unwrap_err().to_string(), TRUNCATED);
+    }
+
+    #[test]
+    fn an_index_that_cannot_be_mapped_is_read() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = RealDisk::new().open(&dir.path().join("0.index"), Access::Create).unwrap();
+        let mut index = IndexFile::<8>::empty(Arc::clone(&file)).unwrap();
+        (1..=3_000_u64).for_each(|n| index.push(&n.to_be_bytes(), 0).unwrap());
+        index.seal().unwrap();
+        // A map of all entries fails, and a search in the first half reads no later one.
+        file.set_len(8 * 2_999).unwrap();
+        for target in 0..1_500 {
+            let found = index.last_slot_where(|entry| number(entry) <= target).unwrap();
+            assert_eq!(found, (target as u32).checked_sub(1));
+        }
+        assert!(matches!(index.map.get(), Some(None)));
     }
 
     #[test]
