@@ -15,6 +15,7 @@ mod backlog;
 pub mod connection;
 pub mod credential_program;
 pub mod descriptors;
+mod file_copy;
 pub mod frames;
 mod hold;
 pub mod http;

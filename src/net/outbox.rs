@@ -1,5 +1,5 @@
 //! The send queue of one connection. Bytes are gathered into one write, and file ranges are sent by the kernel if that
-//! is cheaper than reading them. Under TLS they are read in small steps.
+//! is cheaper than reading them. Under TLS, or if the kernel refuses, they are read in small steps.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -243,6 +243,24 @@ mod tests {
         assert_eq!((moved, outbox.memory_bytes()), (expected.len() as u64, 0));
         drop(socket);
         assert!(reader.await.unwrap() == expected);
+    }
+
+    #[tokio::test]
+    async fn a_file_that_the_kernel_cannot_send_is_copied() {
+        const PATH: &str = "/proc/self/cmdline";
+        let expected = std::fs::read(PATH).unwrap().split_off(1);
+        let file = File::open(PATH).unwrap();
+        let (ours, mut theirs) = UnixStream::pair().unwrap();
+        let mut socket = Socket::Unix(ours);
+        for (position, len) in [(1, expected.len()), (1 + expected.len() as u64, 0)] {
+            let sent =
+                std::future::poll_fn(|context| socket.poll_send_file(context, &file, position, 1 << 20));
+            assert_eq!(sent.await.unwrap(), len);
+        }
+        drop(socket);
+        let mut received = Vec::new();
+        theirs.read_to_end(&mut received).await.unwrap();
+        assert_eq!(received, expected);
     }
 
     #[tokio::test]

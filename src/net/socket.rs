@@ -18,6 +18,7 @@ use socket2::SockRef;
 use tokio::io::{AsyncReadExt as _, AsyncWrite as _, Interest};
 use tokio::net::{TcpStream, UnixStream};
 
+use super::file_copy::copy_step;
 use super::in_process::{BrokerEnd, Requests};
 use super::tls::TlsStream;
 
@@ -140,8 +141,8 @@ impl Socket {
         }
     }
 
-    /// Sends up to `len` bytes of `file` from `position`, without a copy unless TLS is used. `Ok(0)` is the end of the
-    /// file.
+    /// Sends up to `len` bytes of `file` from `position`, without a copy unless TLS is used or the kernel refuses. `Ok(0)` is
+    /// the end of the file.
     pub fn poll_send_file(
         &mut self,
         context: &mut Context<'_>,
@@ -210,7 +211,14 @@ fn poll_writable<S: Plain>(
 
 fn send_file(socket: &impl AsFd, file: &File, position: u64, len: usize) -> io::Result<usize> {
     let mut offset = i64::try_from(position).map_err(io::Error::other)?;
-    sendfile64(socket.as_fd(), file, Some(&mut offset), len).map_err(|errno: Errno| errno.into())
+    match sendfile64(socket.as_fd(), file, Some(&mut offset), len) {
+        // The file system lacks that call, or a sandbox forbids it.
+        Err(Errno::EINVAL | Errno::ENOSYS | Errno::EOPNOTSUPP | Errno::EPERM) => {
+            let send = |bytes: &[u8]| SockRef::from(socket).send_with_flags(bytes, libc::MSG_NOSIGNAL);
+            copy_step(file, position, len, send)?
+        }
+        sent => Ok(sent?),
+    }
 }
 
 const MORE_FOLLOWS: i32 = libc::MSG_MORE | libc::MSG_NOSIGNAL;

@@ -3,10 +3,8 @@
 //! Writes are buffered encrypted until they are flushed, up to [`PENDING_BYTES_MAX`]. Input is decrypted on demand. An
 //! idle connection holds no buffers besides those of rustls.
 
-use std::cell::RefCell;
 use std::fs::File;
 use std::io::{self, BufRead as _, IoSlice, Write as _};
-use std::os::unix::fs::FileExt as _;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 
@@ -16,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
 use super::handshake_error::explain_to_client;
+use crate::file_copy::{STEP_BYTES, copy_step};
 
 /// How much is read from the socket at a time: four records of TLS.
 const READ_BYTES: usize = 64 << 10;
@@ -23,19 +22,12 @@ const READ_BYTES: usize = 64 << 10;
 const READ_BYTES_MIN: usize = 4 << 10;
 /// What rustls holds of a record that is not taken yet: its encrypted and its decrypted form.
 const RECORD_MEMORY_BYTES: usize = 36 << 10;
-/// How much of a file is encrypted at a time.
-const FILE_BYTES: usize = 64 << 10;
 /// Above this, buffered output is flushed before more is encrypted.
 const PENDING_BYTES: usize = 64 << 10;
 /// The most that is encrypted and not sent.
-const PENDING_BYTES_MAX: usize = PENDING_BYTES + FILE_BYTES;
+const PENDING_BYTES_MAX: usize = PENDING_BYTES + STEP_BYTES;
 /// The first byte of a handshake.
 const HANDSHAKE: u8 = 0x16;
-
-thread_local! {
-    /// Holds file data between reading and encrypting it, within one call.
-    static PAGE: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
-}
 
 /// A peer that has sent nothing more.
 struct Silence;
@@ -254,15 +246,7 @@ impl TlsStream {
         if self.pending_bytes >= PENDING_BYTES {
             ready!(self.poll_flush(context))?;
         }
-        PAGE.with_borrow_mut(|page| {
-            page.resize(FILE_BYTES, 0);
-            let read = file.read_at(&mut page[..len.min(FILE_BYTES)], position)?;
-            if read == 0 {
-                Poll::Ready(Ok(0))
-            } else {
-                self.poll_write(context, &[IoSlice::new(&page[..read])])
-            }
-        })
+        copy_step(file, position, len, |bytes| self.poll_write(context, &[IoSlice::new(bytes)]))?
     }
 
     pub fn poll_flush(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
