@@ -7,8 +7,6 @@ pub(crate) struct Budget {
     spent: usize,
 }
 
-/// What one value of a decoded record takes in memory, without its name.
-pub(crate) const VALUE_BYTES: usize = 64;
 /// The memory that any record may decode to, and the addition per input byte.
 const DECODED_BYTES_MIN: usize = 64 << 20;
 const DECODED_BYTES_PER_BYTE: usize = 512;

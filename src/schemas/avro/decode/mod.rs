@@ -9,9 +9,11 @@ use serde::Serialize;
 use super::logical::{self, DECIMAL_BYTES_MAX, DECIMAL_DIGITS_MAX, DecimalType};
 use super::{Body, Document, Field, Named, Schema, Shape, VALUE_DEPTH_MAX};
 use crate::Unreadable;
-use crate::budget::{Budget, VALUE_BYTES};
+use crate::budget::Budget;
 use crate::exact::{Members, with_point};
 
+/// What a value takes in memory once a query has parsed it, without its name.
+const VALUE_BYTES: usize = 64;
 /// A decimal with a larger power of ten keeps its exponent.
 const PLAIN_SCALE_MAX: u64 = 128;
 /// Debezium's type for a decimal column without a fixed scale, without its namespace.

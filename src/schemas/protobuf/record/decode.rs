@@ -11,11 +11,19 @@ use super::wire::{Raw, read_field, read_value, wire_type};
 use super::{DEPTH_MAX, Message, PACKED, TYPE, UNKNOWN, ValueError};
 use crate::Unreadable;
 use crate::avro::decode::{VARIABLE_SCALE_DECIMAL, without_exponent};
-use crate::budget::{Budget, VALUE_BYTES};
+use crate::budget::Budget;
 use crate::exact::{Json, Members};
 use crate::protobuf::layout::Member;
 use crate::protobuf::symbols::{Id, Symbols};
 use crate::protobuf::tree::Type;
+
+/// What the allocator takes for a short name or number.
+const TEXT_BYTES: usize = 32;
+/// What a member takes in memory besides its name's letters: its entry with the hash, its slots in the table, and two texts.
+const MEMBER_BYTES: usize = size_of::<(u64, String, Json)>() + 3 * size_of::<usize>() + 2 * TEXT_BYTES;
+/// A list or a map that grows has room for up to twice its content.
+const ITEM_BYTES: usize = 2 * size_of::<Json>() + TEXT_BYTES;
+const ENTRY_BYTES: usize = 2 * MEMBER_BYTES;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Form {
@@ -159,16 +167,24 @@ impl Decoder<'_> {
         }
         self.spend(layout.members.len() + layout.oneofs.len())?;
         let Found { known, unknown, hidden } = Found::read(layout, parts, self.is_lenient)?;
-        let mut members = Members::new();
+        self.spend(size_of_val(&known[..]))?;
+        let has_default = |at: usize| {
+            let member = &layout.members[at];
+            !(member.has_presence || member.is_extension || member.is_undefined() || hidden.contains(&at))
+        };
+        let with_default = (0..layout.members.len()).filter(|at| has_default(*at));
+        let others = known.chunk_by(|one, next| one.0 == next.0).filter(|own| !has_default(own[0].0));
+        let count = with_default.count() + others.count();
+        self.spend(count * MEMBER_BYTES)?;
+        let mut members = Members::with_capacity(count);
         let mut rest = &known[..];
         for (at, member) in layout.members.iter().enumerate() {
             let (own, after) = rest.split_at(rest.iter().take_while(|(of, _)| *of == at).count());
             rest = after;
-            let has_no_default = member.has_presence || member.is_extension || member.is_undefined();
-            if own.is_empty() && (has_no_default || hidden.contains(&at)) {
+            if own.is_empty() && !has_default(at) {
                 continue;
             }
-            self.spend(VALUE_BYTES + member.json_name.len())?;
+            self.spend(member.json_name.len())?;
             let raws = own.iter().map(|(_, raw)| *raw);
             let value = match member.key {
                 Some(key) => self.map(key, member, raws, depth),
@@ -229,7 +245,7 @@ impl Decoder<'_> {
     ) -> Result<Json, ValueError> {
         let mut items = Vec::new();
         let mut add = |raw: Raw<'_>| {
-            self.spend(VALUE_BYTES)?;
+            self.spend(ITEM_BYTES)?;
             let item = self.single(member, std::iter::once(raw), depth);
             items.push(item.map_err(|error| error.in_item(items.len()))?);
             Ok::<(), ValueError>(())
@@ -257,7 +273,7 @@ impl Decoder<'_> {
         let mut members = Members::new();
         for entry in entries {
             check_wire_type(Type::Message, &entry)?;
-            self.spend(VALUE_BYTES)?;
+            self.spend(ENTRY_BYTES)?;
             let mut key = Raw::zero(key_kind);
             let mut values = Vec::new();
             let mut rest = entry.bytes;

@@ -128,5 +128,5 @@ fn empty_messages_do_not_expand_without_limit() {
     let fields = joined(1_000, " ", |n| format!("int32 f{n} = {};", n + 2));
     let schema = proto3(&format!("message M {{ repeated M all = 1; {fields} }}")).unwrap();
     assert!(decoded(&schema, &b"\x0a\0".repeat(100)).is_ok());
-    assert_rejected(decoded(&schema, &b"\x0a\0".repeat(10_000)), "limit of 64 MiB");
+    assert_rejected(decoded(&schema, &b"\x0a\0".repeat(500)), "limit of 64 MiB");
 }
