@@ -3,10 +3,14 @@
 //! All encoding detection is in this module. Text with a byte-order mark is decoded. Other encodings are not guessed:
 //! they are rejected with the command that converts them.
 
-use std::io::Read as _;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::Path;
 
 use anyhow::{Context as _, anyhow};
+
+/// The limit of a file that is read whole. A larger one has data, and was named by mistake.
+pub const WHOLE_BYTES_MAX: u64 = 128 << 20;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ByteOrderMark {
@@ -63,14 +67,32 @@ pub fn read_source(path: &Path) -> anyhow::Result<String> {
 fn read_with(path: &Path, decode: fn(&[u8]) -> Result<String, String>) -> anyhow::Result<String> {
     let is_stdin = path == Path::new("-");
     let name = if is_stdin { "standard input".to_owned() } else { path.display().to_string() };
+    let bytes = if is_stdin { read_limited(io::stdin()) } else { read_bytes(path) };
+    decode(&bytes.with_context(|| name.clone())?).map_err(|why| anyhow!("{name}: {why}"))
+}
+
+/// Reads a whole file of at most [`WHOLE_BYTES_MAX`].
+pub fn read_bytes(path: &Path) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
+    check_size(file.metadata()?.len())?;
+    read_limited(file)
+}
+
+fn read_limited(input: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    let outcome = if is_stdin {
-        std::io::stdin().read_to_end(&mut bytes).map(drop)
-    } else {
-        std::fs::read(path).map(|read| bytes = read)
-    };
-    outcome.with_context(|| name.clone())?;
-    decode(&bytes).map_err(|why| anyhow!("{name}: {why}"))
+    input.take(WHOLE_BYTES_MAX + 1).read_to_end(&mut bytes)?;
+    check_size(bytes.len() as u64)?;
+    Ok(bytes)
+}
+
+fn check_size(len: u64) -> io::Result<()> {
+    if len <= WHOLE_BYTES_MAX {
+        return Ok(());
+    }
+    Err(io::Error::other(format!(
+        "larger than the limit of {} MiB for a schema, a plan or settings; check that this is the right file",
+        WHOLE_BYTES_MAX >> 20
+    )))
 }
 
 /// Decodes `bytes` and drops the mark. Lone `\r` line endings, which spreadsheets write for classic Mac OS, become

@@ -1,7 +1,6 @@
 //! Gathers Protobuf files: a source with its imports, the sources of a folder, or the files of a descriptor set.
 
 use std::collections::{BTreeSet, HashSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 
 use klamm_record::{Codec, DecompressionLimits, Scratch, decompress_to_vec};
@@ -13,6 +12,7 @@ use super::SchemaFile;
 use super::choice::{Choices, Request};
 use super::sources::{self, folder_of};
 use crate::exit::bad_file;
+use crate::text_file::{WHOLE_BYTES_MAX, read_bytes};
 
 /// The files among which a message is chosen.
 struct Gathered {
@@ -99,14 +99,15 @@ fn endings(path: &Path) -> Vec<PathBuf> {
 }
 
 pub(super) fn of_descriptor_set(request: Request<'_>) -> anyhow::Result<SchemaFile> {
-    let bytes = fs::read(request.path).map_err(|error| bad_file(format!("{request}: {error}")))?;
+    let bytes = read_bytes(request.path).map_err(|error| bad_file(format!("{request}: {error}")))?;
     // buf compresses a set whose name ends in `.gz` or `.zst`.
     let codec = match bytes[..] {
         [0x1f, 0x8b, ..] => Codec::Gzip,
         [0x28, 0xb5, 0x2f, 0xfd, ..] => Codec::Zstd,
         _ => Codec::None,
     };
-    let bytes = decompress_to_vec(codec, &bytes, &DecompressionLimits::default(), &mut Scratch::new())
+    let limits = DecompressionLimits { floor_bytes: WHOLE_BYTES_MAX, ratio: 0 };
+    let bytes = decompress_to_vec(codec, &bytes, &limits, &mut Scratch::new())
         .map_err(|error| bad_file(format!("{request}: the file cannot be decompressed: {error}")))?;
     let files = ProtoFile::of_descriptor_set(&bytes).ok_or_else(|| {
         bad_file(format!(

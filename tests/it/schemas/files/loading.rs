@@ -229,6 +229,10 @@ fn a_broken_file_is_named_with_its_line_before_anything_is_written() {
         let error = project.pipe("{}", &format!("produce t --schema ./{name}")).failed(2);
         assert!(error.contains(words), "{error}");
     }
+    for name in ["data.bin", "data.proto", "data.avsc"] {
+        std::fs::File::create(project.0.path().join(name)).unwrap().set_len(900 << 20).unwrap();
+        project.assert_refused(name, "larger than the limit of 128 MiB");
+    }
     project.assert_refused("absent.proto", "'--schema absent.proto': No such file");
     project.assert_refused("http://localhost:1", "'--schemas http://localhost:1'");
     assert!(!project.0.path().join("data").exists());
