@@ -31,8 +31,6 @@ def rindex($part): indices($part)[-1];
 def recurse: _recurse;
 def map_values(change): .[] |= first(change);
 
-def _range($from; $to; $step): range($from; $to; $step);
-def range($from; $to; $step): if $step == 0 then empty else _range($from; $to; $step) end;
 def nearbyint: rint;
 
 def trimstr($affix): ltrimstr($affix) | rtrimstr($affix);

@@ -1,9 +1,12 @@
 //! The functions that a query can call: jaq's, with replacements where they differ from jq's. Those that conditions
 //! use often are native, since a definition in jq's language takes several times as long.
 
+use std::cmp::Ordering;
+use std::iter;
+
 use jaq_core::load::parse::Def;
 use jaq_core::native::{self, Fun};
-use jaq_core::{Cv, Native, ValXs, load};
+use jaq_core::{Cv, Exn, Native, ValXs, load};
 use jaq_json::{Error, Val, ValR};
 use jaq_std::ValT as _;
 
@@ -51,6 +54,7 @@ fn own_natives() -> Vec<Fun<Limited>> {
             native::v(1),
             Native::<Limited>::new(|call| with_argument(call, check_containment)),
         ),
+        ("range", native::v(3), Native::<Limited>::new(range)),
         ("tonumber", native::v(0), Native::<Limited>::new(|(_, text)| native::bome(numbers::parse(text)))),
     ];
     own.extend(builtins::functions());
@@ -80,6 +84,24 @@ fn from_json((context, input): Cv<'_, Limited>) -> ValXs<'_, Val> {
     }
     let parsed = jaq_json::read::parse_single(text);
     native::bome(parsed.map_err(|why| Error::str(format_args!("cannot parse {input} as JSON: {why}"))))
+}
+
+/// Each value counts as a step, since `last` and `skip` take values without evaluating a term.
+fn range((mut context, _): Cv<'_, Limited>) -> ValXs<'_, Val> {
+    let step = context.pop_var();
+    let end = context.pop_var();
+    let start = context.pop_var();
+    let budget = context.data().budget;
+    let direction = step.cmp(&Val::from(0_usize));
+    if direction == Ordering::Equal {
+        return Box::new(iter::empty());
+    }
+    let values = iter::successors(Some(Ok(start)), move |last: &ValR| {
+        budget.step();
+        Some(last.clone().ok()? + step.clone())
+    });
+    let is_before_end = move |value: &ValR| value.as_ref().map_or(true, |value| end.cmp(value) == direction);
+    Box::new(values.take_while(is_before_end).map(|value| value.map_err(Exn::from)))
 }
 
 fn has(input: Val, key: &Val) -> ValR {

@@ -190,6 +190,8 @@ fn queries_without_end_are_stopped_and_long_ones_are_not() {
     for endless in ["def f: [f]; f", "def f: 1 + f; f", "def f: f; f", "def f: [.] | f; f"] {
         assert_eq!(test(endless, "1"), Err(QueryError::Endless), "{endless}");
     }
+    assert_eq!(test("last(range(.)) > 0", "1e12"), Err(QueryError::Endless));
+    assert_eq!(test("last(range(.)) == 99999", "100000"), Ok(true));
     assert_eq!(test("def f: if . == 0 then 0 else 1 + (. - 1 | f) end; f == .", "1000"), Ok(true));
     assert_eq!(test(&format!("{}.{}", "(".repeat(1_000), ")".repeat(1_000)), "1"), Ok(true));
     assert!(Query::compile(&"(".repeat(100_000)).unwrap_err().contains("nested"));
