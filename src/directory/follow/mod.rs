@@ -5,7 +5,7 @@
 //! its marker.
 //!
 //! Missing records are reported at their position and reading continues; a corrupt batch ends its partition. When
-//! following, a recreated topic is picked up by name, as `tail -F` does with a file.
+//! following, a recreated topic or log directory is picked up by name, as `tail -F` does with a file.
 
 mod watch;
 
@@ -70,6 +70,14 @@ async fn run_in_order(
     }
 }
 
+fn is_loss(event: &ConsumerEvent) -> bool {
+    match event {
+        ConsumerEvent::Damage(..) | ConsumerEvent::Failure(..) | ConsumerEvent::Failed(..) => true,
+        ConsumerEvent::PositionReset { from, to, .. } => to < from,
+        _ => false,
+    }
+}
+
 /// Reads the partitions in turn. One that has reached the end of its log is left alone until its files change.
 async fn run(
     mut readers: Vec<PartitionReader>,
@@ -93,7 +101,17 @@ async fn run(
             }
             // Reserved first, so that whatever is read reaches a consumer that closes in the meantime.
             let Ok(slot) = sender.reserve().await else { return };
-            let Some(event) = reader.next(is_committed_only) else {
+            let mut event = reader.next(is_committed_only);
+            // A log directory looks damaged while `rm -r` is at work.
+            if let Some(watch) = &mut watch
+                && event.as_ref().is_some_and(is_loss)
+            {
+                watch.outlast_deletions(&mut unfinished).await;
+                if reader.is_replaced() {
+                    event = reader.next_after_replacement();
+                }
+            }
+            let Some(event) = event else {
                 still.push(reader);
                 continue;
             };

@@ -21,6 +21,9 @@ use tokio::io::unix::AsyncFd;
 
 const POLL_INTERVAL_WATCHED: Duration = Duration::from_secs(1);
 const POLL_INTERVAL_UNWATCHED: Duration = Duration::from_millis(100);
+/// A removal of many files has ended when none was deleted for so long. It is awaited for at most the second time.
+const DELETION_PAUSE: Duration = Duration::from_millis(500);
+const DELETIONS_WAIT_MAX: Duration = Duration::from_secs(10);
 /// Room for many events, and for one with the longest file name.
 const EVENT_BYTES: usize = 4 << 10;
 /// A directory's list of names has changed.
@@ -52,6 +55,8 @@ pub struct Watch {
     /// Whether every directory that exists has a watch.
     is_complete: bool,
     polled_at: Duration,
+    /// When the deletion of a file was last noticed.
+    deleted_at: Option<Duration>,
     clock: Arc<dyn Clock>,
 }
 
@@ -72,6 +77,7 @@ impl Watch {
             partitions: BTreeSet::new(),
             watched: HashMap::new(),
             polled_at: clock.elapsed(),
+            deleted_at: None,
             clock,
         }
     }
@@ -108,6 +114,16 @@ impl Watch {
         }
     }
 
+    /// Waits while files are being deleted, and adds what changes meanwhile to `known`.
+    pub(super) async fn outlast_deletions(&mut self, known: &mut BTreeSet<PathBuf>) {
+        let give_up_at = self.clock.elapsed() + DELETIONS_WAIT_MAX;
+        while self.clock.elapsed() < give_up_at {
+            self.take_events(known);
+            let Some(deleted_at) = self.deleted_at.take() else { return };
+            self.clock.wait_until(deleted_at + DELETION_PAUSE).await;
+        }
+    }
+
     /// Renews the watches too, since a directory may have been replaced unnoticed.
     fn poll(&mut self) -> Changes {
         self.location.refresh();
@@ -139,6 +155,9 @@ impl Watch {
         let mut entries = Vec::new();
         while let Ok(event) = events.next() {
             is_specific &= !event.events().contains(ReadFlags::QUEUE_OVERFLOW);
+            if event.events().contains(ReadFlags::DELETE) {
+                self.deleted_at = Some(self.clock.elapsed());
+            }
             let Some(directory) = self.watched.get(&event.wd()) else { continue };
             match event.file_name().map(|name| OsStr::from_bytes(name.to_bytes())) {
                 // It determines how far replicated partitions can be read.

@@ -12,7 +12,7 @@ use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid, suggest};
 
 use super::skipped::SkippedOffsets;
-use super::{Directory, Finding, Severity};
+use super::{Directory, Finding, Severity, check_log_directory};
 use crate::suggestions::open_transaction_in;
 
 pub struct PartitionReader {
@@ -50,6 +50,8 @@ enum Stage {
     CaughtUp,
     /// Waiting for the topic to be recreated.
     Deleted,
+    /// Waiting for the log directory to return, or for a new one.
+    DirectoryGone,
 }
 
 impl PartitionReader {
@@ -112,6 +114,12 @@ impl PartitionReader {
         next.unwrap_or_else(|error| Some(ConsumerEvent::Failed(self.partition(), error)))
     }
 
+    /// The next event of a reader whose log [is replaced](Self::is_replaced). It drops what it had found in that log.
+    pub(crate) fn next_after_replacement(&mut self) -> Option<ConsumerEvent> {
+        self.notices.clear();
+        self.note_deletion().unwrap_or_else(|error| Some(ConsumerEvent::Failed(self.partition(), error)))
+    }
+
     /// The partition's directory, which may not exist at the moment.
     pub fn dir(&self) -> &std::path::Path {
         self.log.dir()
@@ -123,7 +131,7 @@ impl PartitionReader {
 
     fn advance(&mut self, is_committed_only: bool) -> Result<Option<ConsumerEvent>, ConsumeError> {
         match self.stage {
-            Stage::Deleted => return self.reopen(),
+            Stage::Deleted | Stage::DirectoryGone => return self.reopen(),
             Stage::Replaced => return self.note_deletion(),
             Stage::Opened => self.check_start(),
             Stage::Reading | Stage::CaughtUp => {}
@@ -428,7 +436,7 @@ impl PartitionReader {
     }
 
     /// Whether the partition directory is gone or belongs to a recreated topic.
-    fn is_replaced(&mut self) -> bool {
+    pub(crate) fn is_replaced(&mut self) -> bool {
         let current = self.log.topic_id().ok().flatten();
         self.topic_id = self.topic_id.or(current);
         self.topic_id != current
@@ -436,6 +444,12 @@ impl PartitionReader {
     }
 
     fn note_deletion(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
+        if self.assignment.end.is_none() && check_log_directory(&self.directory.location).is_err() {
+            self.stage = Stage::DirectoryGone;
+            let dir = self.directory.location.path().display();
+            let gone = format!("the log directory {dir} was removed or renamed; waiting for it");
+            return Ok(Some(ConsumerEvent::Warning(self.partition(), gone)));
+        }
         let now = self.directory.reopen().map_err(unreadable)?;
         let topic = now.image().and_then(|image| image.topic(&self.topic));
         if topic.is_some_and(|topic| Some(topic.id) == self.topic_id) {
@@ -449,14 +463,22 @@ impl PartitionReader {
         Ok(self.reopen()?.or_else(|| Some(ConsumerEvent::Warning(self.partition(), deleted.to_owned()))))
     }
 
-    /// Starts on the recreated topic, once it exists.
+    /// Starts on the recreated topic, once it exists. If its log directory has returned, the reader continues.
     fn reopen(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
         let Ok(Some(topic_id)) = self.log.topic_id() else { return Ok(None) };
         let directory = Arc::new(self.directory.reopen().map_err(unreadable)?);
-        let assignment = Assignment { start: 0, topic_id, ..self.assignment.clone() };
+        let has_returned = self.stage == Stage::DirectoryGone && self.topic_id == Some(topic_id);
+        let start = if has_returned { self.position } else { 0 };
+        let assignment = Assignment { start, topic_id, ..self.assignment.clone() };
         // It may have been deleted again.
         let Ok(reader) = Self::open(&directory, assignment, self.read_bytes) else { return Ok(None) };
         *self = Self { is_of_whole_topic: self.is_of_whole_topic, ..reader };
+        if has_returned {
+            return Ok(Some(ConsumerEvent::Warning(
+                self.partition(),
+                "the log directory has returned".to_owned(),
+            )));
+        }
         Ok(Some(ConsumerEvent::TopicRecreated { partition: self.partition(), topic_id }))
     }
 
