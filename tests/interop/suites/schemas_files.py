@@ -116,16 +116,6 @@ def split(schema: Any, parts: list[Any]) -> Any:
     return {**schema, "fields": fields}
 
 
-def has_time_in_union(schema: Any) -> bool:
-    """Whether a union has a time of day, a branch to which fastavro may move an integer that is no such time."""
-    if isinstance(schema, dict):
-        return any(map(has_time_in_union, schema.values()))
-    if not isinstance(schema, list):
-        return False
-    has_time = any(isinstance(branch, dict) and branch.get("logicalType", "").startswith("time-") for branch in schema)
-    return has_time or any(map(has_time_in_union, schema))
-
-
 def generated_avro(place: Place, seed: int) -> None:
     generator = Generator(Random(seed))
     kind = generator.avro_record([generator.avro(3) for _ in range(20)])
@@ -141,10 +131,14 @@ def generated_avro(place: Place, seed: int) -> None:
     expect_each("klamm's own records", [*map(exact, place.klamm("consume", f"ours-{seed}", "-e", *flags))], [*map(exact, named)])
     # fastavro chooses the branches of unions itself, so its records are compared by what it reads from them.
     printed = place.decoded(f"theirs-{seed}", theirs["records"], *flags)
-    if has_time_in_union(kind.schema):
+    expect("the number of fastavro's records", len(printed), len(values))
+    # It may move an integer into a branch for a time of day, which klamm then reads, and rightly refuses to write.
+    impossible = place.python.avro_impossible_times(schema=kind.schema, records=theirs["records"])["positions"]
+    printed, records = ([it for at, it in enumerate(items) if at not in impossible] for items in (printed, theirs["records"]))
+    if not records:
         return
     again = place.python.avro_rewrite(schema=kind.schema, records=place.encoded(f"again-{seed}", printed, *flags))
-    expect_each("fastavro's records", again["values"], place.python.avro_rewrite(schema=kind.schema, records=theirs["records"])["values"])
+    expect_each("fastavro's records", again["values"], place.python.avro_rewrite(schema=kind.schema, records=records)["values"])
 
 
 def primitives(place: Place) -> None:

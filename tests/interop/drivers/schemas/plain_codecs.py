@@ -5,6 +5,7 @@
     compile            runs protoc
     protobuf_convert   by a descriptor set, the records of JSON values, and the JSON values of records
     avro_rewrite       reads records, and writes their values again
+    avro_impossible_times   the positions of the records with a time of day that lies outside a day
 """
 
 import io
@@ -13,6 +14,7 @@ import sys
 from importlib.resources import files
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import fastavro
 from google.protobuf import json_format
@@ -67,8 +69,22 @@ def avro_rewrite(schema: Any, records: list[str]) -> dict[str, Any]:
     return {"values": values, "records": written}
 
 
+def avro_impossible_times(schema: Any, records: list[str]) -> dict[str, Any]:
+    parsed = fastavro.parse_schema(schema)
+
+    def is_impossible(record: str) -> bool:
+        days: list[int] = []
+        readers = {"int-time-millis": lambda count, *_: days.append(count // 86_400_000),
+                   "long-time-micros": lambda count, *_: days.append(count // 86_400_000_000)}
+        with patch.dict(fastavro.read.LOGICAL_READERS, readers, clear=True):
+            fastavro.schemaless_reader(io.BytesIO(bytes.fromhex(record)), parsed, None)
+        return any(days)
+    return {"positions": [at for at, record in enumerate(records) if is_impossible(record)]}
+
+
 OPERATIONS: dict[str, Any] = {"protobuf_sample": protobuf_sample, "protobuf_compare": protobuf_compare, "compile": compile_files,
-                              "protobuf_convert": protobuf_convert, "avro_rewrite": avro_rewrite}
+                              "protobuf_convert": protobuf_convert, "avro_rewrite": avro_rewrite,
+                              "avro_impossible_times": avro_impossible_times}
 
 
 def main() -> None:
