@@ -19,8 +19,10 @@ use crate::protobuf::tree::Type;
 
 /// What the allocator takes for a short name or number.
 const TEXT_BYTES: usize = 32;
+const SLOTS_BYTES: usize = 3 * size_of::<usize>();
 /// What a member takes in memory besides its name's letters: its entry with the hash, its slots in the table, and two texts.
-const MEMBER_BYTES: usize = size_of::<(u64, String, Json)>() + 3 * size_of::<usize>() + 2 * TEXT_BYTES;
+/// The allocator rounds up by an eighth.
+const MEMBER_BYTES: usize = (size_of::<(u64, String, Json)>() + SLOTS_BYTES + 2 * TEXT_BYTES) * 9 / 8;
 /// A list or a map that grows has room for up to twice its content.
 const ITEM_BYTES: usize = 2 * size_of::<Json>() + TEXT_BYTES;
 const ENTRY_BYTES: usize = 2 * MEMBER_BYTES;
