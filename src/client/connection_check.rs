@@ -361,7 +361,9 @@ fn reason(error: &ConnectionError) -> String {
     match error {
         ConnectionError::Connect { source, .. } => source.to_string(),
         ConnectionError::Security { why, .. } | ConnectionError::Disconnected { why, .. } => why.to_string(),
-        ConnectionError::Login { by, why, .. } => format!("{by}: {why}"),
+        ConnectionError::Login { by, why, .. } | ConnectionError::LoginPostponed { by, why, .. } => {
+            format!("{by}: {why}")
+        }
         ConnectionError::UnsupportedVersion { api: ApiKey::Metadata, .. } => {
             "the server does not support Metadata requests; this may be a controller listener".to_owned()
         }

@@ -14,9 +14,9 @@ use klamm_types::{ByteSize, Clock, ProducerEpoch, ProducerId, SystemClock};
 
 use super::report::{Report, histogram};
 use super::run::{Measurements, Meter, Plan, Worker, drive};
-use super::setup::{PartitionLeader, RETRY_PAUSE, pause, targets};
+use super::setup::{PartitionLeader, RETRY_PAUSE, targets};
 use super::template::{ProducerPatch, Template, next_sequence, set_correlation_id};
-use super::wire::{Wire, decode, encode, frame_size};
+use super::wire::{Wire, decode, encode, frame_size, pause};
 use super::{CommonArgs, at_least_one};
 
 /// The last Produce version that uses topic names instead of topic ids.

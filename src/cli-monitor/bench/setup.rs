@@ -18,9 +18,8 @@ use klamm_protocol::messages::list_offsets_request::{
 use klamm_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
 use klamm_protocol::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use klamm_types::{Order as _, suggest};
-use nix::poll::PollTimeout;
 
-use super::wire::{Wire, WireOptions};
+use super::wire::{Wire, WireOptions, pause};
 
 /// The backoff between retries.
 pub const RETRY_PAUSE: Duration = Duration::from_millis(100);
@@ -143,13 +142,6 @@ fn connect_to_any<'a>(
         }
         pause(RETRY_PAUSE);
     }
-}
-
-/// Sleeps, with millisecond resolution.
-pub fn pause(time: Duration) {
-    let milliseconds = PollTimeout::try_from(time).unwrap_or(PollTimeout::ZERO);
-    // The only possible failure is an early wakeup.
-    let _ = nix::poll::poll(&mut [], milliseconds);
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

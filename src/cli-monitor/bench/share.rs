@@ -17,7 +17,8 @@ use tokio::sync::watch;
 use super::latency::stamping_senders;
 use super::report::{Report, histogram};
 use super::run::{Measurements, Meter, Plan, Worker, drive};
-use super::setup::{EARLIEST, LATEST, PartitionLeader, RETRY_PAUSE, UNCOMMITTED, offset_at, pause, targets};
+use super::setup::{EARLIEST, LATEST, PartitionLeader, RETRY_PAUSE, UNCOMMITTED, offset_at, targets};
+use super::wire::pause;
 use super::{CommonArgs, DURATION_DEFAULT, at_least_one};
 
 /// How long to wait for the members' assignments.

@@ -24,9 +24,9 @@ use klamm_types::{ByteSize, ProducerEpoch, ProducerId};
 use super::produce::{BatchSpec, Prepared, producer_state};
 use super::report::{Report, histogram};
 use super::run::{Measurements, Meter, Plan, Worker, drive};
-use super::setup::{PartitionLeader, RETRY_PAUSE, pause, targets};
+use super::setup::{PartitionLeader, RETRY_PAUSE, targets};
 use super::template::{next_sequence, set_correlation_id};
-use super::wire::Wire;
+use super::wire::{Wire, pause};
 use super::{CommonArgs, at_least_one};
 
 /// The last FindCoordinator version with a single key.

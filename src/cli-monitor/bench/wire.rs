@@ -2,11 +2,12 @@
 //! buffers. Setup requests use the normal codec ([`Wire::call`]).
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::{self, Read, Write};
 use std::net::ToSocketAddrs;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Error, anyhow, bail};
 use bytes::Bytes;
@@ -17,7 +18,7 @@ use klamm_protocol::messages::api_versions_request::ApiVersionsRequest;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::{Decoder, EncodedPiece, Request, Str, decode_whole, frame};
 use klamm_types::{Clock, SystemClock, print_duration};
-use nix::poll::{PollFd, PollFlags};
+use nix::poll::{PollFd, PollFlags, PollTimeout};
 use socket2::{Domain, SockAddr, Socket, Type};
 
 /// Generous, because the user chooses the fetch size.
@@ -84,6 +85,34 @@ impl WireOptions {
             None => Error::msg(problem),
         }
     }
+
+    /// Explains the failure of a connection's first request.
+    fn explain_silence(&self, peer: &str, error: Error) -> Error {
+        use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        let kind = error.downcast_ref().map(io::Error::kind);
+        if !matches!(kind, Some(BrokenPipe | ConnectionReset | UnexpectedEof)) {
+            return error;
+        }
+        let causes = self.client.connection_options().causes_of_closing();
+        self.advised(format!("{peer} closed the connection before responding; {causes}"))
+    }
+}
+
+/// The reason of [`Entered::Postponed`].
+#[derive(Debug)]
+struct Postponed(String);
+
+impl fmt::Display for Postponed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+/// Sleeps, with millisecond resolution.
+pub fn pause(time: Duration) {
+    let milliseconds = PollTimeout::try_from(time).unwrap_or(PollTimeout::ZERO);
+    // The only possible failure is an early wakeup.
+    let _ = nix::poll::poll(&mut [], milliseconds);
 }
 
 /// A connection and the API versions that its broker supports.
@@ -96,8 +125,21 @@ pub struct Wire {
 }
 
 impl Wire {
-    /// Connects within `timeout`, negotiates API versions and authenticates.
+    /// Connects within `timeout`, negotiates API versions and authenticates. A login that is refused for a passing reason is
+    /// repeated for as long.
     pub fn connect(address: &Address, options: &WireOptions, timeout: Duration) -> anyhow::Result<Self> {
+        let began = Instant::now();
+        loop {
+            match Self::attempt(address, options, timeout) {
+                Err(error) if error.is::<Postponed>() && began.elapsed() < timeout => {
+                    pause(Entry::pause_after_refusal());
+                }
+                outcome => return outcome,
+            }
+        }
+    }
+
+    fn attempt(address: &Address, options: &WireOptions, timeout: Duration) -> anyhow::Result<Self> {
         let ClientOptions { connect_to, tls, login, .. } = &options.client;
         let peer = connect_to.describe(address);
         let socket = connect_any(connect_to.reachable(address), timeout)
@@ -112,7 +154,8 @@ impl Wire {
         };
         let mut wire = Self { transport, peer, versions: BTreeMap::new(), next_correlation_id: 0 };
         // Every broker since 0.10 supports version 0.
-        let response = wire.call_version(&ApiVersionsRequest::default(), 0)?;
+        let response = wire.call_version(&ApiVersionsRequest::default(), 0);
+        let response = response.map_err(|error| options.explain_silence(&wire.peer, error))?;
         BrokerError::check(response.error_code, || wire.peer.clone(), None)?;
         wire.versions =
             response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
@@ -146,10 +189,13 @@ impl Wire {
         let (mut entry, handshake) = Entry::begin(&credentials);
         let handshake_response = self.call_version(&handshake, Entry::HANDSHAKE_VERSION)?;
         let mut request = entry.first(&handshake_response).map_err(Error::msg)?;
-        while let Entered::Not(next) = entry.next(self.call(&request)?).map_err(Error::msg)? {
-            request = next;
+        loop {
+            match entry.next(self.call(&request)?).map_err(Error::msg)? {
+                Entered::Not(next) => request = next,
+                Entered::For(_) => return Ok(()),
+                Entered::Postponed(why) => return Err(Error::msg(Postponed(why))),
+            }
         }
-        Ok(())
     }
 
     /// The highest version of `R` up to `at_most` that both sides support.

@@ -54,6 +54,9 @@ pub enum ConnectionError {
         by: Arc<str>,
         why: Arc<str>,
     },
+    /// The broker refuses a login for a reason that passes.
+    #[error("{peer} refuses the login {by} for now: {why}")]
+    LoginPostponed { peer: Arc<str>, by: Arc<str>, why: Arc<str> },
     /// The broker returned an error code while the connection was being set up, or one that makes it useless.
     #[error("{peer}: {} ({})", .code.message(), .code.name())]
     Rejected { peer: Arc<str>, code: ErrorCode },
@@ -76,6 +79,7 @@ impl ConnectionError {
             Self::Connect { .. }
             | Self::Disconnected { .. }
             | Self::TimedOut { .. }
+            | Self::LoginPostponed { .. }
             | Self::WrongNode { .. } => true,
             // A node that is starting, a proxy that wants a new connection, or an unexpected failure in a handshake.
             Self::Rejected {
@@ -100,6 +104,7 @@ impl ConnectionError {
                 | Self::UnsupportedVersion { .. }
                 | Self::Rejected { .. }
                 | Self::Login { .. }
+                | Self::LoginPostponed { .. }
         )
     }
 

@@ -17,6 +17,12 @@ use super::connection::Connection;
 use super::error::ConnectionError;
 use super::options::Login;
 
+/// Amazon MSK gives these reasons with the error code of a wrong password: for more new connections in a second than a broker
+/// takes, and for credentials that are about to expire.
+const PASSING_REFUSALS: [&str; 2] = ["too many connects", "session too short"];
+/// The pause after such a refusal is between one and two of these.
+const REFUSAL_PAUSE_MIN: Duration = Duration::from_millis(500);
+
 /// One SASL exchange, independent of the transport: SaslHandshake, then SaslAuthenticate until it is complete.
 #[derive(Debug)]
 pub struct Entry {
@@ -31,6 +37,8 @@ pub enum Entered {
     Not(SaslAuthenticateRequest),
     /// Authenticated, with the session lifetime if it is limited.
     For(Option<Duration>),
+    /// Refused for this reason, which passes. A new connection may try after [`Entry::pause_after_refusal`].
+    Postponed(String),
 }
 
 impl Entry {
@@ -40,6 +48,11 @@ impl Entry {
     pub fn begin(proof: &ClientCredentials) -> (Self, SaslHandshakeRequest) {
         let (exchange, first) = proof.begin(&random::nonce());
         (Self { exchange, first }, SaslHandshakeRequest { mechanism: proof.mechanism().name().into() })
+    }
+
+    /// It is random, so that connections that were refused together do not return together.
+    pub fn pause_after_refusal() -> Duration {
+        REFUSAL_PAUSE_MIN + REFUSAL_PAUSE_MIN * u32::from(random::bytes::<1>()[0]) / 256
     }
 
     /// The first SaslAuthenticate request, or why the broker rejects the mechanism.
@@ -63,7 +76,12 @@ impl Entry {
         if code != ErrorCode::None {
             let why = response.error_message.filter(|why| !why.is_empty());
             let why = why.map_or_else(|| code.message().to_owned(), |why| why.to_string());
-            return Err(format!("{why} ({})", code.name()));
+            let lowercase = why.to_lowercase();
+            let why = format!("{why} ({})", code.name());
+            if PASSING_REFUSALS.iter().any(|reason| lowercase.contains(reason)) {
+                return Ok(Entered::Postponed(why));
+            }
+            return Err(why);
         }
         Ok(match self.exchange.evaluate_challenge(&response.auth_bytes).map_err(|why| why.to_string())? {
             Some(next) => Entered::Not(request_with(next)),
@@ -115,6 +133,10 @@ impl Connection {
             match entry.next(response).map_err(rejected)? {
                 Entered::Not(next) => request = next,
                 Entered::For(lifetime) => return Ok(lifetime),
+                Entered::Postponed(why) => {
+                    let (peer, by) = (self.peer().into(), login.described().into());
+                    return Err(ConnectionError::LoginPostponed { peer, by, why: why.into() });
+                }
             }
         }
     }
@@ -128,6 +150,9 @@ impl Connection {
     }
 
     /// Reauthenticates before `lifetime` ends, until the connection is dropped. Requests wait meanwhile.
+    ///
+    /// A failure only loses the connection, and the next login decides. Brokers refuse a session's renewal under another
+    /// principal, for example, but accept that principal on a new connection.
     pub(super) fn schedule_reauthentication(&self, login: Arc<Login>, lifetime: Option<Duration>) {
         let Some(mut lifetime) = lifetime else { return };
         let weak = self.downgrade();
@@ -142,7 +167,7 @@ impl Connection {
                 match connection.log_in(&login).await {
                     Ok(Some(next)) => lifetime = next,
                     Ok(None) => return connection.hold(false),
-                    Err(error) => return connection.fail_all(&error),
+                    Err(error) => return connection.close(&format!("its login was not renewed ({error})")),
                 }
                 connection.hold(false);
             }

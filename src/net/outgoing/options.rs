@@ -13,7 +13,7 @@ use super::expected::ExpectedNode;
 use super::stream::RequestFilter;
 use super::token::{TokenError, TokenSource};
 use super::traffic::Traffic;
-use crate::tls::TlsClient;
+use crate::tls::{DEAD_TUNNEL, TlsClient};
 
 #[derive(Clone)]
 pub struct ConnectionOptions {
@@ -62,6 +62,19 @@ impl ConnectionOptions {
     #[must_use]
     pub fn expecting(&self, node: ExpectedNode) -> Self {
         Self { expected: Some(node), ..self.clone() }
+    }
+
+    /// Why a port may accept a connection, and close it without a response. ssh and Docker do if nothing listens behind them.
+    pub fn causes_of_closing(&self) -> String {
+        if self.tls.is_some() {
+            return format!("it may be {DEAD_TUNNEL}");
+        }
+        let protocol = self.protocol_with_tls();
+        format!("set security.protocol={protocol} if its listener uses TLS; or it may be {DEAD_TUNNEL}")
+    }
+
+    pub(super) fn protocol_with_tls(&self) -> &'static str {
+        if self.login.is_some() { "SASL_SSL" } else { "SSL (SASL_SSL with authentication)" }
     }
 }
 

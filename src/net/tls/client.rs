@@ -9,7 +9,7 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use tokio::net::TcpStream;
 
-use super::handshake_error::ConnectError;
+use super::handshake_error::{ConnectError, DEAD_TUNNEL};
 use super::stream::{Failure, TlsStream};
 use super::trust::{ServerTrust, Trust};
 use super::validity::{ChainValidity, ValidityProblem};
@@ -58,6 +58,12 @@ impl TlsClient {
     pub async fn connect(&self, host: &str, tcp: TcpStream) -> io::Result<TlsStream> {
         let mut stream = TlsStream::new(tcp, self.session(host)?);
         stream.handshake().await.map_err(|failure| match failure {
+            // A peer that closes without reading resets the connection. That is retried, since a broker may have been killed.
+            Failure::Io(error)
+                if matches!(error.kind(), io::ErrorKind::ConnectionReset | io::ErrorKind::BrokenPipe) =>
+            {
+                io::Error::new(error.kind(), format!("{error}; it may be {DEAD_TUNNEL}"))
+            }
             Failure::Io(error) => error,
             Failure::Closed { .. } | Failure::NotTls(_) => rejected(ConnectError::Closed),
             Failure::Tls(error) => rejected(ConnectError::Tls(error)),

@@ -7,6 +7,9 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
 use super::rejection::SUPPORTED_KEYS;
 
+/// Also closes each connection that it has accepted, and so looks like a listener of the other protocol.
+pub(crate) const DEAD_TUNNEL: &str = "a dead tunnel, or a published port with nothing behind it";
+
 /// A failed handshake, as the server sees it.
 #[derive(Debug, thiserror::Error)]
 pub enum HandshakeError {
@@ -41,7 +44,7 @@ impl HandshakeError {
 pub enum ConnectError {
     #[error(
         "it closed the connection during the TLS handshake; this may be the port of a PLAINTEXT or SASL_PLAINTEXT listener, \
-        and not of one with TLS"
+        and not of one with TLS; or it may be {DEAD_TUNNEL}"
     )]
     Closed,
     #[error("{}", explain_to_client(.0))]

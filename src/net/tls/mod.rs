@@ -26,6 +26,7 @@ use std::sync::Arc;
 
 pub use authority::Authority;
 pub use client::{BlockingTlsStream, TlsClient};
+pub(crate) use handshake_error::DEAD_TUNNEL;
 pub use handshake_error::{ConnectError, HandshakeError};
 use klamm_config::{TlsSettings, TlsVersion};
 use klamm_security::mapping::InvalidRules;

@@ -5,6 +5,7 @@
 //! Two tasks own the halves of the socket. The caller encodes and queues a request, so the order of
 //! [`Connection::start`] calls is the order on the wire. Any fault (an oversized frame, a response out of order, a
 //! timeout) breaks the whole connection: every in-flight request fails with the same reason, and none completes twice.
+//! A request that was still waiting for a reauthentication fails as one that was never sent.
 
 mod pending;
 mod tasks;
@@ -35,6 +36,7 @@ pub use self::pending::{Pending, Written};
 use super::address::Address;
 use super::error::ConnectionError;
 use super::expected::{RoleErrors, api_versions_request};
+use super::login::Entry;
 use super::options::ConnectionOptions;
 use super::stream::{self, Dial, Dialed, Endpoint, ReadHalf, Target, WriteHalf};
 use super::versions::ApiVersions;
@@ -89,6 +91,13 @@ struct Queue {
     held: Option<Vec<(Outgoing, Option<Waiting>)>>,
 }
 
+/// Whether a tunnel or a listener with TLS can be at the other end.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Route {
+    ByAddress,
+    Direct,
+}
+
 struct Outgoing {
     pieces: Vec<EncodedPiece>,
     /// Notified when the last byte has been written.
@@ -101,7 +110,8 @@ struct Waiting {
 }
 
 impl Connection {
-    /// Connects and negotiates API versions, within [`ConnectionOptions::connect_timeout`].
+    /// Connects, negotiates API versions and logs in, within [`ConnectionOptions::connect_timeout`]. A login that is refused for
+    /// a passing reason is repeated after a pause.
     pub async fn connect(address: &Address, options: &ConnectionOptions) -> Result<Self, ConnectionError> {
         let deadline = options.clock.elapsed() + options.connect_timeout;
         Self::connect_until(&Target::Address(address), options, deadline).await
@@ -118,30 +128,49 @@ impl Connection {
                 Target::Address(address) => *address,
                 Target::Dial(dial) => return Self::dial(target.to_string().into(), *dial, options).await,
             };
-            let peer: Arc<str> = options.connect_to.describe(address).into();
-            let is_accepted = Arc::new(AtomicBool::new(false));
-            let connecting = async {
-                let tls = address.host().zip(options.tls.as_ref());
-                let endpoints = stream::endpoints(options.connect_to.reachable(address), tls)
-                    .await
-                    .map_err(|error| connect_error(&peer, error))?;
-                let connection =
-                    Self::connect_by_any(&peer, endpoints, options, deadline, &is_accepted).await?;
-                connection.shared.address.get_or_init(|| address.clone());
-                Ok(connection)
-            };
-            tokio::select! {
-                outcome = connecting => outcome,
-                () = options.clock.wait_until(deadline) => {
-                    let why = if is_accepted.load(Ordering::Relaxed) {
-                        "it accepts connections, but does not answer as a Kafka broker does"
-                    } else {
-                        "no response"
-                    };
-                    Err(connect_error(&peer, io::Error::new(io::ErrorKind::TimedOut, why)))
+            loop {
+                let outcome = Self::attempt(address, options, deadline).await;
+                if !matches!(outcome, Err(ConnectionError::LoginPostponed { .. })) {
+                    return outcome;
                 }
+                let pause = Entry::pause_after_refusal();
+                // The next attempt needs time too, or its timeout would hide the refusal.
+                if options.clock.elapsed() + pause * 2 > deadline {
+                    options.clock.wait_until(deadline.min(options.clock.elapsed() + pause)).await;
+                    return outcome;
+                }
+                options.clock.wait(pause).await;
             }
         })
+    }
+
+    async fn attempt(
+        address: &Address,
+        options: &ConnectionOptions,
+        deadline: Duration,
+    ) -> Result<Self, ConnectionError> {
+        let peer: Arc<str> = options.connect_to.describe(address).into();
+        let is_accepted = Arc::new(AtomicBool::new(false));
+        let connecting = async {
+            let tls = address.host().zip(options.tls.as_ref());
+            let endpoints = stream::endpoints(options.connect_to.reachable(address), tls)
+                .await
+                .map_err(|error| connect_error(&peer, error))?;
+            let connection = Self::connect_by_any(&peer, endpoints, options, deadline, &is_accepted).await?;
+            connection.shared.address.get_or_init(|| address.clone());
+            Ok(connection)
+        };
+        tokio::select! {
+            outcome = connecting => outcome,
+            () = options.clock.wait_until(deadline) => {
+                let why = if is_accepted.load(Ordering::Relaxed) {
+                    "it accepts connections, but does not answer as a Kafka broker does"
+                } else {
+                    "no response"
+                };
+                Err(connect_error(&peer, io::Error::new(io::ErrorKind::TimedOut, why)))
+            }
+        }
     }
 
     /// Opens a connection over a connected stream, and authenticates if `options` say so.
@@ -150,7 +179,7 @@ impl Connection {
         stream: UnixStream,
         options: ConnectionOptions,
     ) -> Result<Self, ConnectionError> {
-        Self::open(peer.into(), stream::split_unix(stream), options).await
+        Self::open(peer.into(), stream::split_unix(stream), options, Route::Direct).await
     }
 
     /// Connects to an embedded broker, which requires no authentication.
@@ -169,7 +198,7 @@ impl Connection {
         };
         let options = ConnectionOptions { login: None, expected: None, ..options.clone() };
         let connection = tokio::select! {
-            opened = Self::open(Arc::clone(&peer), halves, options) => opened?,
+            opened = Self::open(Arc::clone(&peer), halves, options, Route::Direct) => opened?,
             () = &mut unresponsive => return Err(ConnectionError::Disconnected { peer, why: UNRESPONSIVE.into() }),
         };
         let weak = connection.downgrade();
@@ -206,7 +235,7 @@ impl Connection {
                     attempts.spawn(async move {
                         let halves = endpoint.connect().await.map_err(|error| connect_error(&peer, error))?;
                         is_accepted.store(true, Ordering::Relaxed);
-                        Self::open(peer, halves, options).await
+                        Self::open(peer, halves, options, Route::ByAddress).await
                     });
                     endpoints.len() == 0
                 }
@@ -216,7 +245,9 @@ impl Connection {
                 attempt = attempts.join_next() => match attempt {
                     Some(Ok(Ok(connection))) => return Ok(connection),
                     // The other addresses lead to the same broker.
-                    Some(Ok(Err(error @ ConnectionError::Login { .. }))) => return Err(error),
+                    Some(Ok(Err(
+                        error @ (ConnectionError::Login { .. } | ConnectionError::LoginPostponed { .. })
+                    ))) => return Err(error),
                     Some(Ok(Err(error))) => failed = error,
                     // Attempts are not aborted and do not panic.
                     Some(Err(_)) => {}
@@ -232,20 +263,16 @@ impl Connection {
         peer: Arc<str>,
         (read, write): (ReadHalf, WriteHalf),
         options: ConnectionOptions,
+        route: Route,
     ) -> Result<Self, ConnectionError> {
-        let is_plain = options.tls.is_none();
-        let protocol =
-            if options.login.is_some() { "SASL_SSL" } else { "SSL (SASL_SSL with authentication)" };
         let connection = Self::without_versions(peer, (read, write), options);
         let versions = connection.negotiate().await.map_err(|error| match error {
-            ConnectionError::Disconnected { peer, why } if is_plain => {
-                // A TLS listener closes the connection like this.
-                let why = format!(
-                    "{why} before responding; set security.protocol={protocol} if its listener uses TLS"
-                );
+            ConnectionError::Disconnected { peer, why } if route == Route::ByAddress => {
+                let why = format!("{why} before responding; {}", connection.options().causes_of_closing());
                 ConnectionError::Disconnected { peer, why: why.into() }
             }
             ConnectionError::FrameSize { peer, size, .. } if size >> 16 == TLS_ALERT => {
+                let protocol = connection.options().protocol_with_tls();
                 let why = format!("its listener uses TLS: set security.protocol={protocol}").into();
                 ConnectionError::Security { peer, why, may_pass: false }
             }
@@ -357,11 +384,6 @@ impl Connection {
         for (request, waiting) in held.into_iter().flatten() {
             queue.send(request, waiting);
         }
-    }
-
-    /// Fails all in-flight requests with `error`.
-    pub(super) fn fail_all(&self, error: &ConnectionError) {
-        self.shared.break_with(error);
     }
 
     /// Closes the connection and fails all in-flight requests with `why`.
@@ -529,10 +551,14 @@ impl Shared {
         let waiting = std::mem::take(&mut queue.waiting);
         let held = queue.held.take();
         drop(queue);
-        for waiting in
-            waiting.into_iter().chain(held.into_iter().flatten().filter_map(|(_, waiting)| waiting))
-        {
+        for waiting in waiting {
             let _ = waiting.response.send(Err(reason.clone()));
+        }
+        // These have certainly not been processed.
+        for waiting in held.into_iter().flatten().filter_map(|(_, waiting)| waiting) {
+            let source = Arc::new(io::Error::other(reason.clone()));
+            let _ =
+                waiting.response.send(Err(ConnectionError::Connect { peer: Arc::clone(&self.peer), source }));
         }
         self.abort_tasks();
     }

@@ -4,6 +4,7 @@ pub mod bearers;
 mod commands;
 mod nodes;
 mod own_users;
+mod refusals;
 pub mod sasl_broker;
 mod secrets;
 mod sessions;
