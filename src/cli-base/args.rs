@@ -61,9 +61,22 @@ impl Timeout {
     /// Limits the wait for a broker that does not respond or deliver, if the user gave `--timeout`. Otherwise a read that ends by
     /// itself outlasts a failover.
     pub fn limit_reading(self, options: &mut ClientOptions) {
+        self.limit_reaching(options);
         if self.is_given {
             options.unresponsive_timeout = Some(self.time.max(UNRESPONSIVE_TIMEOUT_MIN));
             options.read_timeout = options.unresponsive_timeout;
+        }
+    }
+
+    /// Limits the wait for a cluster that answers only at its bootstrap address, for a command that neither follows nor waits.
+    pub fn limit_reaching(self, options: &ClientOptions) {
+        options.reach_limit.set(self.time.max(UNRESPONSIVE_TIMEOUT_MIN));
+    }
+
+    /// Lets the calls of a reader or a group member be retried for at least a given `--timeout`.
+    pub fn prolong_retries(self, options: &mut ClientOptions) {
+        if self.is_given {
+            options.api_timeout = options.api_timeout.max(self.time);
         }
     }
 }
@@ -315,6 +328,7 @@ impl Connection {
         let mut options = self.client_config(output)?.client;
         options.leader_timeout.get_or_insert(self.timeout.time);
         options.unresponsive_timeout = Some(self.timeout.time.max(UNRESPONSIVE_TIMEOUT_MIN));
+        self.timeout.limit_reaching(&options);
         if self.timeout.is_given {
             options.limit(self.timeout.time);
         }
@@ -501,6 +515,15 @@ mod tests {
         let of_file =
             |name: &str| (name == "KLAMM_CLIENT_CONFIG").then(|| file.path().as_os_str().to_owned());
         assert_eq!(connection(None, None).target_with(of_file).unwrap(), Target::Cluster("f:1".into()));
+    }
+
+    #[test]
+    fn a_given_timeout_prolongs_retries_and_never_shortens_them() {
+        for (seconds, is_given, expected) in [(120, true, 120), (2, true, 60), (120, false, 60)] {
+            let mut options = ClientOptions::default();
+            Timeout { time: Duration::from_secs(seconds), is_given }.prolong_retries(&mut options);
+            assert_eq!(options.api_timeout, Duration::from_secs(expected));
+        }
     }
 
     #[test]

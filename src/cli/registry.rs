@@ -72,6 +72,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     }
     let logins = if args.login { Some(args.connection.client_config(output)?) } else { None };
     args.connection.with_broker(Purpose::Writing, output, async |cluster, output| {
+        cluster.options().reach_limit.lift();
         serve(args, cluster, logins, tls, output).await
     })
 }

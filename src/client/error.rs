@@ -20,6 +20,10 @@ pub enum ClientError {
         why: String,
         after: Duration,
     },
+    /// A bootstrap address answers, but no advertised one ever has, and [`crate::ClientOptions::reach_limit`] has passed. A
+    /// warning has named the remedy.
+    #[error("no advertised address has answered ({why}, timed out after {})", print_duration(*.after))]
+    Unreachable { why: String, after: Duration },
     /// The connection could not be opened, broke, or delivered a malformed response.
     #[error(transparent)]
     Connection(#[from] ConnectionError),
@@ -158,7 +162,7 @@ impl ClientError {
             Self::Connection(error) => error.is_retriable(),
             Self::Broker(error) => error.code.is_retriable(),
             Self::Offline { is_permanent, .. } => !is_permanent,
-            Self::NoSuchBroker(_) => false,
+            Self::NoSuchBroker(_) | Self::Unreachable { .. } => false,
         }
     }
 
@@ -170,7 +174,11 @@ impl ClientError {
 
     /// Whether no request to this cluster can succeed, as after an authentication failure.
     pub fn is_fatal(&self) -> bool {
-        matches!(self, Self::Connection(error) if !error.is_retriable())
+        match self {
+            Self::Connection(error) => !error.is_retriable(),
+            Self::Unreachable { .. } => true,
+            _ => false,
+        }
     }
 
     /// Whether the broker lacks the API, or a field of the request.
@@ -202,7 +210,10 @@ impl ClientError {
     /// Whether the broker has certainly not processed the request.
     pub(crate) fn is_before_sending(&self) -> bool {
         match self {
-            Self::NoBroker { .. } | Self::NoSuchBroker(_) | Self::Offline { .. } => true,
+            Self::NoBroker { .. }
+            | Self::Unreachable { .. }
+            | Self::NoSuchBroker(_)
+            | Self::Offline { .. } => true,
             Self::Connection(error) => error.is_before_sending(),
             Self::Broker(_) | Self::ReadFailed { .. } | Self::Undelivered { .. } => false,
         }

@@ -81,6 +81,7 @@ pub use membership::{
 };
 pub use metadata::{BrokerMetadata, ClusterMetadata, PartitionMetadata, TopicMetadata, Topics};
 pub use options::ClientOptions;
+pub use options::reach::ReachLimit;
 pub use options::waits::WaitReports;
 pub use partitioner::{Partitioner, murmur2};
 pub use produce_batch::ProducedBatch;

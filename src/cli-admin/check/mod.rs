@@ -92,6 +92,7 @@ pub fn run(
     }
     let Bootstrap::Addresses(addresses) = bootstrap else { return Ok(Exit::Done) };
     let options = args.connection.client_config(output)?.client;
+    args.connection.timeout.limit_reaching(&options);
     let mut report = Report::new(output, args.json);
     block_on(0, async {
         let mut arrivals = Vec::new();

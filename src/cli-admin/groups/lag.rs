@@ -73,6 +73,11 @@ pub(super) fn run(args: &LagArgs, output: &mut Output) -> anyhow::Result<Exit> {
         let clock = SystemClock::new();
         let mut source =
             Source::open(&args.connection.for_alert(!args.fail_above.is_empty()), output).await?;
+        if let Source::Cluster(cluster) = &source
+            && args.watch.is_some()
+        {
+            cluster.options().reach_limit.lift();
+        }
         source.check_topics(&args.topic, output).await?;
         let mut exit = report_lag(args, &source, clock.now_ms(), output).await?;
         while let Some(interval) = args.watch

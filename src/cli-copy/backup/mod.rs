@@ -292,6 +292,9 @@ async fn open_origin(
         }
     }
     let (cluster, embedded) = args.connection.open_for(Purpose::Reading, output, |_| ()).await?;
+    if args.follow {
+        cluster.options().reach_limit.lift();
+    }
     let has_positions = catalog.topics.contains_key(POSITIONS_TOPIC);
     Ok((Arc::new(ClusterSource::new(cluster, selection).keeping_positions(has_positions)), embedded))
 }

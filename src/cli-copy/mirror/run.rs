@@ -109,6 +109,7 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let metrics = Metrics::serve(args.metrics.as_deref(), 0, output).await?;
         let target = args.clusters.target_with(output, |options| {
             if !args.once {
+                options.reach_limit.lift();
                 options.leader_timeout = Some(LEADER_TIMEOUT);
                 options.api_timeout = options.api_timeout.min(CALL_TIMEOUT);
             }
@@ -116,6 +117,9 @@ pub(super) fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
         let target = target.await?;
         let source =
             args.clusters.source(&target, output).await?.ok_or_else(|| usage("'--from' is required"))?;
+        if !args.once {
+            source.options().reach_limit.lift();
+        }
         let copies_positions = positions::take_out_of(&mut selection, &target).await?;
         if is_unused(&source, &*source.metadata(Topics::All).await?, &selection).await {
             let message = "the source has no topics to copy; '--from' is the source, and '-b' the target";

@@ -78,6 +78,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
             options.liveness_timeout = BROKER_TIMEOUT;
             // Every round tries every broker again.
             options.unresponsive_timeout = None;
+            options.reach_limit.lift();
             options.warn = |_| {};
             options.follows_replacement = true;
             options.limit(args.connection.timeout.time);

@@ -231,9 +231,12 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         let group = joined_group(args, group_id.as_deref(), input.files.is_some())?;
         // The audit opens a directory for writing, so usage errors must come first.
         if args.audit.audit.is_some() {
-            match group {
-                Some(_) => drop(subscription(&args.topics, config.group.excludes_internal)?),
-                None => drop(read_options(args, config.client.clock.now_ms(), &mut Output::discard())?),
+            let ends = match group {
+                Some(_) => subscription(&args.topics, config.group.excludes_internal).map(|_| args.exit)?,
+                None => read_options(args, config.client.clock.now_ms(), &mut Output::discard())?.ends,
+            };
+            if ends {
+                args.connection.timeout.limit_reaching(&config.client);
             }
         }
         let auditor = Auditor::start(&args.audit, Side::Consumed, group, &args.connection, &config.client)?;

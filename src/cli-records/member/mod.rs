@@ -62,6 +62,7 @@ impl GroupSession {
         if ends {
             connection.timeout.limit_reading(&mut config.client);
         }
+        connection.timeout.prolong_retries(&mut config.client);
         config.consumer.retries_forever = true;
         let retries_forever = !ends && !connection.timeout.is_given;
         let (cluster, embedded) = connection.connect(config.client.clone()).await?;

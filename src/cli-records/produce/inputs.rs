@@ -37,6 +37,11 @@ impl CheckedInput {
         matches!(self, Self::Open(source) if source.is_pipe || source.is_terminal)
     }
 
+    /// Whether a program or a person may still write to it.
+    pub(super) fn is_open_stream(&self) -> bool {
+        self.is_stream() && matches!(self, Self::Open(source) if !source.is_closed())
+    }
+
     /// A second reader, if it is a regular file.
     pub(super) fn reopen(&self) -> Option<Source> {
         match self {

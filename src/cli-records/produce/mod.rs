@@ -132,7 +132,7 @@ fn send(
     let limit = SizeLimit::new(syntax, args.has_schema(), &config.producer);
     let inputs =
         if args.ships() { Vec::new() } else { inputs::check_all(topic(args), args, syntax, output)? };
-    limit_outages(args, &inputs, &mut config.producer);
+    limit_outages(args, &inputs, &mut config);
     config.producer.awaits_sync = options.is_report && matches!(args.connection.target()?, Target::Dir(_));
     let runtime = Runtime::new(2)?;
     // A usage error must come before a directory is opened.
@@ -210,7 +210,11 @@ async fn connect(
 }
 
 /// The lines of a stream wait without a limit, unless the user has named one.
-fn limit_outages(args: &Args, inputs: &[CheckedInput], producer: &mut ProducerOptions) {
+fn limit_outages(args: &Args, inputs: &[CheckedInput], config: &mut ClientConfig) {
+    if inputs.iter().any(CheckedInput::is_open_stream) {
+        config.client.reach_limit.lift();
+    }
+    let producer = &mut config.producer;
     let timeout = args.connection.timeout;
     let has_own_limit =
         args.wait || producer.is_delivery_timeout_given || producer.transactional_id.is_some();
@@ -248,6 +252,9 @@ fn transaction(args: &Args, producer: &ProducerOptions, ships: bool) -> Option<T
 
 fn config(args: &Args, shipping: Option<&Shipping>, output: &mut Output) -> anyhow::Result<ClientConfig> {
     let mut config = args.connection.client_config(output)?;
+    if !args.wait && !args.follow {
+        args.connection.timeout.limit_reaching(&config.client);
+    }
     let producer = &mut config.producer;
     producer.leader_timeout =
         (args.connection.timeout.is_given && !args.wait).then_some(args.connection.timeout.time);

@@ -66,6 +66,7 @@ impl Reader<'_> {
         if connection.timeout.is_given {
             config.client.leader_timeout = Some(connection.timeout.time);
         }
+        connection.timeout.prolong_retries(&mut config.client);
         config.client.follows_replacement = true;
         config.consumer.retries_forever = !connection.timeout.is_given;
         let clock: Arc<dyn Clock> = SystemClock::new();

@@ -167,6 +167,9 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     let runtime = Runtime::new(2)?;
     runtime.block_on(async {
         let (cluster, embedded) = args.connection.open(output).await?;
+        if !args.exit {
+            cluster.options().reach_limit.lift();
+        }
         let outcome = work(args, input, &config, &cluster, output).await;
         if let Some(embedded) = embedded {
             embedded.stop_after(outcome.is_err()).await?;

@@ -95,16 +95,24 @@ impl Cluster {
         broker: BrokerId,
     ) -> Result<Connection, ClientError> {
         let address = self.address_in(cluster, broker).ok_or(ClientError::NoSuchBroker(broker))?;
+        self.reaching(self.open_advertised(cluster, broker, &address)).await
+    }
+
+    async fn open_advertised(
+        &self,
+        cluster: &ClusterMetadata,
+        broker: BrokerId,
+        address: &Address,
+    ) -> Result<Connection, ClientError> {
         let cluster_id = cluster.cluster_id.as_deref().filter(|_| self.options().checks_nodes);
         let expected = ExpectedNode { cluster_id: cluster_id.map(Arc::from), node_id: broker.0 };
-        self.watch_reachability();
-        let connection = match self.open(&address, Some(expected)).await {
+        let connection = match self.open(address, Some(expected)).await {
             Err(ClientError::Connection(ConnectionError::WrongNode { .. })) => {
                 let unchecked = ExpectedNode { cluster_id: None, node_id: broker.0 };
-                let connection = self.open(&address, Some(unchecked)).await?;
+                let connection = self.open(address, Some(unchecked)).await?;
                 let checked = check_broker(&connection, cluster, broker).await;
                 if matches!(checked, Err(ConnectionError::WrongNode { .. })) {
-                    self.reachability_advice(Some(&address)).await;
+                    self.check_reachability(Some(address)).await;
                 }
                 checked?;
                 connection
@@ -120,9 +128,9 @@ impl Cluster {
             && let Some(other) = self.metadata_behind(&connection).await?.cluster_id
             && other != known
         {
+            self.check_reachability(Some(address)).await;
             return Err(leads_to(&connection, &other));
         }
-        self.note_reached();
         Ok(connection)
     }
 }

@@ -473,10 +473,20 @@ impl Cluster {
             if let Some(connection) = slot.as_ref().filter(is_kept).filter(|it| self.is_usable(it)) {
                 return Ok(connection.clone());
             }
-            let connection = self.open_broker(broker).await?;
+            let connection = self.open_broker(broker).await.inspect_err(|error| self.doubt_login(error))?;
             *slot = Some(connection.clone());
             Ok(connection)
         })
+    }
+
+    /// One broker may not know a new password yet, so callers look up the metadata and try again. If the credentials are no longer
+    /// valid, that lookup must fail, and not use a session that has outlived them.
+    fn doubt_login(&self, error: &ClientError) {
+        if matches!(error, ClientError::Connection(ConnectionError::Login { .. }))
+            && let Ok(mut any_connection) = self.inner.any_connection.try_lock()
+        {
+            *any_connection = None;
+        }
     }
 
     /// Backs off after `failures` consecutive failures.
@@ -628,13 +638,16 @@ impl Cluster {
         let peer = self.peer_at(address);
         let since = self.outage(&peer).map_or_else(|| self.clock().elapsed(), |outage| outage.since);
         let connect = || async { Ok(Connection::connect_until(&target, &options, deadline).await?) };
-        let opened = match self.across_takeovers(connect).await {
-            Err(ClientError::Connection(error)) if is_advertised => {
-                Err(self.with_reachability_advice(error).await.into())
-            }
-            opened => opened,
-        };
-        let opened = opened.map_err(|error| self.retriable_if_misdirected(error));
+        let opened =
+            self.across_takeovers(connect).await.map_err(|error| self.retriable_if_misdirected(error));
+        // The warning must come before the error, with which the command may end.
+        if is_advertised
+            && let Err(ClientError::Connection(
+                ConnectionError::Connect { .. } | ConnectionError::Disconnected { .. },
+            )) = opened
+        {
+            self.check_reachability(None).await;
+        }
         match &opened {
             Err(ClientError::Connection(error)) if error.is_retriable() => {
                 self.record_failure(&peer, since, error);

@@ -165,7 +165,11 @@ async fn check_failures(context: &FetchContext, state: &mut PartitionState) -> O
     let now = options.clock.elapsed();
     // A partition whose tier fails is unavailable, like one without a leader.
     let is_tier_overdue = state.tier_failed_at.is_some_and(|at| now >= at + options.leaderless_timeout());
-    let is_given_up = matches!(error, ClientError::NoBroker { .. }) && !context.cluster.outlasts_outages();
+    let is_given_up = match error {
+        ClientError::NoBroker { .. } => !context.cluster.outlasts_outages(),
+        ClientError::Unreachable { .. } => true,
+        _ => false,
+    };
     let is_reported_at_once = matches!(error, ClientError::NoBroker { .. }) && keeps_trying(context, state);
     let lasted = now.saturating_sub(since);
     if is_tier_overdue || is_given_up || is_reported_at_once || lasted >= options.read_timeout() {

@@ -157,7 +157,9 @@ impl Common {
         self.failures = self.failures.saturating_add(1);
         let lasted = now.saturating_sub(*self.failing_since.get_or_insert(now));
         let timeout = if error.is_retriable() { self.timeout } else { Some(DENIAL_TIMEOUT) };
-        if timeout.is_some_and(|timeout| lasted >= timeout) {
+        if matches!(error, ClientError::Unreachable { .. })
+            || timeout.is_some_and(|timeout| lasted >= timeout)
+        {
             self.failed = Some(error.into());
         } else if lasted >= REPORT_FAILURES_AFTER && !std::mem::replace(&mut self.is_reported, true) {
             self.unreported = Some(error);

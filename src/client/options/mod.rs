@@ -1,5 +1,6 @@
 //! The client id, timeouts and backoff.
 
+pub(crate) mod reach;
 pub(crate) mod waits;
 
 use std::fmt;
@@ -11,6 +12,7 @@ use klamm_net::tls::TlsClient;
 use klamm_protocol::ErrorCode;
 use klamm_types::{Backoff, Clock, SystemClock, TargetFlags};
 
+use self::reach::ReachLimit;
 use self::waits::WaitReports;
 use crate::error::ClientError;
 use crate::preview;
@@ -32,6 +34,8 @@ pub struct ClientOptions {
     /// How long a broker may refuse connections or respond to nothing, across all attempts and calls, before calls to it
     /// fail with [`ClientError::NoBroker`]. Produce and JoinGroup keep their own limits.
     pub unresponsive_timeout: Option<Duration>,
+    /// After this time, calls to a broker fail with [`ClientError::Unreachable`].
+    pub reach_limit: ReachLimit,
     pub backoff: Backoff,
     /// The timeout of a call including its retries.
     pub api_timeout: Duration,
@@ -81,6 +85,7 @@ impl Default for ClientOptions {
             transfer_timeout: Duration::MAX,
             liveness_timeout: Duration::from_secs(5),
             unresponsive_timeout: None,
+            reach_limit: ReachLimit::default(),
             backoff: Backoff::default(),
             api_timeout: Duration::from_secs(60),
             read_timeout: None,

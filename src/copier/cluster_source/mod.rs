@@ -142,6 +142,7 @@ impl ClusterSource {
         let groups = groups::read(&self.cluster, &topics, &mut skipped).await;
         *self.groups.lock() = groups.iter().map(|group| group.name.clone()).collect();
         add_bounds(&self.cluster, &mut topics).await;
+        self.cluster.check_reached()?;
         Ok(Description {
             tiered: Default::default(),
             losses: Default::default(),

@@ -1,12 +1,13 @@
 //! Brokers that are reached at another address than they advertise.
 
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::Command;
+use std::{io, thread};
 
 use socket2::{Domain, Socket, Type};
 
-use crate::support::ports::closed_port;
-use crate::support::{Process, Server, klamm, run, run_with_input};
+use crate::support::ports::{closed_port, free_port};
+use crate::support::{NO_CLIENT_TIMEOUTS, Process, Server, klamm, run, run_with_input};
 
 fn command(broker: &Server, line: &str) -> Command {
     let mut command = klamm();
@@ -31,9 +32,6 @@ fn the_advised_setting_makes_every_kind_of_connection_work() {
     assert!(warning.starts_with(&problem), "{warning}");
     let setting = advised(&warning);
 
-    let failed = run(&mut command(&broker, "consume t -e --jq . -X default.api.timeout.ms=100")).failed(1);
-    assert_eq!(failed.matches("answers, but").count(), 1, "{failed}");
-    assert_eq!(advised(failed.lines().last().unwrap()), setting);
     assert_eq!(advised(&run(&mut command(&broker, "check")).out), setting);
     assert_eq!(advised(&run(&mut command(&broker, "bench produce t -n 1")).failed(1)), setting);
 
@@ -42,6 +40,86 @@ fn the_advised_setting_makes_every_kind_of_connection_work() {
     {
         let output = run_with_input(&mut command(&broker, &format!("{line} {setting}")), "a\n");
         assert!(!output.failed(0).contains("tunnel"), "{output:?}");
+    }
+}
+
+#[test]
+fn commands_that_neither_follow_nor_wait_give_up_and_advise_once() {
+    let broker = Server::start(&["--advertise", &closed_port(), "--topic", "t:3"]);
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("lines"), "a\n").unwrap();
+    let start = |line: &str| {
+        let (line, program) = line.split_once(" -- ").map_or((line, None), |(line, it)| (line, Some(it)));
+        let mut command = command(&broker, &format!("{line} --timeout 1s"));
+        command.current_dir(dir.path()).args(NO_CLIENT_TIMEOUTS).arg("-Xdelivery.timeout.ms=3600000");
+        Process::start(command.args(program.into_iter().flat_map(|program| ["--", program])))
+    };
+    let lines = [
+        "count t",
+        "get t key",
+        "consume t -e --jq .",
+        "consume t -e -g g",
+        "tail t -e",
+        "pipe t u -g g -e -- cat",
+        "work t -g g -e -- cat",
+        "produce t lines",
+        "produce t --resume lines",
+        "backup copy",
+        "offsets get t",
+        "groups describe g",
+        "topics create u",
+    ];
+    for (line, mut process) in lines.into_iter().zip(lines.map(start)) {
+        let log = process.wait().failed(1);
+        assert_eq!(log.matches("klamm.connect.to").count(), 1, "{line}: {log}");
+        let last = log.lines().last().unwrap();
+        assert!(last.starts_with("error: ") && last.contains("Connection refused"), "{line}: {log}");
+    }
+}
+
+#[test]
+fn followers_and_open_pipes_wait_until_the_tunnel_is_there() {
+    let advertised = format!("127.0.0.1:{}", free_port());
+    let broker = Server::start(&["--advertise", &advertised, "--topic", "t"]);
+    let start = |line: &str| Process::start(&mut command(&broker, &format!("{line} --timeout 1s")));
+    let mut producer = Process::with_input(
+        &mut command(&broker, "produce t --timeout 1s -X delivery.timeout.ms=3600000"),
+        "a\n",
+    );
+    let readers = ["tail t -n +1", "consume t -g g -X auto.offset.reset=earliest"].map(start);
+    for process in readers.iter().chain([&producer]) {
+        process.wait_for_log("answers, but");
+    }
+    start("count t").wait().failed(1);
+    forward(&advertised, broker.address());
+    producer.finish().succeeded();
+    for reader in &readers {
+        assert_eq!(reader.line(), "a");
+        assert_eq!(reader.log().matches("klamm.connect.to").count(), 1, "{}", reader.log());
+    }
+}
+
+fn forward(from: &str, to: &str) {
+    let (listener, to) = (TcpListener::bind(from).unwrap(), to.to_owned());
+    thread::spawn(move || {
+        for client in listener.incoming().map_while(Result::ok) {
+            let Ok(broker) = TcpStream::connect(&to) else { return };
+            let back = (broker.try_clone().unwrap(), client.try_clone().unwrap());
+            for (mut from, mut to) in [(client, broker), back] {
+                thread::spawn(move || io::copy(&mut from, &mut to).and(to.shutdown(Shutdown::Both)));
+            }
+        }
+    });
+}
+
+#[test]
+fn a_bootstrap_port_that_accepts_and_closes_may_be_a_dead_tunnel() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    thread::spawn(move || listener.incoming().for_each(drop));
+    for line in ["topics list", "topics list -X security.protocol=SSL", "check", "bench produce t -n 1"] {
+        let output = run(klamm().args(line.split(' ')).args(["-b", &address, "--timeout", "500ms"]));
+        assert!(format!("{}{}", output.out, output.err).contains("a dead tunnel"), "{line}: {output:?}");
     }
 }
 
@@ -62,10 +140,10 @@ fn dropped_packets_get_the_warning_too() {
 fn a_port_that_accepts_and_closes_gets_the_warning_too() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let broker = Server::start(&["--advertise", &listener.local_addr().unwrap().to_string(), "--topic", "t"]);
-    std::thread::spawn(move || listener.incoming().for_each(drop));
+    thread::spawn(move || listener.incoming().for_each(drop));
     for line in ["tail t", "top --json"] {
         let warning = Process::start(&mut command(&broker, line)).log_line();
-        assert!(warning.contains("does not answer as that broker would; behind a tunnel"), "{warning}");
+        assert!(warning.contains("closes each connection, as a dead tunnel does; behind a"), "{warning}");
     }
 }
 

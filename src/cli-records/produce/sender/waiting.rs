@@ -56,7 +56,7 @@ impl Waiting {
         if options.waits {
             return if self.has_seen_signal { WaitPolicy::BrokerAndSpace } else { WaitPolicy::Unlimited };
         }
-        if !self.stream.as_ref().is_some_and(Stream::is_open) {
+        if !self.is_input_open() {
             WaitPolicy::Broker
         } else if options.transaction.is_some() {
             WaitPolicy::SpaceWhileBuffered
@@ -65,6 +65,10 @@ impl Waiting {
         } else {
             WaitPolicy::Unlimited
         }
+    }
+
+    fn is_input_open(&self) -> bool {
+        self.stream.as_ref().is_some_and(Stream::is_open)
     }
 
     pub(super) fn is_unlimited(&self, options: &SendOptions) -> bool {
@@ -81,6 +85,12 @@ impl Sender<'_> {
     }
 
     pub(super) fn update_policy(&mut self) {
+        let reach_limit = &self.session.cluster.options().reach_limit;
+        if self.waiting.is_input_open() {
+            reach_limit.lift();
+        } else {
+            reach_limit.resume(self.session.clock.now_ms());
+        }
         let policy = self.waiting.policy(self.options);
         if std::mem::replace(&mut self.waiting.policy, policy) != policy {
             self.producer.set_wait_policy(policy);
@@ -179,7 +189,8 @@ impl Sender<'_> {
             WaitCause::Leader(error) => (error.to_string(), "a leader"),
             WaitCause::Space(why) => (why, "space"),
         };
-        let timeout = print_duration(self.waiting.delivery_timeout);
+        let reach_limit = self.session.cluster.running_reach_limit().unwrap_or(Duration::MAX);
+        let timeout = print_duration(self.waiting.delivery_timeout.min(reach_limit));
         let limit = match self.waiting.policy {
             WaitPolicy::Unlimited => " without a limit".to_owned(),
             _ if self.transaction.is_some() => String::new(),

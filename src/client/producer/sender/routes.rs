@@ -86,6 +86,9 @@ impl Sender {
             Err(error) if error.is_fatal() && matches!(self.cluster.bootstrap(), Bootstrap::Dial(_)) => {
                 self.fail_waiting(|_| true, &DeliveryCause::Client(error));
             }
+            Err(error @ ClientError::Unreachable { .. }) => {
+                self.fail_waiting(|_| true, &DeliveryCause::Client(error));
+            }
             Err(error) => {
                 self.outage.last_failure = Some(error.to_string());
                 // The broker may be gone permanently: look up the leader again after a backoff.
