@@ -110,9 +110,7 @@ class Clients:
         self.start(title, "group", "group")
 
     def own_member(self):
-        # Each new coordinator waits 45 seconds for a killed member, and --timeout alone does not lengthen the retries of a join.
-        return [klamm(), "consume", TOPIC, "-g", "own", "-u", "-f", "r %p %o %s\\n", "-b", self.cluster.bootstrap,
-                "--timeout", "600s", "-X", "default.api.timeout.ms=600000"]
+        return [klamm(), "consume", TOPIC, "-g", "own", "-u", "-f", "r %p %o %s\\n", "-b", self.cluster.bootstrap]
 
     def churn(self, turn):
         """One member of each group is killed or leaves; another one comes."""
