@@ -9,7 +9,7 @@ use std::sync::Arc;
 use klamm_cli_base::output::Output;
 use klamm_cli_inspect::dump_segment::dump_all;
 use klamm_cli_inspect::verify::{Pass, repair};
-use klamm_log_reader::{DirectoryReader, LogReader};
+use klamm_log_reader::{DirectoryReader, LogReader, Situation};
 use klamm_storage::Disk;
 use klamm_test_support::faulty_disk::FaultyDisk;
 use klamm_types::Offset;
@@ -67,7 +67,7 @@ fn read(disk: &Arc<dyn Disk>, root: &Path) {
     let Ok(reader) = DirectoryReader::open(Arc::clone(disk), root) else { return };
     let _ = (reader.meta_properties(), reader.is_clean(), reader.checkpoint("replication-offset-checkpoint"));
     for dir in reader.dirs().expect("a disk that does not fail") {
-        if let Ok(Some(log)) = reader.log(&dir.partition) {
+        if let Ok(Some(log)) = reader.log(&dir.partition, Situation::UNKNOWN) {
             read_log(&log);
         }
     }

@@ -10,7 +10,7 @@ use klamm_record::{BatchRef, FRAME_SIZE};
 use klamm_storage::DirKind;
 use klamm_storage::{Disk, Log, LogDirContext, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::FaultyDisk;
-use klamm_types::{Offset, TopicPartition};
+use klamm_types::{Assignment, Offset, TopicPartition};
 use klamm_verify::{LogCheck, ScanBuffers};
 use libfuzzer_sys::fuzz_target;
 
@@ -39,7 +39,8 @@ fuzz_target!(init: klamm_fuzz::write_dir_seeds("log_dir", &FILES), |data: &[u8]|
     verify(&disk, dir, &partition);
     let hints = OpenHints { clean: kind & 1 == 1, ..OpenHints::default() };
     let is_replicated = kind & 0x80 == 0;
-    let options = LogOptions { segment_index_bytes: 1_024, is_replicated, ..LogOptions::default() };
+    let assignment = if is_replicated { Assignment::Replicated } else { Assignment::Unknown };
+    let options = LogOptions { segment_index_bytes: 1_024, assignment, ..LogOptions::default() };
     let home = LogDirContext::new(Arc::clone(&disk));
     let Ok((mut log, _)) = Log::open(&home, dir, partition.clone(), options, hints, 0) else { return };
     let sound_from = if is_replicated { Some(Offset::ZERO) } else { log.segment_base_offsets().last() };

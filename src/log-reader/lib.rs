@@ -16,9 +16,10 @@ mod lone_segments;
 mod preallocation;
 
 pub use directory::{DirectoryReader, is_log_directory, state_of};
-pub use klamm_storage::gaps::{CleanupPolicy, CompactionState, GapCause, GapDetector, GapVerdict, State};
+pub use klamm_storage::gaps::{CompactionState, GapCause, GapDetector, GapVerdict, State};
 pub use klamm_storage::outcomes::{TransactionOutcome, TransactionOutcomes};
 pub use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource};
+pub use klamm_storage::{CleanupPolicy, PartitionFacts, Situation};
 pub use log::{
     LogCursor, LogReader, LogTransactions, OpenTransactions, OtherTimes, ReadAhead, Splice, Stretch,
     contradicts_epochs, is_last_batch_of,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::mirror::MirrorState;
-use klamm_types::{BrokerId, LeaderEpoch, TopicName, Uuid};
+use klamm_types::{Assignment, BrokerId, LeaderEpoch, TopicName, Uuid};
 
 use super::election_history::{ElectionHistory, ElectionSafety};
 use super::mirror::Mirror;
@@ -181,6 +181,16 @@ impl PartitionRegistration {
 
     pub fn mirror_state(&self) -> MirrorState {
         self.mirror.as_ref().map_or(MirrorState::Ordinary, Mirror::state)
+    }
+
+    /// The replicas that a reassignment is adding or removing count too.
+    pub fn assignment(&self) -> Assignment {
+        match (self.replicas.len(), self.mirror_state()) {
+            (0, _) => Assignment::Unknown,
+            (1, MirrorState::Ordinary | MirrorState::Promoted) => Assignment::OnlyReplica,
+            (1, MirrorState::Mirror | MirrorState::Restore | MirrorState::Stopping) => Assignment::Mirror,
+            _ => Assignment::Replicated,
+        }
     }
 }
 

@@ -43,7 +43,7 @@ pub(crate) fn is_given_up(
 /// Names the partitions that got an empty log at the start. Nothing may show whether they had one before.
 pub(crate) fn log_created(image: &Image, created: impl Iterator<Item = TopicPartition>) {
     let is_replicated = |id: &TopicPartition| {
-        image.partition(id.topic.as_str(), id.partition).is_some_and(|it| it.replicas.len() > 1)
+        image.partition(id.topic.as_str(), id.partition).is_some_and(|it| it.assignment().is_replicated())
     };
     let (replicated, alone): (BTreeSet<_>, BTreeSet<_>) = created.partition(is_replicated);
     if !replicated.is_empty() {

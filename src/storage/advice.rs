@@ -5,11 +5,11 @@
 
 use std::path::{Path, PathBuf};
 
-use klamm_config::Tiering;
 use klamm_types::{METADATA_TOPIC, Suggestion, shell_word, suggest};
 
 use crate::options::LogOptions;
 use crate::rescue;
+use crate::situation::Situation;
 
 /// What is damaged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -60,6 +60,12 @@ impl Role {
     }
 }
 
+impl From<Situation> for Role {
+    fn from(situation: Situation) -> Self {
+        Self::of(situation.assignment().is_replicated(), situation.is_tiered())
+    }
+}
+
 /// Where damage is.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default)]
 pub struct Place {
@@ -76,7 +82,7 @@ impl Place {
     }
 
     pub(crate) fn of_log(folder: &Path, options: &LogOptions) -> Self {
-        Self::of_partition(folder, Role::of(options.is_replicated, options.tiering == Tiering::On))
+        Self::of_partition(folder, Role::from(options.situation(folder)))
     }
 
     /// For a log directory that the caller reaches only through its broker.

@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use klamm_record::{BatchHeader, BatchRef, DecompressionLimits, NO_TIMESTAMP, Scratch};
-use klamm_types::{Offset, TopicName};
+use klamm_types::Offset;
 
 use crate::damage::DamageKind;
 use crate::disk::ReadFile;
@@ -24,6 +24,7 @@ use crate::error::StorageError;
 use crate::log_files::{CLEANED_SUFFIX, SWAP_SUFFIX, Suffix, parse_gap_checkpoint};
 use crate::mirror_checkpoint::MIRROR_FILE;
 use crate::scan::{LOOKUP_WINDOW, ScanError, Scanner};
+use crate::situation::{CleanupPolicy, Situation};
 use crate::source::{SegmentFile, SegmentSource, bases_in};
 
 /// The state of a log directory.
@@ -52,36 +53,19 @@ impl State {
     }
 }
 
-/// A topic's `cleanup.policy`, if known. It determines whether gaps are expected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CleanupPolicy {
-    Compact,
-    Delete,
-    Unknown,
-}
-
-impl CleanupPolicy {
-    /// Kafka compacts its internal topics regardless of its configuration.
-    pub fn of_topic(self, topic: &TopicName) -> Self {
-        if topic.is_internal() { Self::Compact } else { self }
-    }
-}
-
 /// What a log's directory and the cluster metadata tell about its compaction.
 #[derive(Debug, Clone, Copy)]
 pub struct CompactionState {
-    pub policy: CleanupPolicy,
+    pub situation: Situation,
     /// The log's entry in the cleaner's checkpoint. It remains if the policy changes.
     pub cleaner_point: Option<Offset>,
     pub directory: State,
-    /// The cluster has one broker, so no leader can have left gaps.
-    pub is_single_node: bool,
 }
 
 impl CompactionState {
     /// Whether the log is or was compacted.
     pub fn is_compacted(&self) -> bool {
-        self.policy == CleanupPolicy::Compact || self.cleaner_point.is_some()
+        self.situation.policy() == CleanupPolicy::Compact || self.cleaner_point.is_some()
     }
 }
 
@@ -143,7 +127,8 @@ impl<'a> GapDetector<'a> {
             let lost = GapVerdict::Lost { kind: DamageKind::Missing, segment, cause: GapCause::Unknown };
             return Ok(self.lost_segment(segment, gap)?.unwrap_or(lost));
         }
-        let is_never_cleaned = self.state.policy == CleanupPolicy::Delete && !self.state.is_compacted();
+        let is_never_cleaned =
+            self.state.situation.policy() == CleanupPolicy::Delete && !self.state.is_compacted();
         if self.is_being_cleaned && !(is_never_cleaned && self.state.directory == State::Clean) {
             return Ok(self.lost_segment(segment, gap)?.unwrap_or(ALL_EXPLAINED));
         }
@@ -173,7 +158,10 @@ impl<'a> GapDetector<'a> {
         // The cleaner's checkpoint is written after its segments.
         let may_be_outdated =
             self.state.is_compacted() && matches!(self.state.directory, State::Unclean | State::Running);
-        let is_undecided = self.state.policy == CleanupPolicy::Unknown && signs > 0;
+        // A stray has lost its topic and its cleaner point, which may have explained the gap.
+        let situation = self.state.situation;
+        let is_undecided =
+            situation.is_stray() || (situation.policy() == CleanupPolicy::Unknown && signs > 0);
         Ok(lost(if may_be_outdated || is_undecided { DamageKind::Possible } else { DamageKind::Missing }))
     }
 
@@ -213,8 +201,10 @@ impl<'a> GapDetector<'a> {
 
     /// The cleaner point limits the gaps only of a single node: a follower replicates its leader's.
     fn is_beyond_cleaner_point(&self, gap: &Range<Offset>) -> bool {
-        let CompactionState { cleaner_point, directory, is_single_node, .. } = self.state;
-        is_single_node && directory != State::Copy && cleaner_point.is_none_or(|point| point < gap.end)
+        let CompactionState { situation, cleaner_point, directory } = self.state;
+        situation.has_only_own_gaps()
+            && directory != State::Copy
+            && cleaner_point.is_none_or(|point| point < gap.end)
     }
 
     /// A backup sets the cleaner point of a compacted log to 0.
@@ -232,9 +222,10 @@ impl<'a> GapDetector<'a> {
     /// How many signs of compaction explain a gap that the cleaner's checkpoint does not; `None` if no number does. One
     /// odd batch is not enough to overrule what the directory says.
     fn signs_required(&self, is_inside: bool) -> Option<usize> {
-        let CompactionState { policy, directory, is_single_node, .. } = self.state;
-        let is_checkpoint_complete = is_single_node && directory == State::Clean && !self.is_copy();
-        match policy {
+        let CompactionState { situation, directory, .. } = self.state;
+        let is_checkpoint_complete =
+            situation.has_only_own_gaps() && directory == State::Clean && !self.is_copy();
+        match situation.policy() {
             _ if self.state.is_compacted() => Some(if is_checkpoint_complete { 2 } else { 1 }),
             CleanupPolicy::Delete if is_checkpoint_complete => None,
             // A gap inside a segment is a sign itself.

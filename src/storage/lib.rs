@@ -6,8 +6,8 @@
 //!
 //! Guarantees: an appended batch survives a killed process, and a batch below [`Log::durable_offset`] survives a power
 //! failure. A read never returns a partially written batch. After a failed write, the log directory accepts nothing
-//! more. Recovery repairs the effects of a crash automatically; other damage is logged, and no intact batch is lost to
-//! it.
+//! more. Recovery repairs the effects of a crash automatically; other damage is logged, and the intact batches that
+//! recovery cuts from a partition are saved in `.kept` files.
 
 pub mod advice;
 pub mod backup;
@@ -50,6 +50,7 @@ pub mod rescue;
 mod reserved_space;
 pub mod scan;
 mod segment;
+mod situation;
 pub mod source;
 pub mod tier_file;
 mod time_index;
@@ -82,6 +83,7 @@ pub use partition_dir::{DIR_NAME_MAX, DirKind, PartitionDir};
 pub use producer_state::{ActiveProducer, AppendOrigin};
 pub use recovery::{OpenHints, Recovered, RecoveryPreview, preview_recovery};
 pub use segment::{ColdSearch, ColdSeek, TimestampOffset, newest_before, record_in};
+pub use situation::{CleanupPolicy, PartitionFacts, Situation};
 pub use time_index::TimeEntry;
 pub use transaction_index::AbortedTransaction;
 pub use verifications::{VerificationGuard, VerificationRequest};

@@ -13,33 +13,37 @@ use klamm_types::Offset;
 
 use crate::checkpoint::{HIGH_WATERMARK_FILE, PARTITION_METADATA_FILE};
 use crate::disk::{Disk, read_small};
+use crate::gaps::State;
 use crate::log_files::LogLocation;
 use crate::mirror_checkpoint::{MIRROR_FILE, MirrorCheckpoint};
 use crate::options::LogOptions;
 use crate::partition_dir::{DirKind, PartitionDir};
 use crate::recovery_snapshot::StoredSnapshot;
+use crate::situation::Situation;
 
 /// What a log directory has recorded of one log.
 #[derive(Debug, Clone, Copy)]
 pub struct Checkpointed {
-    pub is_clean: bool,
+    pub directory: State,
     pub recovery_point: Option<Offset>,
     pub high_watermark: Option<Offset>,
-    /// No other broker has its records, and no broker is running on it.
-    pub is_only_replica: bool,
 }
 
 impl Checkpointed {
     /// The offset that the log in `dir` is known to have reached. If it ends earlier, it has lost records.
-    pub fn reached_offset(self, disk: &Arc<dyn Disk>, dir: &Path) -> Offset {
-        if self.is_clean {
+    pub fn reached_offset(self, situation: Situation, disk: &Arc<dyn Disk>, dir: &Path) -> Offset {
+        if self.directory == State::Clean {
             // The shutdown has flushed everything, so a high watermark that disagrees is what is wrong.
             return self.recovery_point.or(self.high_watermark).unwrap_or_default();
         }
         let synced = self.recovery_point.unwrap_or_default();
         // A replica or a mirror fetches the rest again. An operator removes the checkpoints to accept the log as it is.
         let has_entry = self.recovery_point.or(self.high_watermark).is_some();
-        if !self.is_only_replica || !has_entry || is_mirror(&**disk, dir) {
+        if !situation.is_only_replica() || !has_entry || is_mirror(&**disk, dir) {
+            return synced;
+        }
+        // The checkpoints of a running broker may be newer than the segments that were listed.
+        if self.directory == State::Running {
             return synced;
         }
         let location = LogLocation::new(Arc::clone(disk), dir, &LogOptions::default());
@@ -50,6 +54,7 @@ impl Checkpointed {
     }
 }
 
+/// The metadata shows a promotion before the log has applied it.
 fn is_mirror(disk: &dyn Disk, dir: &Path) -> bool {
     let Ok(Some(bytes)) = read_small(disk, &dir.join(MIRROR_FILE)) else { return false };
     let checkpoint = str::from_utf8(&bytes).ok().and_then(MirrorCheckpoint::parse);

@@ -1,7 +1,12 @@
 //! The settings of a log (Kafka's `LogConfig`), derived from its topic's configuration.
 
+use std::path::Path;
+
 use klamm_config::{Tiering, TopicConfig};
-use klamm_types::random;
+use klamm_types::{Assignment, random};
+
+use crate::partition_dir::PartitionDir;
+use crate::situation::{CleanupPolicy, PartitionFacts, Situation};
 
 const RECOVERY_STEP_BYTES: u64 = 4 << 20;
 const RECOVERY_STEP_MS: u64 = 1_000;
@@ -45,12 +50,8 @@ pub struct LogOptions {
     pub compact: bool,
     /// The retention of a tiered log is decided by its leader, with the tier.
     pub tiering: Tiering,
-    /// Whether other brokers have replicas. If so, recovery truncates at any damage, because the leader has the rest.
-    /// An unreplicated log retains every intact batch.
-    pub is_replicated: bool,
-    /// Whether the log's transactions are this cluster's. Recovery may then append a marker that it finds lost. A copy
-    /// gets that marker from its source instead.
-    pub owns_transactions: bool,
+    /// As of the log's opening, or the last change of its settings. What follows from it is in [`Situation`].
+    pub assignment: Assignment,
     /// Whether recovery copies the bytes that it cuts into `.kept` files.
     pub saves_cut_bytes: bool,
     /// `file.delete.delay.ms`: how long files stay under their `.deleted` name.
@@ -60,7 +61,7 @@ pub struct LogOptions {
 }
 
 impl LogOptions {
-    pub fn new(topic: &TopicConfig, producer_id_expiration_ms: i64) -> Self {
+    pub fn new(topic: &TopicConfig, assignment: Assignment, producer_id_expiration_ms: i64) -> Self {
         Self {
             segment_bytes: topic.segment_bytes.into(),
             segment_ms: segment_ms(topic),
@@ -78,12 +79,24 @@ impl LogOptions {
             delete_old_segments: topic.cleanup_policy.delete,
             compact: topic.cleanup_policy.compact,
             tiering: topic.tier.tiering,
-            is_replicated: false,
-            owns_transactions: false,
+            assignment,
             saves_cut_bytes: true,
             file_delete_delay_ms: topic.file_delete_delay_ms,
             producer_id_expiration_ms,
         }
+    }
+
+    /// The situation of a log with these settings, while it is in `dir`.
+    pub(crate) fn situation(&self, dir: &Path) -> Situation {
+        let facts = PartitionFacts {
+            assignment: self.assignment,
+            policy: if self.compact { CleanupPolicy::Compact } else { CleanupPolicy::Delete },
+            tiering: self.tiering,
+            // It may have been a follower once. But a gap that is wrongly taken for compaction could commit an aborted transaction.
+            has_only_own_gaps: !self.assignment.is_replicated(),
+        };
+        PartitionDir::parse(dir)
+            .map_or(Situation::STRAY, |dir| Situation::of(&dir.partition.topic, dir.kind, facts))
     }
 
     /// A random jitter for one segment, so that partitions created together do not roll together.
@@ -122,8 +135,7 @@ impl Default for LogOptions {
             delete_old_segments: true,
             compact: false,
             tiering: Tiering::Off,
-            is_replicated: false,
-            owns_transactions: false,
+            assignment: Assignment::Unknown,
             saves_cut_bytes: true,
             file_delete_delay_ms: 60_000,
             producer_id_expiration_ms: 86_400_000,

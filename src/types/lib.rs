@@ -8,6 +8,7 @@ compile_error!(
     "klamm runs only on Linux. On other systems, use its container image: see docs/servers/containers.md"
 );
 
+mod assignment;
 mod backoff;
 mod clock;
 mod descriptors;
@@ -27,6 +28,7 @@ mod topic;
 mod units;
 mod uuid;
 
+pub use assignment::Assignment;
 pub use backoff::Backoff;
 pub use clock::{Clock, ManualClock, SystemClock};
 pub use descriptors::DescriptorBudget;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use klamm_log_reader::{CompactionState, PartitionFiles, SegmentFile, State};
+use klamm_log_reader::{CompactionState, PartitionFiles, SegmentFile, Situation, State};
 use klamm_storage::disk::Disk;
 use klamm_storage::log_files::{Suffix, file_name, swap_name};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition};
@@ -39,8 +39,6 @@ pub(super) struct Context {
     /// The topic is or was compacted.
     pub(super) is_compacted: bool,
     pub(super) compaction: CompactionState,
-    /// The partition has no other replica, according to the metadata log.
-    pub(super) is_only_copy: bool,
     /// The log's other files and checkpoints are available for comparison.
     pub(super) is_whole: bool,
     /// A Kafka that used ZooKeeper may have written it.
@@ -48,6 +46,10 @@ pub(super) struct Context {
 }
 
 impl Context {
+    pub(super) fn situation(&self) -> Situation {
+        self.compaction.situation
+    }
+
     pub(super) fn path(&self, base: Offset, suffix: Suffix) -> PathBuf {
         let is_swapped = self.swapped.contains(&(base, suffix));
         self.dir.join(if is_swapped { swap_name(base, suffix) } else { file_name(base, suffix) })

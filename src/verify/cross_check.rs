@@ -18,7 +18,7 @@ use klamm_storage::{DirKind, OffsetCheckpoints, PartitionDir};
 use klamm_types::{METADATA_TOPIC, Order as _, TopicName, TopicPartition, Uuid, abbreviated_to};
 
 use crate::finding::{Finding, Remedy, Severity};
-use crate::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded};
+use crate::info::{DirectoryInfo, KnownMetadata, properties_remedy, read_bounded, situation_of};
 use crate::text;
 
 const ONE_CLUSTER: &str = "all directories of a node have the same cluster.id and node.id: write what is right by \
@@ -419,12 +419,12 @@ impl<'a> CrossCheck<'a> {
                 self.push(directory, Finding::damage(&*dir.path, what, Remedy::Manual(RENAME)));
                 continue;
             }
-            let is_alone = missing.others.is_empty();
-            let elsewhere = if is_alone {
-                "no other broker has its records".to_owned()
-            } else {
+            let is_replicated = situation_of(partition, DirKind::Current, Some(known)).is_replicated();
+            let elsewhere = if is_replicated {
                 let others: Vec<String> = missing.others.iter().map(i32::to_string).collect();
                 format!("broker {} has a replica", others.join(", "))
+            } else {
+                "no other broker has its records".to_owned()
             };
             let path = one.path().join(partition.to_string());
             let state = if one.emptied.contains(&path) {
@@ -440,7 +440,7 @@ impl<'a> CrossCheck<'a> {
             let broker = one.node_id().and_then(|id| known.brokers.get(&id));
             let has_all_disks = broker.is_some_and(|it| it.directories.iter().all(|id| claimed.contains(id)));
             let is_local = known.topic(partition).is_some_and(|topic| !topic.is_tiered);
-            let remedy = if !is_alone {
+            let remedy = if is_replicated {
                 Remedy::Manual(COPY)
             } else if was_made && has_all_disks && is_local {
                 Remedy::CreateFolder
@@ -463,7 +463,8 @@ impl<'a> CrossCheck<'a> {
             let directory = registered.directory_on(node_id).filter(|id| !claimed.contains(id));
             let (Some(directory), Ok(topic)) = (directory, TopicName::new(topic)) else { continue };
             let partition = TopicPartition::new(topic, number);
-            if !locations.contains_key(&partition) {
+            let mut folders = locations.get(&partition).into_iter().flatten();
+            if folders.all(|(_, dir)| dir.kind == DirKind::Stray) {
                 absent.entry(directory).or_default().push(partition);
             }
         }

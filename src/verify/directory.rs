@@ -329,10 +329,11 @@ impl CheckpointCheck<'_> {
             return;
         }
         let known = known.and_then(|known| known.partition(partition));
-        let replicas = known.map(|known| known.assigned.len());
         match of(&info.high_watermarks) {
             Some(Some(mark))
-                if mark > log.end || mark < log.start || (replicas == Some(1) && mark != log.end) =>
+                if mark > log.end
+                    || mark < log.start
+                    || (log.situation.has_no_other_replica() && mark != log.end) =>
             {
                 self.report_mismatch(
                     HIGH_WATERMARK_FILE,
@@ -372,11 +373,8 @@ impl CheckpointCheck<'_> {
         );
         // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
         let is_contradicted = state == State::Clean && high_watermark == Some(log.end);
-        let remedy = if is_contradicted {
-            Remedy::Nothing
-        } else {
-            Remedy::of_lost(log.end..reached, log.is_only_copy)
-        };
+        let remedy =
+            if is_contradicted { Remedy::Nothing } else { Remedy::of_lost(log.end..reached, log.situation) };
         let finding = Finding::damage(log.dir.join(file_name(base, Suffix::Log)), what, remedy);
         self.findings.push(finding.at(bytes).of(log.end));
     }
@@ -388,7 +386,7 @@ impl CheckpointCheck<'_> {
         if let Some(Range { start, end: first }) = log.missing_at_start.clone().filter(|_| is_local) {
             let what =
                 format!("offsets {start} to {} are missing before the first segment", first.previous());
-            let remedy = Remedy::of_lost(start..first, log.is_only_copy);
+            let remedy = Remedy::of_lost(start..first, log.situation);
             let finding = Finding::damage(log.dir.join(file_name(first, Suffix::Log)), what, remedy);
             self.findings.push(finding.of(start));
         }

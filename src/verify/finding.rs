@@ -3,6 +3,7 @@
 use std::fmt;
 use std::path::PathBuf;
 
+use klamm_storage::Situation;
 use klamm_storage::checkpoint::MetaProperties;
 use klamm_storage::journal::JournalDamage;
 use klamm_types::{LeaderEpoch, Offset, Uuid};
@@ -117,10 +118,10 @@ pub enum Remedy {
 impl Remedy {
     /// The remedy for offsets that no segment has. A replica must not get empty batches where other replicas have
     /// records.
-    pub(super) fn of_lost(offsets: std::ops::Range<Offset>, is_only_copy: bool) -> Self {
+    pub(super) fn of_lost(offsets: std::ops::Range<Offset>, situation: Situation) -> Self {
         let fits_a_segment = offsets.end - offsets.start <= i64::from(i32::MAX);
         let (first, last) = (offsets.start, offsets.end.previous());
-        if is_only_copy && fits_a_segment {
+        if situation.has_no_other_replica() && fits_a_segment {
             Self::Fill { first, last }
         } else {
             Self::Missing { first, last, fits_a_segment }

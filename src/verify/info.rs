@@ -11,7 +11,8 @@ use klamm_storage::checkpoint::{
     META_PROPERTIES_FILE, MetaProperties, RECOVERY_POINT_FILE, render_clean_shutdown,
 };
 use klamm_storage::disk::{Disk, is_failure_list, read_small};
-use klamm_types::{LeaderEpoch, Offset, TopicPartition, Uuid};
+use klamm_storage::{DirKind, PartitionFacts, Situation, Tiering};
+use klamm_types::{Assignment, LeaderEpoch, Offset, TopicPartition, Uuid};
 
 use crate::finding::{Finding, Findings, Remedy, Severity};
 use crate::text::{self, ParsedFile};
@@ -33,6 +34,7 @@ pub struct KnownTopic {
 
 #[derive(Debug, Clone, Default)]
 pub struct KnownPartition {
+    pub assignment: Assignment,
     /// Each replica's broker and directory id. The id is a reserved one if the directory is unknown.
     pub assigned: Vec<(i32, Uuid)>,
     /// The replicas that a reassignment is still adding.
@@ -88,6 +90,16 @@ pub struct KnownMetadata {
 impl KnownMetadata {
     pub fn topic(&self, partition: &TopicPartition) -> Option<&KnownTopic> {
         self.topics.get(partition.topic.as_str())
+    }
+
+    fn facts(&self, partition: &TopicPartition) -> PartitionFacts {
+        let Some(topic) = self.topic(partition) else { return PartitionFacts::UNKNOWN };
+        PartitionFacts {
+            assignment: self.partition(partition).map(|it| it.assignment).unwrap_or_default(),
+            policy: if topic.is_compacted { CleanupPolicy::Compact } else { CleanupPolicy::Delete },
+            tiering: if topic.is_tiered { Tiering::On } else { Tiering::Off },
+            has_only_own_gaps: self.brokers.len() == 1,
+        }
     }
 
     /// Whether the node can safely lose its vote, because it is the only voter or an observer.
@@ -192,6 +204,12 @@ impl DirectoryInfo {
         assigned.is_some() && assigned == meta.directory_id
     }
 
+    /// Whether both have the same cluster and node in their `meta.properties`.
+    pub fn is_of_same_node(&self, other: &Self) -> bool {
+        let (Some(own), Some(other)) = (&self.meta, &other.meta) else { return false };
+        own.cluster_id.is_some() && own.cluster_id == other.cluster_id && own.node_id == other.node_id
+    }
+
     /// Whether its node has a metadata log, which is not `known`.
     pub(super) fn lacks_metadata(&self, known: Option<&KnownMetadata>) -> bool {
         known.is_none() && self.meta.as_ref().is_some_and(|meta| !meta.is_from_zookeeper())
@@ -288,22 +306,22 @@ impl DirectoryInfo {
     }
 }
 
-/// What the log directory and the metadata log, where they are known, tell about the compaction of a partition.
+/// The situation of the log in a folder of this `kind` that is named after `partition`.
+pub fn situation_of(partition: &TopicPartition, kind: DirKind, known: Option<&KnownMetadata>) -> Situation {
+    let facts = known.map_or(PartitionFacts::UNKNOWN, |known| known.facts(partition));
+    Situation::of(&partition.topic, kind, facts)
+}
+
+/// What is known about the compaction of a log. `info` is the log directory whose checkpoints describe it.
 pub fn compaction_state(
+    situation: Situation,
     partition: Option<&TopicPartition>,
     info: Option<&DirectoryInfo>,
-    known: Option<&KnownMetadata>,
 ) -> CompactionState {
-    let policy = match known.and_then(|known| known.topic(partition?)) {
-        Some(topic) if topic.is_compacted => CleanupPolicy::Compact,
-        Some(_) => CleanupPolicy::Delete,
-        None => CleanupPolicy::Unknown,
-    };
     CompactionState {
-        policy: partition.map_or(policy, |partition| policy.of_topic(&partition.topic)),
+        situation,
         cleaner_point: info.and_then(|info| info.cleaned.as_ref()?.get(partition?).copied()),
         directory: info.map_or(State::Copy, DirectoryInfo::state),
-        is_single_node: known.is_some_and(|known| known.brokers.len() == 1),
     }
 }
 

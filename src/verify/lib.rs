@@ -42,8 +42,9 @@ pub use directory::Plan;
 pub use finding::{FINDINGS_MAX, Finding, Findings, Remedy, Severity};
 pub use info::{
     DirectoryInfo, KnownBroker, KnownMetadata, KnownPartition, KnownQuorum, KnownTopic, compaction_state,
+    situation_of,
 };
-pub use log::LogCheck;
+pub use log::{LogCheck, state_of_log};
 pub use losses::Losses;
 pub use outcome::LogOutcome;
 pub use producers::read_marker;

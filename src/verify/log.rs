@@ -7,7 +7,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_log_reader::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, State};
+use klamm_log_reader::{DirectoryReader, LogReader, PartitionFiles, SegmentFile, Situation, State};
 use klamm_record::{BatchFrame, FRAME_SIZE, MAGIC};
 use klamm_storage::checkpoint::{LEADER_EPOCH_FILE, MetaProperties, PARTITION_METADATA_FILE};
 use klamm_storage::disk::{Access, Disk};
@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 
 use crate::context::Context;
 use crate::finding::{Finding, Findings, Remedy, Severity};
-use crate::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded};
+use crate::info::{DirectoryInfo, KnownMetadata, compaction_state, read_bounded, situation_of};
 use crate::losses::Losses;
 use crate::merge::Merger;
 use crate::names::Names;
@@ -78,8 +78,11 @@ impl LogCheck {
         };
         let listed_start = of(|info| &info.log_starts);
         let log_start = first_base.max(listed_start.unwrap_or(first_base));
+        let situation = partition.as_ref().map_or(Situation::UNKNOWN, |it| situation_of(it, kind, known));
+        // What the metadata log has under a stray's name is another log.
+        let known = if situation.is_stray() { None } else { known };
         let topic = partition.as_ref().and_then(|partition| known?.topic(partition));
-        let compaction = compaction_state(partition.as_ref(), current, known);
+        let compaction = compaction_state(situation, partition.as_ref(), current);
         if compaction.is_compacted()
             && state != State::Running
             && !names.has_cleaned
@@ -89,7 +92,6 @@ impl LogCheck {
         }
         let replicas = partition.as_ref().and_then(|partition| known?.partition(partition));
         let mut context = Context {
-            is_only_copy: current.is_some() && replicas.is_some_and(|known| known.assigned.len() == 1),
             source: PartitionFiles::new(Arc::clone(&disk), dir),
             disk,
             dir: dir.to_owned(),
@@ -196,7 +198,7 @@ impl LogCheck {
             start: context.log_start,
             is_tiered: remote != Remote::Nowhere,
             has_own_tier: remote == Remote::OwnTier,
-            is_only_copy: context.is_only_copy,
+            situation: context.situation(),
             first_base: context.segments.first().map(|first| first.base),
             last_segment: context.segments.last().map(|last| (last.base, last.bytes)),
             end,
@@ -214,7 +216,8 @@ impl LogCheck {
     }
 }
 
-fn state_of_log(info: Option<&DirectoryInfo>, kind: DirKind) -> State {
+/// The state of the log in a folder of this `kind`, in the log directory `info`.
+pub fn state_of_log(info: Option<&DirectoryInfo>, kind: DirKind) -> State {
     match info.map_or(State::Copy, DirectoryInfo::state) {
         // The startup that renamed it did not recover it first, so the clean shutdown file does not apply to it.
         State::Clean if kind == DirKind::Stray => State::Unclean,
@@ -264,19 +267,21 @@ fn is_of_old_broker(context: &Context) -> bool {
 fn reader_of(context: &Context) -> LogReader {
     let in_log_directory = || {
         let directory = DirectoryReader::at(Arc::clone(&context.disk), context.dir.parent()?);
-        directory.log(context.partition.as_ref()?).ok()?.filter(|log| log.dir() == context.dir)
+        directory
+            .log(context.partition.as_ref()?, context.situation())
+            .ok()?
+            .filter(|log| log.dir() == context.dir)
     };
     in_log_directory().unwrap_or_else(|| LogReader::new(Arc::new(context.source.clone())))
 }
 
 fn reached_offset(context: &Context) -> Offset {
     let checkpointed = Checkpointed {
-        is_clean: context.state == State::Clean,
+        directory: context.state,
         recovery_point: context.recovery_point,
         high_watermark: context.high_watermark,
-        is_only_replica: context.is_only_copy && context.state != State::Running,
     };
-    checkpointed.reached_offset(&context.disk, &context.dir)
+    checkpointed.reached_offset(context.situation(), &context.disk, &context.dir)
 }
 
 /// A power failure explains damage where no checkpoint shows records, and the next start cuts it. A repair can still keep more.
@@ -285,9 +290,7 @@ fn excuse_unsynced_end(context: &Context, findings: &mut Findings) -> Option<Off
     if findings.list().iter().all(|finding| finding.severity == Severity::Note) {
         return None;
     }
-    let log =
-        reader_of(context).of_topic(context.compaction.policy, false).of_only_replica(context.is_only_copy);
-    let cut = log.on_single_node(context.compaction.is_single_node).recovery_cut()?;
+    let cut = reader_of(context).recovery_cut()?;
     findings.turn_into_notes(|finding| finding.offset >= Some(cut) && !finding.remedy.blocks_repair());
     Some(cut)
 }
@@ -322,9 +325,7 @@ fn check_remote(context: &Context, known: Option<&KnownMetadata>, findings: &mut
     let first_base = context.segments.first().map_or(Offset::ZERO, |first| first.base);
     let listed_start = context.listed_start;
     let remote = match known.filter(|known| !known.is_unreadable) {
-        Some(known)
-            if context.partition.as_ref().and_then(|it| known.topic(it)).is_some_and(|it| it.is_tiered) =>
-        {
+        Some(known) if context.situation().is_tiered() => {
             if known.tier_url.is_some() {
                 Remote::OwnTier
             } else {
@@ -428,7 +429,7 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
         let is_all = context.is_metadata_log() && context.segments.is_empty();
         // A segment is created before its indexes get entries.
         let was_written = base >= context.log_start
-            && context.is_only_copy
+            && context.situation().has_no_other_replica()
             && !context.is_compacted
             && has_time_entries(&context.source, base);
         let severity =

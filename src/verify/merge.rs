@@ -221,7 +221,7 @@ impl MergeState {
             ),
         };
         let what = format!("{what}, which compaction does not explain");
-        let remedy = Remedy::of_lost(missing.clone(), context.is_only_copy);
+        let remedy = Remedy::of_lost(missing.clone(), context.situation());
         let finding = Finding::damage(context.path(path, Suffix::Log), what, remedy).at(0).of(from);
         self.gaps.push((missing, finding));
     }
@@ -238,14 +238,14 @@ impl MergeState {
         if self.gaps.is_empty() {
             return Ok(());
         }
+        let situation = context.situation();
+        let is_bare_copy = situation.policy() == CleanupPolicy::Unknown && !situation.is_stray();
         let mut detector = GapDetector::new(&context.source, context.compaction)?;
         for (gap, finding) in std::mem::take(&mut self.gaps) {
             match detector.judge(&gap)? {
                 GapVerdict::Explained { .. } => {}
                 // Of a copy without its metadata, `verify` passes only what the batches explain.
-                GapVerdict::Lost { kind, .. }
-                    if kind == DamageKind::Missing || context.compaction.policy == CleanupPolicy::Unknown =>
-                {
+                GapVerdict::Lost { kind, .. } if kind == DamageKind::Missing || is_bare_copy => {
                     self.findings.push(finding);
                 }
                 // Do not fill a gap that the cleaner may have caused.

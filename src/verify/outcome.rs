@@ -4,8 +4,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use klamm_log_reader::SegmentFile;
-use klamm_storage::DirKind;
 use klamm_storage::advice::Role;
+use klamm_storage::{DirKind, Situation};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Order as _, TopicPartition};
 
 use crate::finding::{Findings, Remedy, Severity};
@@ -25,8 +25,7 @@ pub struct LogOutcome {
     pub is_tiered: bool,
     /// Those records are in klamm's tier, from which a repair can take what it needs.
     pub has_own_tier: bool,
-    /// The partition has no other replica, according to the metadata log.
-    pub is_only_copy: bool,
+    pub situation: Situation,
     pub(super) segments: Vec<SegmentFile>,
     /// Set by [`Self::settle_remedies`].
     pub losses: Losses,
@@ -72,14 +71,14 @@ impl LogOutcome {
     /// What its log directory is to this log.
     pub fn role(&self, info: Option<&DirectoryInfo>, known: Option<&KnownMetadata>) -> Role {
         let Some(partition) = &self.partition else { return Role::Standalone };
-        if self.kind == DirKind::Stray || partition.topic.as_str() == METADATA_TOPIC {
+        if self.situation.is_stray() || partition.topic.as_str() == METADATA_TOPIC {
             return Role::Standalone;
         }
         let is_replicated = match known {
             None if info.is_some_and(|info| info.lacks_metadata(known)) => return Role::OneOfSeveralDisks,
             None => false,
             Some(known) if known.is_unreadable => known.is_in_cluster(),
-            Some(known) => known.partition(partition).is_some_and(|it| it.assigned.len() > 1),
+            Some(_) => self.situation.assignment().is_replicated(),
         };
         Role::of(is_replicated, self.has_own_tier)
     }

@@ -11,8 +11,8 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table};
 use klamm_copier::directory_target::is_in_future;
 use klamm_copier::losses;
+use klamm_log_reader::LogReader;
 use klamm_log_reader::backup::{Backup, ClockJump, Run, StoppedPartition};
-use klamm_log_reader::{CleanupPolicy, LogReader};
 use klamm_storage::backup::MARKER_FILE;
 use klamm_types::{
     Clock as _, Offset, SystemClock, TopicName, TopicPartition, duration_of_ms, print_duration,
@@ -217,8 +217,7 @@ fn repaired(backup: &Backup, dir: &Location, last: &Run) -> anyhow::Result<Vec<F
     for (name, topic) in backup.catalog.topics.iter().filter(|(_, topic)| topic.superseded.is_none()) {
         for (number, offsets) in (0..).zip(last.offsets.get(name).into_iter().flatten()) {
             let partition = TopicPartition::new(TopicName::new(name)?, number);
-            let reader = LogReader::in_dir(disk.clone(), &dir.path().join(partition.to_string()))
-                .of_topic(CleanupPolicy::Compact, false);
+            let reader = LogReader::in_backup(disk.clone(), &dir.path().join(partition.to_string()));
             // The topic may have been recreated with fewer partitions since.
             if number >= topic.partitions {
                 break;

@@ -5,13 +5,14 @@ use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_cli_base::output::Output;
 use klamm_log_reader::inspect::{Content, OffsetIndexFile, Runs, first_intact};
 use klamm_log_reader::{
-    CleanupPolicy, DirectoryReader, GapCause, GapDetector, GapVerdict, LogReader, PartitionFiles,
-    SegmentFile, State, state_of,
+    CleanupPolicy, CompactionState, DirectoryReader, GapCause, GapDetector, GapVerdict, LogReader,
+    PartitionFiles, SegmentFile, Situation, State, state_of,
 };
 use klamm_record::BatchHeader;
 use klamm_storage::advice::{self, Loss, Place, advice};
@@ -19,8 +20,8 @@ use klamm_storage::disk::{Access, Disk};
 use klamm_storage::listing::{Listing, Role};
 use klamm_storage::log_files::{SWAP_SUFFIX, Suffix, file_name};
 use klamm_storage::{Damage, DamageKind, DirKind, PartitionDir, StorageError};
-use klamm_types::{Offset, TopicPartition};
-use klamm_verify::{Severity, compaction_state};
+use klamm_types::{Assignment, METADATA_TOPIC, Offset, TopicPartition};
+use klamm_verify::{Severity, compaction_state, situation_of, state_of_log};
 
 use crate::dump_segment::folder::{LogDirectories, LogDirectory};
 use crate::dump_segment::lines::Target;
@@ -49,6 +50,29 @@ pub(super) struct Coverage {
     dirs: BTreeMap<PathBuf, SegmentDirectory>,
     /// Shared by the partitions of each log directory, so that its checkpoints are parsed once.
     readers: RefCell<BTreeMap<PathBuf, Option<DirectoryReader>>>,
+    log_directories: LogDirectories,
+    /// Those of `dirs` that are metadata logs.
+    metadata_logs: Vec<PathBuf>,
+}
+
+/// What is known about a folder besides its own files.
+struct Surroundings {
+    situation: Situation,
+    state: State,
+    /// Set if it is the current log of a partition.
+    current: Option<PartitionDir>,
+    /// The log directory whose checkpoints describe it.
+    directory: Option<Rc<LogDirectory>>,
+}
+
+impl Surroundings {
+    fn partition(&self) -> Option<&TopicPartition> {
+        self.current.as_ref().map(|it| &it.partition)
+    }
+
+    fn compaction(&self) -> CompactionState {
+        compaction_state(self.situation, self.partition(), self.directory.as_ref().map(|it| &it.facts))
+    }
 }
 
 #[derive(Debug, Default)]
@@ -113,7 +137,15 @@ impl Coverage {
         for target in targets {
             dirs.get_mut(target.dir()).map(|dir| dir.others.remove(&target.path));
         }
-        Self { disk, dirs, readers: RefCell::default() }
+        let name = format!("{METADATA_TOPIC}-0");
+        let metadata_logs = dirs.keys().filter(|dir| dir.ends_with(&name)).cloned().collect();
+        Self {
+            disk,
+            dirs,
+            readers: RefCell::default(),
+            log_directories: LogDirectories::default(),
+            metadata_logs,
+        }
     }
 
     /// The directory and base offset of a segment that has its original name.
@@ -139,25 +171,55 @@ impl Coverage {
         segments.get(slot + 1).map(|next| next.base).or_else(|| log.clean_end())
     }
 
+    /// What its name, its log directory and the metadata log say about the folder at `path`.
+    fn surroundings(&self, path: &Path) -> Surroundings {
+        let named = klamm_bucket::absolute(&path.join(".")).ok().and_then(|path| PartitionDir::parse(&path));
+        let Some(named) = named else {
+            return Surroundings {
+                situation: Situation::UNKNOWN,
+                state: State::Copy,
+                current: None,
+                directory: None,
+            };
+        };
+        let directory = self.log_directories.around(&self.disk, &named.path);
+        let home = directory.as_ref().and_then(|directory| self.with_metadata_of(directory));
+        let situation = situation_of(&named.partition, named.kind, home.as_ref().and_then(|it| it.known()));
+        let state = state_of_log(directory.as_ref().map(|it| &it.facts), named.kind);
+        if named.kind != DirKind::Current {
+            return Surroundings { situation, state, current: None, directory: None };
+        }
+        Surroundings { situation, state, current: Some(named), directory }
+    }
+
+    /// The log directory with its node's metadata log: `directory`, or another disk that is dumped with it.
+    fn with_metadata_of(&self, directory: &Rc<LogDirectory>) -> Option<Rc<LogDirectory>> {
+        if directory.known().is_some() {
+            return Some(Rc::clone(directory));
+        }
+        let mut others =
+            self.metadata_logs.iter().filter_map(|dir| self.log_directories.around(&self.disk, dir));
+        others.find(|other| other.facts.is_of_same_node(&directory.facts))
+    }
+
     /// The log in `path`, with the checkpoints of its log directory if it is in one.
-    fn log_in(&self, path: &Path) -> LogReader {
-        let path = path.join(".");
+    fn log_in(&self, path: &Path, surroundings: &Surroundings) -> LogReader {
         let in_log_directory = || {
-            let named = PartitionDir::parse(&klamm_bucket::absolute(&path).ok()?)
-                .filter(|it| it.kind == DirKind::Current)?;
+            let named = surroundings.current.as_ref()?;
             let parent = named.path.parent()?;
             let open = || DirectoryReader::open(Arc::clone(&self.disk), parent).ok();
             let mut readers = self.readers.borrow_mut();
-            readers.entry(parent.to_owned()).or_insert_with(open).as_ref()?.log(&named.partition).ok()?
+            let reader = readers.entry(parent.to_owned()).or_insert_with(open).as_ref()?;
+            reader.log(&named.partition, surroundings.situation).ok()?
         };
-        in_log_directory().unwrap_or_else(|| LogReader::in_dir(Arc::clone(&self.disk), &path))
+        in_log_directory().unwrap_or_else(|| LogReader::in_dir(Arc::clone(&self.disk), &path.join(".")))
     }
 
     /// The log of a segment that has its original name, the log's segments, and its slot among them.
     fn log_of(&self, target: &Target) -> Option<(&LogReader, &[SegmentFile], usize)> {
         let (dir, base) = self.partition_dir_of(target)?;
         let (log, segments) = dir.log.get_or_init(|| {
-            let log = self.log_in(target.dir());
+            let log = self.log_in(target.dir(), &self.surroundings(target.dir()));
             let segments = log.segments().unwrap_or_default();
             (log, segments)
         });
@@ -168,11 +230,7 @@ impl Coverage {
     pub(super) fn loss_test(&self, target: &Target) -> impl FnMut(&Range<Offset>) -> bool {
         let mut state = None;
         move |gap| {
-            let state = *state.get_or_insert_with(|| {
-                let directory = LogDirectory::read(&self.disk, &target.dir().join(".."));
-                let known = directory.as_ref().and_then(LogDirectory::known);
-                compaction_state(target.partition.as_ref(), directory.as_ref().map(|it| &it.facts), known)
-            });
+            let state = *state.get_or_insert_with(|| self.surroundings(target.dir()).compaction());
             if target.segment().is_none() {
                 return !state.is_compacted();
             }
@@ -193,27 +251,15 @@ impl Coverage {
 
     /// Reports missing offsets among those `requested` of each directory. Returns true if that is damage.
     pub(super) fn report(&self, requested: impl Fn(&Path) -> Range<Offset>, output: &mut Output) -> bool {
-        let mut directories = LogDirectories::default();
         let mut findings = Vec::new();
         for (path, dir) in &self.dirs {
             if let Some(directory) = LogDirectory::read(&self.disk, path) {
                 findings.extend(missing_partitions(&*self.disk, &directory));
             }
-            let named =
-                klamm_bucket::absolute(&path.join(".")).ok().and_then(|path| PartitionDir::parse(&path));
-            let directory = named.as_ref().and_then(|named| directories.around(&self.disk, &named.path));
-            let partition = named.filter(|named| named.kind == DirKind::Current).map(|named| named.partition);
+            let surroundings = &self.surroundings(path);
+            let log = self.log_in(path, surroundings);
             findings.extend(
-                Check {
-                    disk: &self.disk,
-                    path,
-                    log: self.log_in(path),
-                    dir,
-                    directory,
-                    partition,
-                    requested: &requested(path),
-                }
-                .run(),
+                Check { disk: &self.disk, path, log, dir, surroundings, requested: &requested(path) }.run(),
             );
         }
         for (severity, what) in &findings {
@@ -251,8 +297,7 @@ struct Check<'a> {
     path: &'a Path,
     log: LogReader,
     dir: &'a SegmentDirectory,
-    directory: Option<&'a LogDirectory>,
-    partition: Option<TopicPartition>,
+    surroundings: &'a Surroundings,
     requested: &'a Range<Offset>,
 }
 
@@ -286,12 +331,16 @@ impl Check<'_> {
     }
 
     fn state(&self) -> State {
-        self.directory.map_or(State::Copy, |directory| directory.facts.state())
+        self.surroundings.state
     }
 
-    /// The severity of a finding that a crash during segment deletion can also cause.
-    fn severity(&self) -> Severity {
-        if self.state() == State::Unclean { Severity::Note } else { Severity::Damage }
+    /// The severity of indexes without the segment at `base`, which a crash during its deletion can also leave.
+    fn severity_of_orphans(&self, base: Offset) -> Severity {
+        let is_lost = |damage: Damage| damage.kind == DamageKind::Missing && damage.offsets.start <= base;
+        if self.state() == State::Unclean && !self.log.damage_at_end().ok().flatten().is_some_and(is_lost) {
+            return Severity::Note;
+        }
+        Severity::Damage
     }
 
     fn advice(&self) -> String {
@@ -322,10 +371,9 @@ impl Check<'_> {
         if gaps.is_empty() {
             return Ok(Vec::new());
         }
-        let known = self.directory.and_then(LogDirectory::known);
-        let state = compaction_state(self.partition.as_ref(), self.directory.map(|it| &it.facts), known);
+        let state = self.surroundings.compaction();
         // Files that were picked from an unknown log need not be consecutive.
-        if state.policy == CleanupPolicy::Unknown
+        if state.situation.policy() == CleanupPolicy::Unknown
             && !dir.dumped.values().any(|seen| seen.has_record_without_key)
         {
             gaps.retain(|(base, next, _)| match next {
@@ -355,25 +403,34 @@ impl Check<'_> {
 
     /// The expected log start offset. Retention advances the start of the first leader epoch along with it.
     fn start(&self, log: &LogReader) -> Offset {
-        let listed = self.directory.and_then(|it| it.facts.log_start(self.partition.as_ref()?));
+        let listed = self
+            .surroundings
+            .directory
+            .as_ref()
+            .and_then(|it| it.facts.log_start(self.surroundings.partition()?));
         listed.max(log.leader_epochs().ok().and_then(|epochs| Some(epochs.first()?.1))).unwrap_or_default()
     }
 
     /// The offsets missing before the first segment and after the last. Adds a finding for those in remote storage.
     fn ends(&self, log: &LogReader, findings: &mut Vec<Finding>) -> Vec<(Severity, String, Range<Offset>)> {
-        let (Some(directory), Some(partition)) = (self.directory, &self.partition) else { return Vec::new() };
-        let mut at_start = log.damage_at_start().ok().flatten();
-        let topic = at_start.as_ref().and_then(|_| directory.known()?.topic(partition));
-        if let Some(remote) = at_start.take_if(|_| topic.is_none_or(|topic| topic.is_tiered))
-            && topic.is_some()
-            && !self.clipped(remote.offsets.clone()).is_empty()
+        let Surroundings { situation, directory, .. } = self.surroundings;
+        if directory.is_none() {
+            return Vec::new();
+        }
+        if let Ok(remote) = log.remote_offsets()
+            && !self.clipped(remote.clone()).is_empty()
         {
             let path = self.path.display();
-            let first = remote.offsets.end;
+            let first = remote.end;
             let what =
                 format!("{path}: records before offset {first} are in remote storage, and are not dumped");
             findings.push((Severity::Note, what));
         }
+        // Without the metadata log, the first records may be in remote storage.
+        let at_start = match situation.assignment() {
+            Assignment::Unknown => None,
+            _ => log.damage_at_start().ok().flatten(),
+        };
         let found = at_start.into_iter().chain(log.damage_at_end().ok().flatten());
         let mut missing = Vec::new();
         for damage in found.filter(|damage| damage.kind == DamageKind::Missing) {
@@ -417,7 +474,7 @@ impl Check<'_> {
                     log.display(),
                     self.advice()
                 );
-                (self.severity(), what)
+                (self.severity_of_orphans(base), what)
             });
         let others = self.dir.others.iter().filter(|_| !self.dir.logs.is_empty());
         let renamed = others.filter_map(|path| {

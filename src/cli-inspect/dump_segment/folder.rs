@@ -3,18 +3,20 @@
 //! The cleaner may merge a segment into one that has been dumped already. So the files of a compacted log that is in use are
 //! opened at once. Those of other logs are not, because a paused dump would keep retention from freeing their space.
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 use std::sync::Arc;
 
 use klamm_log_reader::{CleanupPolicy, State, is_log_directory};
+use klamm_storage::DirKind;
 use klamm_storage::disk::{Access, Disk, ReadFile};
 use klamm_storage::listing::{Listing, Role};
 use klamm_storage::log_files::Suffix;
 use klamm_types::{Offset, TopicPartition};
-use klamm_verify::{DirectoryInfo, KnownMetadata, compaction_state};
+use klamm_verify::{DirectoryInfo, KnownMetadata, situation_of};
 
 use crate::verify::metadata;
 
@@ -104,20 +106,20 @@ impl LogDirectory {
     /// Whether a cleaner may be at work on the partition.
     pub(super) fn may_clean(&self, partition: &TopicPartition) -> bool {
         self.facts.state() == State::Running
-            && compaction_state(Some(partition), Some(&self.facts), self.known()).policy
-                != CleanupPolicy::Delete
+            && situation_of(partition, DirKind::Current, self.known()).policy() != CleanupPolicy::Delete
     }
 }
 
 /// Reads each log directory once.
 #[derive(Debug, Default)]
-pub(super) struct LogDirectories(BTreeMap<PathBuf, Option<LogDirectory>>);
+pub(super) struct LogDirectories(RefCell<BTreeMap<PathBuf, Option<Rc<LogDirectory>>>>);
 
 impl LogDirectories {
     /// The one that contains the partition directory `dir`.
-    pub(super) fn around(&mut self, disk: &Arc<dyn Disk>, dir: &Path) -> Option<&LogDirectory> {
+    pub(super) fn around(&self, disk: &Arc<dyn Disk>, dir: &Path) -> Option<Rc<LogDirectory>> {
         let dir = klamm_bucket::absolute(dir).ok()?;
         let parent = dir.parent()?;
-        self.0.entry(parent.to_owned()).or_insert_with(|| LogDirectory::read(disk, parent)).as_ref()
+        let read = || LogDirectory::read(disk, parent).map(Rc::new);
+        self.0.borrow_mut().entry(parent.to_owned()).or_insert_with(read).clone()
     }
 }

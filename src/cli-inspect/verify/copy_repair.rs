@@ -71,7 +71,7 @@ impl Copies {
         targets
             .retain(|target| !self.asked.contains(&target.dir) && (target.has_holes || session.round == 0));
         for target in &mut targets {
-            target.is_replica &= !self.is_last_replica;
+            target.is_replicated &= !self.is_last_replica;
         }
         Ok(targets)
     }
@@ -162,7 +162,7 @@ fn log_directory_of(folder: &Path) -> &Path {
 
 /// Names the records of the copy that are in no hole of the log.
 fn left_in_copy(copy: &NamedCopy, log: &LogCopy, target: &RepairTarget) -> anyhow::Result<Option<String>> {
-    if target.is_replica || !may_be_same_topic(target, log) {
+    if target.is_replicated || !may_be_same_topic(target, log) {
         return Ok(None);
     }
     let offsets = log.log.log_start_offset()?..log.log.log_end_offset()?;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use klamm_log_reader::LogReader;
+use klamm_log_reader::{CleanupPolicy, LogReader};
 use klamm_storage::Disk;
 use klamm_types::{Clock as _, FutureRecord, SystemClock, TargetFlags};
 use klamm_verify::{Finding, KnownMetadata, LogOutcome, Remedy, Severity};
@@ -11,10 +11,7 @@ use klamm_verify::{Finding, KnownMetadata, LogOutcome, Remedy, Severity};
 pub(super) fn note(disk: &Arc<dyn Disk>, log: &LogOutcome, known: Option<&KnownMetadata>) -> Option<Finding> {
     let limit_ms = FutureRecord::limit_ms(SystemClock::new().now_ms());
     let partition = log.partition.as_ref()?;
-    if log.counts.max_timestamp_ms <= limit_ms
-        || partition.topic.is_internal()
-        || known?.topic(partition)?.is_compacted
-    {
+    if log.counts.max_timestamp_ms <= limit_ms || log.situation.policy() != CleanupPolicy::Delete {
         return None;
     }
     let reader = LogReader::in_dir(Arc::clone(disk), &log.dir).starting_at(log.start);

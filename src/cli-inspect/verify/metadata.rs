@@ -114,6 +114,7 @@ fn ids_of(record: &VotersRecord) -> Vec<i32> {
 fn known_partition(partition: &PartitionRegistration) -> KnownPartition {
     let directories = partition.directories.iter().copied().chain(std::iter::repeat(Uuid::ZERO));
     KnownPartition {
+        assignment: partition.assignment(),
         assigned: partition.replicas.iter().copied().zip(directories).collect(),
         adding: partition.adding_replicas.clone(),
         has_changed: partition.partition_epoch > 0 || partition.leader_epoch > 0,

@@ -10,11 +10,11 @@ use klamm_directory::paths::{keep_source, shown, split};
 use klamm_directory::{CopyOptions, Directory, Findings, check_log_directory, has_segments};
 use klamm_log_reader::backup::{Backup, Run};
 use klamm_log_reader::{DirectoryReader, LogReader, PartitionFiles};
-use klamm_storage::PartitionDir;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, META_PROPERTIES_FILE};
 use klamm_storage::disk::OpenDirectory;
+use klamm_storage::{DirKind, PartitionDir};
 use klamm_types::{Offset, TopicName, TopicPartition, suggest};
-use klamm_verify::{LogCopy, RepairTarget};
+use klamm_verify::{LogCopy, RepairTarget, situation_of};
 
 pub(super) struct NamedCopy {
     pub(super) name: String,
@@ -117,7 +117,8 @@ impl NamedCopy {
             None => split(path).iter().map(|dir| dir.join(partition.to_string())).find(|dir| dir.exists())?,
         };
         let files = PartitionFiles::new(self.location.disk(), &dir);
-        Some(LogReader::detached(self.location.disk(), Arc::new(files), partition.clone()))
+        let situation = situation_of(partition, DirKind::Current, None);
+        Some(LogReader::detached(self.location.disk(), Arc::new(files), partition.clone(), situation))
     }
 
     /// `None` if all records of the copy are committed.
@@ -126,7 +127,7 @@ impl NamedCopy {
         let image = self.directory.as_ref().and_then(Directory::image);
         let registered =
             image.and_then(|image| image.partition(partition.topic.as_str(), partition.partition));
-        if !registered.map_or(target.is_replica, |registered| registered.replicas.len() > 1) {
+        if !registered.map_or(target.is_replicated, |registered| registered.assignment().is_replicated()) {
             return None;
         }
         let checkpoints =

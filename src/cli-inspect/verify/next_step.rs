@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use klamm_log_reader::State;
+use klamm_storage::DirKind;
 use klamm_storage::advice::{Loss, Place, Role, advice, for_tiered_partitions};
 use klamm_types::abbreviated_list;
-use klamm_verify::{KnownMetadata, LogOutcome, Remedy, Severity};
+use klamm_verify::{KnownMetadata, LogOutcome, Remedy, Severity, situation_of};
 
 use super::paths::near;
 use super::{Checked, Pass};
@@ -146,12 +147,11 @@ fn for_damage(
         let mut for_folders = BTreeSet::new();
         for partition in &known.missing {
             let Some(remedy) = remedies.get(&*partition.to_string()) else { continue };
-            let is_replica = known.partition(partition).is_some_and(|it| it.assigned.len() > 1);
-            let is_tiered = known.topic(partition).is_some_and(|topic| topic.is_tiered);
-            if is_replica || **remedy == Remedy::CreateFolder {
-                let role = Role::of(is_replica, false);
+            let situation = situation_of(partition, DirKind::Current, Some(known));
+            if situation.is_replicated() || **remedy == Remedy::CreateFolder {
+                let role = Role::of(situation.is_replicated(), false);
                 for_folders.insert(advice(Loss::Partitions, &Place { role, ..place.clone() }));
-            } else if is_tiered && known.tier_url.is_some() {
+            } else if situation.is_tiered() && known.tier_url.is_some() {
                 needs_tier = true;
             } else if node.len()
                 < known.brokers.values().map(|it| it.directories.len()).max().unwrap_or_default()

@@ -26,8 +26,9 @@ pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec
     let files = DirectoryReader::open(RealDisk::new(), dir)?;
     let mut findings = Vec::new();
     for PartitionDir { partition, .. } in files.dirs()?.into_iter().filter(|it| it.kind == DirKind::Current) {
-        let Some((key, log)) = directory.tier_key(&partition).zip(files.log(&partition)?) else { continue };
-        if !directory.image().is_some_and(|it| it.is_tiered(partition.topic.as_str())) {
+        let log = files.log(&partition, directory.situation(&partition))?;
+        let Some((key, log)) = directory.tier_key(&partition).zip(log) else { continue };
+        if !log.situation().is_tiered() {
             // The log has a finding of its own, so a tier that is out of reach is no failure.
             findings.extend(start_in_tier(&directory, &log, &key, dir).unwrap_or_default());
             continue;
@@ -37,11 +38,8 @@ pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec
         if log.leader_epochs().is_err() {
             continue;
         }
-        let log = log.of_topic(directory.cleanup_policy(&partition.topic), true);
         let remedy = Remedy::Manual("see 'A log that does not fit its tier' in the manual");
-        findings.extend(
-            check_seam(&directory, &log, &tier, &key)?.map(|what| Finding::damage(log.dir(), what, remedy)),
-        );
+        findings.extend(check_seam(&log, &tier, &key)?.map(|what| Finding::damage(log.dir(), what, remedy)));
     }
     if dir == metadata_dir {
         // They say nothing about this directory, so a tier that is out of reach is no failure.
@@ -50,12 +48,7 @@ pub(super) fn check_seams(dir: &Path, metadata_dir: &Path) -> anyhow::Result<Vec
     Ok(findings)
 }
 
-fn check_seam(
-    directory: &Directory,
-    log: &LogReader,
-    tier: &Tier,
-    key: &PartitionKey,
-) -> anyhow::Result<Option<String>> {
+fn check_seam(log: &LogReader, tier: &Tier, key: &PartitionKey) -> anyhow::Result<Option<String>> {
     let url = tier.url();
     let url = url.display();
     // A broker deletes a segment after its upload, so the manifest is read last.
@@ -65,9 +58,7 @@ fn check_seam(
         manifest => manifest.map_err(|error| anyhow::anyhow!("{url}: {error}"))?,
     };
     let end = manifest.as_ref().map_or(only_remote.start, |it| Offset(it.end_offset).max(only_remote.start));
-    let topic = directory.image().and_then(|image| image.topic(key.partition.topic.as_str()));
-    let is_only_replica = topic.is_some_and(|it| it.partitions.values().all(|it| it.replicas.len() == 1));
-    Ok(match manifest.map(|it| difference(log, &it, is_only_replica)).transpose()?.flatten() {
+    Ok(match manifest.map(|it| difference(log, &it)).transpose()?.flatten() {
         _ if end < only_remote.end => {
             Some(format!("offsets {end} to {} are neither here nor in {url}", only_remote.end.previous()))
         }
@@ -122,12 +113,9 @@ fn unknown_topics(directory: &Directory) -> anyhow::Result<Vec<Finding>> {
     Ok(findings)
 }
 
-/// The first offset at which they are known to differ. A log may be behind the tier, unless it `is_only_replica`.
-fn difference(
-    log: &LogReader,
-    manifest: &TierManifest,
-    is_only_replica: bool,
-) -> anyhow::Result<Option<Offset>> {
+/// The first offset at which they are known to differ. A log may be behind the tier, if it has other replicas.
+fn difference(log: &LogReader, manifest: &TierManifest) -> anyhow::Result<Option<Offset>> {
     let end = log.log_end_offset()?;
-    Ok(first_difference(manifest, log)?.or((is_only_replica && end.0 < manifest.end_offset).then_some(end)))
+    Ok(first_difference(manifest, log)?
+        .or((log.situation().has_no_other_replica() && end.0 < manifest.end_offset).then_some(end)))
 }

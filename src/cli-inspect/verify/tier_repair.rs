@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_bucket::{PartitionKey, Tier};
 use klamm_cli_base::output::Output;
 use klamm_directory::first_difference;
-use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
+use klamm_log_reader::{DirectoryReader, LogReader};
 use klamm_storage::Disk;
 use klamm_verify::{KnownMetadata, LogOutcome, MatchedCopy};
 
@@ -91,8 +91,8 @@ fn tier_of(
     let tier = Tier::open(Path::new(url), None)?;
     let Some(manifest) = tier.manifest(&key)? else { return Ok(None) };
     // What the damage keeps from being compared is no difference.
-    let local = DirectoryReader::open(Arc::clone(disk), directory)?.log(partition).ok().flatten();
-    let local = local.map(|it| it.of_topic(CleanupPolicy::Delete, true));
+    let local =
+        DirectoryReader::open(Arc::clone(disk), directory)?.log(partition, log.situation).ok().flatten();
     let difference = local.and_then(|local| first_difference(&manifest, &local).ok()?);
     let fits = difference.is_none_or(|offset| log.losses.overlap(&(offset..offset.next())));
     Ok(fits.then(|| LogReader::new(Arc::new(tier.log(&key, manifest)))))

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::thread;
 
 use klamm_log_reader::backup::{Catalog, Run};
-use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader, backup as lists};
+use klamm_log_reader::{DirectoryReader, LogReader, Situation, backup as lists};
 use klamm_storage::backup::{CATALOG_FILE, log_options};
 use klamm_storage::{
     Checkpoint, DamageKind, Log, LogCheckpoint, LogDirectory, LogOptions, OpenHints, StorageError,
@@ -57,7 +57,7 @@ impl Slot {
 
     /// Holes are no damage to it.
     pub(super) fn reader(&self) -> LogReader {
-        LogReader::in_dir(Arc::clone(self.log.disk()), self.log.dir()).of_topic(CleanupPolicy::Compact, false)
+        LogReader::in_backup(Arc::clone(self.log.disk()), self.log.dir())
     }
 
     pub(super) fn flush(&mut self) -> Result<(), StorageError> {
@@ -283,7 +283,7 @@ fn check_intact(directory: &LogDirectory, ids: &BTreeMap<TopicPartition, Uuid>) 
     }
     for partition in ids.keys() {
         let synced = directory.hints(partition).recovery_point;
-        let Some(log) = reader.log(partition)? else {
+        let Some(log) = reader.log(partition, Situation::BACKUP)? else {
             if synced != Offset::ZERO {
                 return Err(CopyError::LogMissing(path.join(partition.to_string())));
             }

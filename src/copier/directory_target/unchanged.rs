@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use klamm_log_reader::backup::{Backup, Catalog};
-use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
+use klamm_log_reader::{DirectoryReader, LogReader, Situation};
 use klamm_metadata::{ConfigResourceType, MetadataRecord};
 use klamm_record::{BatchHeader, DecompressionLimits, Scratch, batches};
 use klamm_storage::log_files::{Suffix, parse_file_name};
@@ -30,10 +30,11 @@ pub(super) fn is_unchanged(disk: &Arc<dyn Disk>, path: &Path) -> Result<bool, Co
     for dir in directory.dirs()?.into_iter().filter(|it| !it.path.ends_with(metadata::partition_dir())) {
         let name = dir.partition.topic.as_str();
         let number = dir.partition.partition;
-        let Some(log) = directory.log(&dir.partition)?.filter(|_| dir.kind == DirKind::Current) else {
+        let Some(log) =
+            directory.log(&dir.partition, Situation::BACKUP)?.filter(|_| dir.kind == DirKind::Current)
+        else {
             return Ok(false);
         };
-        let log = log.of_topic(CleanupPolicy::Compact, false);
         let is_trimmed = catalog.topics.contains_key(name)
             && log.log_start_offset()?.0 > run.offsets_of(name, number).unwrap_or_default().start;
         // A broker writes in a leader epoch above those of all copied batches, unless it has created the topic.

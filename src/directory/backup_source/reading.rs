@@ -1,7 +1,7 @@
 //! Answers the copier's reads from a partition's files, as a broker would answer its fetches.
 //!
 //! A proven loss is read as deleted offsets, for which the backup records a gap. A corrupt batch stops its partition, so that a
-//! run after the repair continues there.
+//! run after the repair continues there. One that the next start will cut is such a loss, or the end of the log.
 
 use anyhow::bail;
 use bytes::Bytes;
@@ -88,7 +88,7 @@ impl SourceLog {
             end: offsets.end.0,
         };
         // The other replicas still have the end of this one.
-        let at_end = reader.damage_at_end()?.filter(|_| !directory.is_replicated(partition));
+        let at_end = reader.damage_at_end()?.filter(|_| !directory.ends_at_high_watermark(partition));
         let mut lost_ends = Vec::from_iter(reader.damage_at_start()?.into_iter().chain(at_end));
         lost_ends.retain(|it| it.kind == DamageKind::Missing && !it.offsets.is_empty());
         for Damage { offsets, .. } in &lost_ends {
@@ -111,7 +111,7 @@ impl SourceLog {
                 self.bounds.end = end.0;
             }
         }
-        if copied_end > self.bounds.end && directory.is_replicated(partition) {
+        if copied_end > self.bounds.end && directory.ends_at_high_watermark(partition) {
             // What a broker has given to an earlier run is committed, whatever the checkpoint says.
             self.bounds.end = self.reader.log_end_offset()?.0.min(copied_end);
             if self.bounds.end < copied_end {

@@ -297,7 +297,7 @@ fn log_of(
     let at_ends = Vec::from_iter(at_start.clone().into_iter().chain(reader.damage_at_end()?));
     let reader = reader.for_salvage()?;
     let mut offsets = directory.copied_offsets(partition, &reader)?;
-    if !directory.is_replicated(partition) {
+    if !directory.ends_at_high_watermark(partition) {
         let lost = at_ends.iter().filter(|it| it.kind == DamageKind::Missing);
         offsets.end = lost.fold(offsets.end, |end, it| end.max(it.offsets.end));
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use anyhow::ensure;
 use klamm_bucket::Location;
-use klamm_log_reader::{DirectoryReader, LogReader, TransactionOutcome};
+use klamm_log_reader::{DirectoryReader, LogReader, Situation, TransactionOutcome};
 use klamm_record::{BatchHeader, DecompressionLimits, RecordRef, Scratch};
 use klamm_storage::erasure::{StoredBatch, StoredSegment, empty_discarded_segment, is_discarded_segment};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch};
@@ -291,7 +291,9 @@ impl LogErasure {
 /// Whether a file of the partition in the log directory `dir` has records below the log start offset.
 pub fn has_trimmed_records(dir: &Path, partition: &TopicPartition) -> anyhow::Result<bool> {
     let disk = Location::local(dir).disk();
-    let Some(log) = DirectoryReader::open(Arc::clone(&disk), dir)?.log(partition)? else { return Ok(true) };
+    let Some(log) = DirectoryReader::open(Arc::clone(&disk), dir)?.log(partition, Situation::UNKNOWN)? else {
+        return Ok(true);
+    };
     let start = log.log_start_offset()?;
     let mut cursor = log.cursor(log.segments()?.first().map_or(start, |first| first.base));
     while let Some(bytes) = cursor.read(SCAN_WINDOW, start)? {

@@ -138,7 +138,7 @@ impl Node {
             partition,
             topic.partitions.get(&partition.partition).context("no such partition")?,
         )?;
-        let policy = self.first.cleanup_policy(&partition.topic);
+        let situation = self.first.situation(partition);
         let mut current = None;
         let mut futures = Vec::new();
         for directory in &self.directories {
@@ -158,7 +158,7 @@ impl Node {
                         current.is_none(),
                         "{path} is a second log of {partition}; 'klamm verify DIR…' with all directories compares them"
                     );
-                    current = directory.reader.log(partition)?.map(|log| log.of_topic(policy, false));
+                    current = directory.reader.log(partition, situation)?;
                 }
             }
         }
@@ -168,7 +168,12 @@ impl Node {
             return Ok(None);
         };
         self.first.report_damage_in_logs(std::slice::from_ref(partition));
-        Ok(Some(LogErasure::new(Arc::clone(&self.disk), log, futures, policy == CleanupPolicy::Compact)?))
+        Ok(Some(LogErasure::new(
+            Arc::clone(&self.disk),
+            log,
+            futures,
+            situation.policy() == CleanupPolicy::Compact,
+        )?))
     }
 
     fn require_here(

@@ -269,9 +269,8 @@ impl Directory {
 
     /// Chooses the advice for damage to a partition.
     pub(super) fn place_of(&self, partition: &TopicPartition) -> Place {
-        let is_replicated = self.registration(partition).is_some_and(|it| it.replicas.len() > 1);
         let role = match &self.image {
-            Some(image) => Role::of(is_replicated, image.is_tiered(partition.topic.as_str())),
+            Some(_) => Role::from(self.situation(partition)),
             None if self.meta.is_some() && !self.is_metadata_damaged && !self.uses_zookeeper() => {
                 Role::OneOfSeveralDisks
             }

@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use klamm_bucket::Location;
 use klamm_log_reader::{
-    LogReader, LoneSegment, LoneSegments, PartitionFiles, SegmentSource, has_original_name,
+    LogReader, LoneSegment, LoneSegments, PartitionFacts, PartitionFiles, SegmentSource, Situation,
+    has_original_name,
 };
 use klamm_storage::log_files::Suffix;
-use klamm_storage::{Damage, StorageError};
+use klamm_storage::{Damage, DirKind, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicPartition};
 
 /// Some of the segments of a directory.
@@ -49,11 +50,22 @@ impl ChosenSegments {
     }
 }
 
+/// Only the name of `partition_dir` says something about its log.
+pub(super) fn situation_without_metadata(partition_dir: &Location, partition: &TopicPartition) -> Situation {
+    let named = partition_dir.canonical().ok().and_then(|path| PartitionDir::parse(&path));
+    Situation::of(&partition.topic, named.map_or(DirKind::Current, |it| it.kind), PartitionFacts::UNKNOWN)
+}
+
 pub(super) fn log_of_segments(
     partition_dir: &Location,
     partition: &TopicPartition,
     segments: BTreeMap<Offset, LoneSegment>,
 ) -> LogReader {
     let source = LoneSegments::new(PartitionFiles::new(partition_dir.disk(), partition_dir.path()), segments);
-    LogReader::detached(partition_dir.disk(), Arc::new(source), partition.clone())
+    LogReader::detached(
+        partition_dir.disk(),
+        Arc::new(source),
+        partition.clone(),
+        situation_without_metadata(partition_dir, partition),
+    )
 }

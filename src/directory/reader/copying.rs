@@ -149,7 +149,7 @@ impl Directory {
     /// Whether this node has a replica that may lack acknowledged records. The last ISR of a stopped cluster is empty.
     pub(crate) fn is_out_of_sync(&self, partition: &TopicPartition) -> bool {
         self.registration(partition).zip(self.node()).is_some_and(|(it, node)| {
-            it.replicas.len() > 1
+            it.assignment().is_replicated()
                 && !it.isr.contains(&node.0)
                 && !it.eligible_leader_replicas.contains(&node.0)
         })

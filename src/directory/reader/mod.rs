@@ -38,8 +38,8 @@ use klamm_bucket::Location;
 use klamm_client::admin::{
     EARLIEST, FoundOffset, LATEST, LogDir, MAX_TIMESTAMP, QuotaEntity, Quotas, ReplicaSize,
 };
-use klamm_config::BrokerConfig;
-use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader};
+use klamm_config::{BrokerConfig, Tiering};
+use klamm_log_reader::{CleanupPolicy, DirectoryReader, LogReader, PartitionFacts, Situation};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration};
 use klamm_storage::backup::Marker;
 use klamm_storage::checkpoint::{HIGH_WATERMARK_FILE, MetaProperties};
@@ -172,7 +172,9 @@ impl Directory {
         }
         directory.partition_dirs = directory.list_partition_dirs()?;
         let metadata_log = TopicName::new(METADATA_TOPIC).map(|topic| TopicPartition::new(topic, 0))?;
-        let Some(log) = directory.reader.log(&metadata_log)? else { return Ok((directory, None)) };
+        let Some(log) = directory.reader.log(&metadata_log, Situation::UNKNOWN)? else {
+            return Ok((directory, None));
+        };
         let damage = match read_image(&*disk, &log) {
             Ok(image) => {
                 let is_blank = image.topics().iter().next().is_none();
@@ -274,25 +276,46 @@ impl Directory {
             found.findings().for_each(|finding| self.report(finding.clone()));
             return Ok(found.log);
         }
-        let Some(log) = self.reader_of(partition).log(partition)? else { return Ok(None) };
-        let topic = partition.topic.as_str();
+        let open = |facts| {
+            self.reader_of(partition).log(partition, Situation::of(&partition.topic, DirKind::Current, facts))
+        };
+        let is_metadata_log = partition.topic.as_str() == METADATA_TOPIC;
+        let facts = self.facts(partition);
+        let Some(mut log) = open(facts)? else { return Ok(None) };
         // A snapshot stands for the first records of the metadata log.
-        let is_tiered = topic == METADATA_TOPIC
-            || self.image.as_ref().is_some_and(|image| image.is_tiered(topic))
-            || self.has_moved_to_tier(partition, &log)?;
-        let is_single_node = self.meta.is_some()
-            && self.image.as_ref().is_some_and(|image| image.brokers().iter().count() == 1);
-        let log = log
-            .of_topic(self.cleanup_policy(&partition.topic), is_tiered)
-            .on_single_node(is_single_node)
-            .of_only_replica(self.registration(partition).is_some_and(|it| it.replicas.len() == 1))
-            .in_place(self.place_of(partition));
-        let log = if follows_recovery { self.as_recovered(partition, &log)? } else { log };
-        Ok(Some(if is_tiered && topic != METADATA_TOPIC {
-            self.with_remote_part(partition, log)
-        } else {
-            log
-        }))
+        if is_metadata_log || (!log.situation().is_tiered() && self.has_moved_to_tier(partition, &log)?) {
+            let Some(tiered) = open(PartitionFacts { tiering: Tiering::On, ..facts })? else {
+                return Ok(None);
+            };
+            log = tiered;
+        }
+        log = log.in_place(self.place_of(partition));
+        if follows_recovery {
+            log = self.as_recovered(partition, &log)?;
+        }
+        if log.situation().is_tiered() && !is_metadata_log {
+            log = self.with_remote_part(partition, log);
+        }
+        Ok(Some(log))
+    }
+
+    /// That of the partition's current log, according to the metadata log.
+    pub fn situation(&self, partition: &TopicPartition) -> Situation {
+        Situation::of(&partition.topic, DirKind::Current, self.facts(partition))
+    }
+
+    fn facts(&self, partition: &TopicPartition) -> PartitionFacts {
+        let policy = self.cleanup_policy(&partition.topic);
+        let Some(image) = &self.image else { return PartitionFacts { policy, ..PartitionFacts::UNKNOWN } };
+        PartitionFacts {
+            assignment: self
+                .registration(partition)
+                .map(PartitionRegistration::assignment)
+                .unwrap_or_default(),
+            policy,
+            tiering: if image.is_tiered(partition.topic.as_str()) { Tiering::On } else { Tiering::Off },
+            has_only_own_gaps: self.meta.is_some() && image.brokers().len() == 1,
+        }
     }
 
     pub fn cleanup_policy(&self, topic: &TopicName) -> CleanupPolicy {
@@ -334,7 +357,7 @@ impl Directory {
     /// watermark.
     pub fn end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
         let end = log.log_end_offset()?;
-        if !self.is_replicated(partition) {
+        if !self.ends_at_high_watermark(partition) {
             return Ok(end);
         }
         let high_watermark = self.high_watermarks.get(partition).copied().unwrap_or(Offset::ZERO);
@@ -343,7 +366,7 @@ impl Directory {
 
     /// Like [`Directory::end_offset`], but rereads the checkpoint, for readers that follow the log.
     pub fn current_end_offset(&self, partition: &TopicPartition, log: &LogReader) -> anyhow::Result<Offset> {
-        if !self.is_replicated(partition) {
+        if !self.ends_at_high_watermark(partition) {
             return Ok(log.log_end_offset()?);
         }
         let high_watermark = self.reader_of(partition).checkpoint_entry(HIGH_WATERMARK_FILE, partition)?;
@@ -372,10 +395,9 @@ impl Directory {
         Ok(self.log(partition)?.map_or(Ok(end), |log| log.last_stable_offset(end))?)
     }
 
-    /// Whether it is read only up to its high watermark.
-    pub(crate) fn is_replicated(&self, partition: &TopicPartition) -> bool {
-        !self.copy.is_some_and(|copy| copy.reads_to_log_end)
-            && self.registration(partition).is_some_and(|registered| registered.replicas.len() > 1)
+    /// Whether it is a replica, whose last records may be uncommitted and are left out.
+    pub(crate) fn ends_at_high_watermark(&self, partition: &TopicPartition) -> bool {
+        !self.copy.is_some_and(|copy| copy.reads_to_log_end) && self.situation(partition).is_replicated()
     }
 
     pub(crate) fn registration(&self, partition: &TopicPartition) -> Option<&PartitionRegistration> {

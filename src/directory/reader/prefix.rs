@@ -6,12 +6,13 @@ use std::sync::Arc;
 
 use klamm_bucket::{BACKUP_FOLDER, Location, TIER_FOLDER, TierTopic};
 use klamm_log_reader::backup::{self as lists, Backup, OmittedKind, Run};
-use klamm_log_reader::{CleanupPolicy, LogReader, Splice};
+use klamm_log_reader::{CleanupPolicy, LogReader, PartitionFacts, Situation, Splice};
 use klamm_metadata::{ConfigResource, ConfigResourceType, Image, MetadataRecord};
 use klamm_protocol::messages::config_record::ConfigRecord;
 use klamm_protocol::messages::partition_record::PartitionRecord;
 use klamm_protocol::messages::remove_topic_record::RemoveTopicRecord;
 use klamm_protocol::messages::topic_record::TopicRecord;
+use klamm_storage::{DirKind, Tiering};
 use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid, plural};
 use parking_lot::Mutex;
 
@@ -273,15 +274,18 @@ impl Directory {
         let partition = TopicPartition::new(topic.name.clone(), number);
         let was_compacted = topic.copy.as_ref().is_some_and(|(_, copy)| copy.was_compacted);
         let policy = if was_compacted { CleanupPolicy::Compact } else { CleanupPolicy::Delete };
+        let situation = |tiering| {
+            Situation::of(
+                &topic.name,
+                DirKind::Current,
+                PartitionFacts { policy, tiering, ..PartitionFacts::UNKNOWN },
+            )
+        };
         let copy = || {
             let Some((name, _)) = &topic.copy else { return anyhow::Ok(None) };
             let complete_ms = prefix.run.offsets_of(name.as_str(), number).and_then(|it| it.complete_ms);
-            let log = self.reader.log(&TopicPartition::new(name.clone(), number))?;
-            Ok(log.map(|log| CopiedLog {
-                log: log.of_topic(policy, false),
-                is_tail: topic.is_tail(),
-                complete_ms,
-            }))
+            let log = self.reader.log(&TopicPartition::new(name.clone(), number), situation(Tiering::Off))?;
+            Ok(log.map(|log| CopiedLog { log, is_tail: topic.is_tail(), complete_ms }))
         };
         let Some(Ok(folder)) = topic.tier.folders.get(&number) else {
             let log = copy()?.map(|copy| copy.log);
@@ -305,8 +309,8 @@ impl Directory {
         prefix.logs.lock().insert(partition.clone(), Arc::clone(&source));
         let join = source.current()?;
         let lacks = join.lacks.iter().map(|lack| self.describe(lack).about(&partition.to_string())).collect();
-        let log = LogReader::detached(self.location.disk(), source, partition);
-        let log = log.starting_at(join.offsets.start).of_topic(policy, true);
+        let log = LogReader::detached(self.location.disk(), source, partition, situation(Tiering::On));
+        let log = log.starting_at(join.offsets.start);
         Ok(TieredLog { log: Some(log), end: Some(join.offsets.end), lost_manifest: None, lacks })
     }
 

@@ -12,7 +12,7 @@ use crate::findings::{Finding, Severity};
 impl Directory {
     /// The offsets of a replica that are not known to be committed, if it has any.
     pub(crate) fn uncommitted(&self, partition: &TopicPartition, log: &LogReader) -> Option<Range<Offset>> {
-        if !self.is_replicated(partition) {
+        if !self.ends_at_high_watermark(partition) {
             return None;
         }
         Some(self.end_offset(partition, log).ok()?..log.log_end_offset().ok()?).filter(|it| !it.is_empty())

@@ -20,7 +20,7 @@ use klamm_storage::{Damage, DirKind, Disk, PartitionDir, StorageError};
 use klamm_types::{Offset, TopicName, TopicPartition};
 
 use super::checks::has_segments;
-use super::chosen::{ChosenSegments, log_of_segments};
+use super::chosen::{ChosenSegments, log_of_segments, situation_without_metadata};
 use super::{Directory, Finding, Severity, check_log_directory, copy_of_stream};
 use crate::findings::{Findings, in_one_line};
 use crate::suggestions::no_such_topic;
@@ -273,7 +273,7 @@ fn log_of_partition_dir(
         let log = whole.open_log(partition, false)?;
         let committed = log
             .as_ref()
-            .filter(|_| whole.is_replicated(partition))
+            .filter(|_| whole.ends_at_high_watermark(partition))
             .map(|log| anyhow::Ok((whole.end_offset(partition, log)?, log.log_end_offset()?)));
         if let Some(Ok((high_watermark, end))) = committed
             && high_watermark < end
@@ -292,7 +292,12 @@ fn log_of_partition_dir(
     });
     log.flatten().unwrap_or_else(|| {
         let source = Arc::new(PartitionFiles::new(partition_dir.disk(), partition_dir.path()));
-        LogReader::detached(partition_dir.disk(), source, partition.clone())
+        LogReader::detached(
+            partition_dir.disk(),
+            source,
+            partition.clone(),
+            situation_without_metadata(partition_dir, partition),
+        )
     })
 }
 

@@ -10,12 +10,12 @@ use bytes::Bytes;
 use klamm_storage::log_files::{Suffix, file_name};
 use klamm_storage::scan::{SCAN_WINDOW, ScannedBatch, Scanner};
 use klamm_storage::source::SegmentFile;
-use klamm_storage::{Damage, DamageKind, StorageError};
+use klamm_storage::{CleanupPolicy, Damage, DamageKind, StorageError};
 use klamm_types::Offset;
 
 use super::LogReader;
 use super::segment_read::{ReadRequest, ReadResult, SegmentPosition};
-use klamm_storage::gaps::{CleanupPolicy, GapCause, GapVerdict};
+use klamm_storage::gaps::{GapCause, GapVerdict};
 
 /// A reader that waits for a marker reads these bytes a second time.
 const MARKER_READ_BYTES: usize = 16 << 10;
@@ -46,7 +46,7 @@ struct Rechecks {
 impl LogCursor {
     pub(super) fn new(log: LogReader, from: Offset) -> Self {
         let compacted_until =
-            if log.policy == CleanupPolicy::Compact { Offset(i64::MAX) } else { Offset::ZERO };
+            if log.situation.policy() == CleanupPolicy::Compact { Offset(i64::MAX) } else { Offset::ZERO };
         Self {
             log,
             next: from,

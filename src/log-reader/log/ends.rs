@@ -111,7 +111,8 @@ impl LogReader {
 
     /// Checks that the log starts where retention and DeleteRecords left it.
     pub fn damage_at_start(&self) -> Result<Option<Damage>, StorageError> {
-        let Some((directory, partition)) = self.log_dir.as_ref().filter(|_| !self.is_tiered) else {
+        let Some((directory, partition)) = self.log_dir.as_ref().filter(|_| !self.situation.is_tiered())
+        else {
             return Ok(None);
         };
         let Some(first) = self.segment_with(Offset::ZERO)?.map(|first| first.base) else { return Ok(None) };
@@ -176,7 +177,7 @@ impl LogReader {
                 (DamageKind::Possible, "is empty, but its index has entries")
             }
             // A segment is created before its indexes get entries. A follower removes its files one by one.
-            _ if was_written && self.is_single_node => {
+            _ if was_written && self.situation.has_no_other_replica() => {
                 (DamageKind::Missing, "is missing, but its index has entries")
             }
             _ => (DamageKind::Possible, "is missing, but its indexes are not"),

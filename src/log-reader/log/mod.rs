@@ -31,14 +31,14 @@ use klamm_storage::checkpoint::{
 use klamm_storage::disk::Disk;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource, bases_in};
-use klamm_storage::{Damage, DamageKind, StorageError};
+use klamm_storage::{CleanupPolicy, Damage, DamageKind, Situation, StorageError};
 use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 pub use splice::{Splice, Stretch};
 pub use time_ranges::OtherTimes;
 pub use transactions::{LogTransactions, OpenTransactions, ReadAhead};
 
 use crate::directory::{DirectoryReader, parse_file};
-use klamm_storage::gaps::{self, CleanupPolicy, CompactionState, GapDetector, GapVerdict};
+use klamm_storage::gaps::{self, CompactionState, GapDetector, GapVerdict};
 
 /// One partition's log. Each call sees the current state of its files.
 #[derive(Debug, Clone)]
@@ -48,13 +48,7 @@ pub struct LogReader {
     start: Offset,
     /// The log directory whose checkpoints describe this log. Without one, no records are known to be missing.
     log_dir: Option<(DirectoryReader, TopicPartition)>,
-    policy: CleanupPolicy,
-    /// Its first records may be in remote storage.
-    is_tiered: bool,
-    /// The cluster has one broker, so only the local cleaner can have left gaps.
-    is_single_node: bool,
-    /// No other broker has its records.
-    is_only_replica: bool,
+    situation: Situation,
     /// Set by [`LogReader::as_recovered`].
     follows_recovery: bool,
     /// Chooses the remedy for damage.
@@ -69,7 +63,11 @@ pub struct LogReader {
 
 impl DirectoryReader {
     /// Returns `None` if the partition is not here. Fails if the log start offset checkpoint is malformed.
-    pub fn log(&self, partition: &TopicPartition) -> Result<Option<LogReader>, StorageError> {
+    pub fn log(
+        &self,
+        partition: &TopicPartition,
+        situation: Situation,
+    ) -> Result<Option<LogReader>, StorageError> {
         let name = partition.to_string();
         if self.size_of(&name)?.is_none() {
             return Ok(None);
@@ -77,22 +75,21 @@ impl DirectoryReader {
         Ok(Some(LogReader {
             start: self.checkpoint_entry(LOG_START_OFFSET_FILE, partition)?.unwrap_or_default(),
             log_dir: Some((self.clone(), partition.clone())),
+            situation,
             ..LogReader::in_dir(Arc::clone(&self.disk), &self.path().join(name))
         }))
     }
 }
 
 impl LogReader {
-    /// Reads the log in `source` from its first segment on, and takes every gap for compaction.
+    /// Reads the log in `source` from its first segment on, and takes every gap for compaction. A reader that is to find
+    /// losses comes from [`DirectoryReader::log`] or [`LogReader::detached`], which need its situation.
     pub fn new(source: Arc<dyn SegmentSource>) -> Self {
         Self {
             source,
             start: Offset::ZERO,
             log_dir: None,
-            policy: CleanupPolicy::Unknown,
-            is_tiered: false,
-            is_single_node: false,
-            is_only_replica: false,
+            situation: Situation::UNKNOWN,
             follows_recovery: false,
             place: None,
             is_salvaged: false,
@@ -106,10 +103,9 @@ impl LogReader {
         Self::new(Arc::new(PartitionFiles::new(disk, dir)))
     }
 
-    /// Adds the topic's settings, which determine the records that may be absent.
-    #[must_use]
-    pub fn of_topic(self, policy: CleanupPolicy, is_tiered: bool) -> Self {
-        Self { policy, is_tiered, ..self }
+    /// Like [`LogReader::in_dir`], for a log of a backup.
+    pub fn in_backup(disk: Arc<dyn Disk>, dir: &Path) -> Self {
+        Self { situation: Situation::BACKUP, ..Self::in_dir(disk, dir) }
     }
 
     /// Reads the same log from another source.
@@ -124,18 +120,6 @@ impl LogReader {
         Self { start: self.start.max(start), ..self }
     }
 
-    /// Sets whether the node is the only broker of its cluster.
-    #[must_use]
-    pub fn on_single_node(self, is_single_node: bool) -> Self {
-        Self { is_single_node, ..self }
-    }
-
-    /// Sets whether the metadata gives the partition no other replica.
-    #[must_use]
-    pub fn of_only_replica(self, is_only_replica: bool) -> Self {
-        Self { is_only_replica, ..self }
-    }
-
     /// See [`Damage::in_place`].
     #[must_use]
     pub fn in_place(self, place: Place) -> Self {
@@ -145,6 +129,10 @@ impl LogReader {
     /// The partition directory, or the directory of the segment files.
     pub fn dir(&self) -> &Path {
         self.source.location()
+    }
+
+    pub fn situation(&self) -> Situation {
+        self.situation
     }
 
     pub fn topic_id(&self) -> Result<Option<Uuid>, StorageError> {
@@ -179,7 +167,7 @@ impl LogReader {
 
     /// The checkpoint omits a start that a segment's name showed. Without the leader epochs, trimmed offsets would count as lost.
     fn start_without_segments(&self) -> Offset {
-        if self.log_dir.is_none() || self.is_tiered {
+        if self.log_dir.is_none() || self.situation.is_tiered() {
             return self.start;
         }
         let epochs = self.leader_epochs().unwrap_or_default();
@@ -202,7 +190,7 @@ impl LogReader {
     pub fn remote_offsets(&self) -> Result<Range<Offset>, StorageError> {
         // A snapshot stands for the first records of the metadata log.
         let is_metadata = self.log_dir.as_ref().is_some_and(|(_, it)| it.topic.as_str() == METADATA_TOPIC);
-        if !self.is_tiered || is_metadata {
+        if !self.situation.is_tiered() || is_metadata {
             return Ok(self.start..self.start);
         }
         Ok(self.start..self.log_start_offset()?)
@@ -226,14 +214,9 @@ impl LogReader {
         let cleaner_point = match directory.checkpoint_entry(CLEANER_OFFSET_FILE, partition) {
             Ok(point) => point,
             // Without its checkpoint, the cleaner may have been anywhere.
-            Err(_) => (self.policy == CleanupPolicy::Compact).then_some(Offset(i64::MAX)),
+            Err(_) => (self.situation.policy() == CleanupPolicy::Compact).then_some(Offset(i64::MAX)),
         };
-        Ok(Some(CompactionState {
-            policy: self.policy.of_topic(&partition.topic),
-            cleaner_point,
-            directory: directory.state()?,
-            is_single_node: self.is_single_node,
-        }))
+        Ok(Some(CompactionState { situation: self.situation, cleaner_point, directory: directory.state()? }))
     }
 
     /// Whether the log is known to have been compacted.
@@ -286,6 +269,7 @@ mod tests {
     use super::*;
     use klamm_storage::disk::RealDisk;
     use klamm_storage::log_files::file_name;
+    use klamm_storage::{DirKind, PartitionFacts};
 
     /// A batch of `count` records from `base` on, one millisecond apart from `time` on.
     fn batch(base: i64, count: i64, time: i64) -> Bytes {
@@ -359,7 +343,9 @@ mod tests {
         fs::create_dir(dir.path().join("t-0")).unwrap();
         fs::write(path(6), batch(6, 2, 1)).unwrap();
         let directory = DirectoryReader::open(RealDisk::new(), dir.path()).unwrap();
-        let log = directory.log(&partition).unwrap().unwrap().of_topic(CleanupPolicy::Delete, false);
+        let facts = PartitionFacts { policy: CleanupPolicy::Delete, ..PartitionFacts::UNKNOWN };
+        let situation = Situation::of(&partition.topic, DirKind::Current, facts);
+        let log = directory.log(&partition, situation).unwrap().unwrap();
         let sound = first.concat();
         for bit in 0..sound.len() * 8 {
             let mut bytes = sound.clone();

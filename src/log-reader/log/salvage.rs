@@ -5,11 +5,11 @@ use std::io;
 use std::sync::Arc;
 
 use klamm_record::{BATCH_HEADER_SIZE, BatchHeader};
-use klamm_storage::StorageError;
 use klamm_storage::disk::{Disk, ReadFile};
 use klamm_storage::log_files::Suffix;
 use klamm_storage::outcomes::TransactionOutcomes;
 use klamm_storage::source::{SegmentFile, SegmentSource};
+use klamm_storage::{Situation, StorageError};
 use klamm_types::{Offset, TopicPartition};
 
 use super::LogReader;
@@ -21,9 +21,14 @@ use klamm_storage::gaps::GapVerdict;
 impl LogReader {
     /// Reads a log without the checkpoints of a log directory. Unlike [`LogReader::new`], it reports gaps and an
     /// incomplete end.
-    pub fn detached(disk: Arc<dyn Disk>, source: Arc<dyn SegmentSource>, partition: TopicPartition) -> Self {
+    pub fn detached(
+        disk: Arc<dyn Disk>,
+        source: Arc<dyn SegmentSource>,
+        partition: TopicPartition,
+        situation: Situation,
+    ) -> Self {
         let without_checkpoints = DirectoryReader::at(disk, source.location());
-        Self { log_dir: Some((without_checkpoints, partition)), ..Self::new(source) }
+        Self { log_dir: Some((without_checkpoints, partition)), situation, ..Self::new(source) }
     }
 
     /// Prepares to read the log as it is now, whatever its damage. The end is found by checking the whole last segment,

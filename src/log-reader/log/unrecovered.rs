@@ -9,14 +9,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_storage::checkpoint::CLEANER_OFFSET_FILE;
 use klamm_storage::disk::ReadFile;
-use klamm_storage::gaps::CleanupPolicy;
+use klamm_storage::gaps::State;
 use klamm_storage::log_end::Checkpointed;
 use klamm_storage::log_files::Suffix;
 use klamm_storage::scan::SCAN_WINDOW;
 use klamm_storage::source::{PartitionFiles, SegmentFile, SegmentSource};
-use klamm_storage::{
-    Damage, DamageKind, LogOptions, OpenHints, RecoveryPreview, StorageError, Tiering, preview_recovery,
-};
+use klamm_storage::{Damage, DamageKind, OpenHints, RecoveryPreview, StorageError, preview_recovery};
 use klamm_types::Offset;
 
 use super::LogReader;
@@ -24,7 +22,7 @@ use crate::directory::RecoveryForecast;
 
 impl LogReader {
     fn awaits_recovery(&self) -> bool {
-        self.is_only_replica
+        self.situation.has_no_other_replica()
             && self.log_dir.as_ref().is_some_and(|(directory, _)| directory.awaits_recovery())
     }
 
@@ -32,12 +30,11 @@ impl LogReader {
     pub(super) fn reached_offset(&self) -> Option<Offset> {
         let (directory, partition) = self.log_dir.as_ref().filter(|_| self.awaits_recovery())?;
         let checkpointed = Checkpointed {
-            is_clean: false,
+            directory: State::Unclean,
             recovery_point: directory.current_recovery_point(partition),
             high_watermark: directory.current_high_watermark(partition),
-            is_only_replica: true,
         };
-        Some(checkpointed.reached_offset(&directory.disk, self.dir()))
+        Some(checkpointed.reached_offset(self.situation, &directory.disk, self.dir()))
     }
 
     fn forecast(&self) -> Option<Arc<RecoveryForecast>> {
@@ -57,12 +54,7 @@ impl LogReader {
                 trusts_recovery_snapshot: true,
                 ..OpenHints::default()
             };
-            let options = LogOptions {
-                compact: self.policy.of_topic(&partition.topic) == CleanupPolicy::Compact,
-                tiering: if self.is_tiered { Tiering::On } else { Tiering::Off },
-                ..LogOptions::default()
-            };
-            preview_recovery(&directory.disk, self.dir(), options, hints).ok()
+            preview_recovery(&directory.disk, self.dir(), self.situation, hints).ok()
         };
         forecast.preview.get_or_init(run).as_ref()
     }

@@ -47,7 +47,7 @@ impl LostReplicas {
     pub(super) fn check(mut self, image: &Image, node_id: i32) -> Result<(), Incomplete> {
         self.0.retain(|partition, _| {
             let registered = image.partition(partition.topic.as_str(), partition.partition);
-            registered.is_some_and(|it| it.replicas.len() > 1 && is_only_candidate(it, node_id))
+            registered.is_some_and(|it| it.assignment().is_replicated() && is_only_candidate(it, node_id))
         });
         if self.is_empty() {
             return Ok(());

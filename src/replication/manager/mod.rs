@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration, ReplicaDirectory, Topic as TopicImage};
 use klamm_protocol::Str;
-use klamm_protocol::mirror::MirrorState;
 use klamm_storage::{
     Log, LogCheckpoint, LogDirectories, LogDirectory, LogOptions, PlannedLog, Recovered, StorageError,
 };
@@ -24,7 +23,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
-use self::removal::{Absence, Removal, rename_as_stray, rename_without_topic_id};
+use self::removal::{Absence, Removal, Stray, rename_as_stray};
 use super::absent_logs::{is_given_up, log_created, log_emptied, may_be_in_offline_dir};
 use super::partition::Partition;
 use super::partition::context::ReplicaContext;
@@ -144,6 +143,9 @@ impl Partitions {
             }
             return;
         };
+        if planned.topic_id().is_ok_and(|it| it.is_some_and(|it| it != partition.topic_id())) {
+            return rename_as_stray(planned, Absence::NoPartition);
+        }
         let now_ms = self.clock.now_ms();
         if *planned.directory().path() == **partition.directory() {
             if let Err(error) = planned.rename_for_delete(random::id(), now_ms) {
@@ -151,8 +153,7 @@ impl Partitions {
             }
             return;
         }
-        let options = LogOptions::new(&partition.config(), config.producer_id_expiration_ms);
-        match planned.open(options, now_ms) {
+        match planned.open(options_of(partition, config), now_ms) {
             Ok((future, _)) => drop(partition.begin_move(future)),
             Err(error) => {
                 error!(partition = %id, "cannot continue the move to another log directory: {error}");
@@ -168,7 +169,7 @@ impl Partitions {
         directory: &LogDirectory,
         config: &BrokerConfig,
     ) -> Result<(), StorageError> {
-        let options = LogOptions::new(&partition.config(), config.producer_id_expiration_ms);
+        let options = options_of(partition, config);
         let id = partition.id().clone();
         let topic_id = partition.topic_id();
         let now_ms = self.clock.now_ms();
@@ -408,6 +409,7 @@ impl Partitions {
         let found = Mutex::new(BTreeMap::new());
         let refusal = Mutex::new(None::<StorageError>);
         let recoveries = Mutex::new(Recoveries::default());
+        let strays = Mutex::new(Vec::new());
         let begun = self.clock.elapsed();
         for_each_parallel(planned, threads, 8, |planned| {
             let id = planned.partition().clone();
@@ -417,7 +419,7 @@ impl Partitions {
                     recoveries.lock().note(directory.path(), recovered);
                 }
             };
-            match self.open_one(image, config, settings, planned, note) {
+            match self.open_one(image, config, settings, planned, note, &strays) {
                 Some(Ok(partition)) => drop(found.lock().insert(id, Slot::Online(partition))),
                 Some(Err(error)) if error.no_space().is_some() => *refusal.lock() = Some(error),
                 Some(Err(error)) => {
@@ -427,6 +429,7 @@ impl Partitions {
                 None => {}
             }
         });
+        self.set_aside(strays.into_inner());
         if let Some(error) = refusal.into_inner() {
             return Err(error);
         }
@@ -438,7 +441,7 @@ impl Partitions {
         Ok(found.into_inner())
     }
 
-    /// Opens a log on disk; `None` if it is not assigned to this broker.
+    /// Opens a log on disk; `None` if it is not assigned to this broker. It is then added to `strays`.
     fn open_one(
         &self,
         image: &Image,
@@ -446,6 +449,7 @@ impl Partitions {
         settings: &Settings,
         planned: PlannedLog,
         note: impl FnOnce(&Recovered),
+        strays: &Mutex<Vec<(PlannedLog, Stray)>>,
     ) -> Option<Result<Arc<Partition>, StorageError>> {
         let id = planned.partition().clone();
         let owner = match planned.topic_id() {
@@ -453,7 +457,7 @@ impl Partitions {
             Ok(None) if planned.is_untouched().unwrap_or(true) => image.topic(id.topic.as_str()),
             // No flush has covered its batches, and they may be those of a deleted topic of the same name.
             Ok(None) => {
-                rename_without_topic_id(planned);
+                strays.lock().push((planned, Stray::WithoutTopicId));
                 return None;
             }
             Err(error) => return Some(Err(error)),
@@ -464,15 +468,11 @@ impl Partitions {
                 planned.ignore();
                 return None;
             }
-            rename_as_stray(planned, Absence::of(owned.is_some()));
+            strays.lock().push((planned, Stray::Unassigned(Absence::of(owned.is_some()))));
             return None;
         };
         let settings = settings.get(&topic.id).cloned().unwrap_or_default();
-        let options = LogOptions::new(&settings, config.producer_id_expiration_ms);
-        let owns_transactions =
-            matches!(registration.mirror_state(), MirrorState::Ordinary | MirrorState::Promoted);
-        let options =
-            LogOptions { is_replicated: registration.replicas.len() > 1, owns_transactions, ..options };
+        let options = LogOptions::new(&settings, registration.assignment(), config.producer_id_expiration_ms);
         let opened = planned.open(options, self.clock.now_ms()).and_then(|(mut log, recovered)| {
             note(&recovered);
             log_recovery(&id, &recovered);
@@ -546,15 +546,14 @@ impl Partitions {
         self.put_without(next, &gone);
         // These replicas were reassigned to other brokers.
         if !gone.is_empty() {
-            for partition in &gone {
+            self.discard_all(gone.iter().map(|partition| {
                 let absence = Absence::of(topic.partitions.contains_key(&partition.id().partition));
                 if self.may_have_only_copy(partition, before, topic) {
-                    self.discard(partition, Removal::RenameAsStray, absence);
+                    (partition, Removal::RenameAsStray, absence)
                 } else {
-                    self.discard(partition, removal, absence);
+                    (partition, removal, absence)
                 }
-            }
-            self.directories.sync_entries();
+            }));
         }
     }
 
@@ -576,7 +575,7 @@ impl Partitions {
         settings: &Arc<TopicConfig>,
         config: &BrokerConfig,
     ) -> Slot {
-        let options = LogOptions::new(settings, config.producer_id_expiration_ms);
+        let options = LogOptions::new(settings, registration.assignment(), config.producer_id_expiration_ms);
         let assigned = registration.directory_of(self.node.0);
         let is_usable =
             |it: &Arc<LogDirectory>| it.health().failure().is_none() && !self.directories.is_cordoned(it);
@@ -618,8 +617,11 @@ impl Partitions {
 
     fn set_config(&self, image: &Image, config: &BrokerConfig, topic: &TopicImage) {
         let settings = Arc::new(self.settings_of(image, config, &topic.name));
-        let options = LogOptions::new(&settings, config.producer_id_expiration_ms);
         for partition in self.topic_by_id(topic.id).iter().flat_map(|topic| topic.online_partitions()) {
+            let assignment =
+                topic.partitions.get(&partition.id().partition).map(PartitionRegistration::assignment);
+            let options =
+                LogOptions::new(&settings, assignment.unwrap_or_default(), config.producer_id_expiration_ms);
             partition.set_config(Arc::clone(&settings), options);
         }
     }
@@ -635,6 +637,12 @@ impl Partitions {
         }
         settings
     }
+}
+
+/// The settings for another log of `partition`.
+fn options_of(partition: &Partition, config: &BrokerConfig) -> LogOptions {
+    let assignment = partition.peek_log(|log| log.options().assignment);
+    LogOptions::new(&partition.config(), assignment, config.producer_id_expiration_ms)
 }
 
 /// Warns about a topic's invalid configs, except those that `before` already had.

@@ -40,7 +40,29 @@ impl Absence {
     }
 }
 
+/// Why a log that was found at the start is not opened.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Stray {
+    Unassigned(Absence),
+    WithoutTopicId,
+}
+
 impl Partitions {
+    pub(super) fn set_aside(&self, strays: Vec<(PlannedLog, Stray)>) {
+        // Otherwise each of them would replace the checkpoints by itself.
+        for directory in self.directories.log_dirs() {
+            let own = strays.iter().filter(|(planned, _)| Arc::ptr_eq(planned.directory(), directory));
+            // The guarded disk has already recorded and logged a failure.
+            let _ = directory.forget(&Vec::from_iter(own.map(|(planned, _)| planned.partition().clone())));
+        }
+        for (planned, stray) in strays {
+            match stray {
+                Stray::Unassigned(absence) => rename_as_stray(planned, absence),
+                Stray::WithoutTopicId => rename_without_topic_id(planned),
+            }
+        }
+    }
+
     /// Deletes a log that is no longer served: the old log after a move, or the future log of a canceled one.
     pub fn remove_log(&self, log: &mut Log) -> Result<(), StorageError> {
         self.directories.delete_log(log, random::id(), self.clock.now_ms())
@@ -61,11 +83,8 @@ impl Partitions {
         let Some(removed) = removed else { return };
         // This ends all of their flushes at once.
         removed.online_partitions().for_each(|partition| partition.set_deleted());
-        removed
-            .online_partitions()
-            .for_each(|partition| self.discard(partition, removal, Absence::NoPartition));
+        self.discard_all(removed.online_partitions().map(|it| (it, removal, Absence::NoPartition)));
         self.context.removed_traffic().forget(removed.id);
-        self.directories.sync_entries();
     }
 
     /// Whether a replica that has moved away may have committed records that a leader elected without it lacks.
@@ -91,8 +110,24 @@ impl Partitions {
         })
     }
 
-    /// Gives up a replica that was removed from the map.
-    pub(super) fn discard(&self, partition: &Arc<Partition>, removal: Removal, absence: Absence) {
+    /// Durably gives up replicas that were removed from the map.
+    pub(super) fn discard_all<'a>(
+        &self,
+        partitions: impl Iterator<Item = (&'a Arc<Partition>, Removal, Absence)>,
+    ) {
+        let mut strays = Vec::new();
+        for (partition, removal, absence) in partitions {
+            if self.discard(partition, removal, absence) == Removal::RenameAsStray {
+                strays.push(partition.id().clone());
+            }
+        }
+        self.directories.sync_entries();
+        self.directories.forget(&strays);
+    }
+
+    /// Returns what has become of its log.
+    fn discard(&self, partition: &Arc<Partition>, removal: Removal, absence: Absence) -> Removal {
+        let mut done = Removal::Delete;
         partition.set_deleted();
         self.changed.lock().push(Arc::clone(partition));
         let removed = partition.with_log_exclusive(|log| match removal {
@@ -101,6 +136,7 @@ impl Partitions {
             }
             Removal::Delete | Removal::RenameAsStray => {
                 log_stray(partition.id(), absence, self.directories.rename_as_stray(log, random::id()));
+                done = Removal::RenameAsStray;
                 Ok(())
             }
         });
@@ -108,6 +144,7 @@ impl Partitions {
         if let Err(error) = removed.and(future) {
             error!(partition = %partition.id(), "cannot delete the log: {error}");
         }
+        done
     }
 }
 
@@ -139,7 +176,7 @@ pub(super) fn rename_as_stray(planned: PlannedLog, absence: Absence) {
 }
 
 /// For a log with batches whose `partition.metadata` is missing or damaged.
-pub(super) fn rename_without_topic_id(planned: PlannedLog) {
+fn rename_without_topic_id(planned: PlannedLog) {
     const WHY: &str = "partition.metadata is missing or damaged, so the log may be that of an earlier topic";
     let id = planned.partition().clone();
     match planned.rename_as_stray(random::id()) {

@@ -318,7 +318,7 @@ impl Partition {
             self.follow_mirror(&mut locked, registration);
             locked.missed_elections = registration.elections_missed_by(node.0);
         }
-        if registration.replicas.len() > 1
+        if registration.assignment().is_replicated()
             && let Err(error) = locked.log.start_gap_checkpoint()
         {
             // The log directory is offline, and has logged why.

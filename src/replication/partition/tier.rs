@@ -15,7 +15,7 @@ impl PartitionState {
     pub(super) fn must_compare_with_tier(&self, registration: &PartitionRegistration) -> bool {
         self.log.is_tiered()
             && registration.leader_recovery_state == LeaderRecoveryState::Recovering
-            && (registration.replicas.len() > 1 || self.log.log_end_offset().0 == 0)
+            && (registration.assignment().is_replicated() || self.log.log_end_offset().0 == 0)
     }
 }
 

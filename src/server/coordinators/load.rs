@@ -113,11 +113,13 @@ fn load<S: Shard>(slot: &Arc<Slot<S>>) {
         }
         Err(error) if error.is_damage() => {
             let id = slot.partition.id();
-            let replicas =
-                slot.core.image().partition(id.topic.as_str(), id.partition).map(|it| it.replicas.len());
+            let is_replicated = slot
+                .core
+                .image()
+                .partition(id.topic.as_str(), id.partition)
+                .is_some_and(|it| it.assignment().is_replicated());
             let folder = slot.partition.directory().join(id.to_string());
-            let advice =
-                advice(Loss::Records, &Place::of_partition(&folder, Role::of(replicas > Some(1), false)));
+            let advice = advice(Loss::Records, &Place::of_partition(&folder, Role::of(is_replicated, false)));
             error!(partition = %id, "cannot load {}: {error}. Stop the node. {advice}", S::WHAT);
             // With NOT_COORDINATOR, clients would look for another coordinator forever.
             slot.failed(ErrorCode::UnknownServerError);

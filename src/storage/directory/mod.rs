@@ -6,6 +6,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
+use std::slice;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -364,8 +365,8 @@ impl LogDirectory {
         self.context.checkpoints.write(&*self.context.disk, &Checkpoint::ALL, points)
     }
 
-    /// Removes the stale checkpoint entries of logs that are about to be created, with one write instead of one per
-    /// log.
+    /// Removes the checkpoint entries of logs that are about to be created, or are set aside, with one write instead of one
+    /// per log.
     pub fn forget(&self, partitions: &[TopicPartition]) -> Result<(), StorageError> {
         self.context.checkpoints.forget(&*self.context.disk, partitions)
     }
@@ -510,7 +511,13 @@ impl PlannedLog {
     }
 
     /// Renames the directory to `…-stray`, for a partition that is not assigned to this broker under this topic id.
+    ///
+    /// Its checkpoint entries go first. After a crash, they would show a loss in the next log of its name.
     pub fn rename_as_stray(self, unique: Uuid) -> Result<PathBuf, StorageError> {
+        // Beside a future log, they may be those of the current one.
+        if !self.is_future {
+            self.directory.forget(slice::from_ref(&self.partition))?;
+        }
         self.rename_to(&dir_name_for_stray(&self.partition, unique))
     }
 

@@ -216,7 +216,7 @@ impl Log {
             aborted,
             aborts_unconfirmed_to: self.aborts_unconfirmed_to(),
             last_records: last_records.collect(),
-            is_replica: self.is_replica() || self.options.is_replicated,
+            is_replica: self.is_replica() || self.options.assignment.is_replicated(),
             abort: Arc::clone(&abort),
         };
         self.cleaning = Arc::downgrade(&abort);

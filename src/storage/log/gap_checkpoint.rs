@@ -28,7 +28,7 @@ impl Log {
         Ok(())
     }
 
-    /// Whether other brokers have the partition too. Unlike `LogOptions::is_replicated`, this also holds for a new log.
+    /// Whether other brokers have the partition too, or had it. Unlike `LogOptions::assignment`, this follows a reassignment at once.
     pub(super) fn is_replica(&self) -> bool {
         self.gap_checkpoint.is_some()
     }

@@ -199,7 +199,7 @@ impl Log {
         } else if self.log_start_offset < self.local_log_start_offset {
             self.advance_log_start(self.local_log_start_offset);
         }
-        if options.flush_messages > 1 || options.is_replicated {
+        if options.flush_messages > 1 || options.assignment.is_replicated() {
             // A failure has taken the directory offline.
             let _ = self.withdraw_synced_markers();
         }

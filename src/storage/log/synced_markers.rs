@@ -11,7 +11,10 @@ use crate::log_files::SYNCED_MARKERS_FILE;
 impl Log {
     /// Precedes the write of a transaction's batch, whose sync then covers the file's name.
     pub(super) fn promise_synced_markers(&mut self) -> Result<(), StorageError> {
-        if self.has_synced_markers || self.options.flush_messages > 1 || self.options.is_replicated {
+        if self.has_synced_markers
+            || self.options.flush_messages > 1
+            || self.options.assignment.is_replicated()
+        {
             return Ok(());
         }
         let path = self.location.named(SYNCED_MARKERS_FILE);

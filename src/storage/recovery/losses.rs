@@ -15,7 +15,7 @@ use crate::damage::{Damage, DamageKind, describe_offsets};
 use crate::disk::replace_file;
 use crate::error::StorageError;
 use crate::fillers::{MarkerBatch, fill_offsets};
-use crate::gaps::{CleanupPolicy, CompactionState, GapDetector, GapVerdict, State, missing_at_start};
+use crate::gaps::{CompactionState, GapDetector, GapVerdict, State, missing_at_start};
 use crate::log_files::{LogLocation, Suffix};
 use crate::options::LogOptions;
 use crate::segment::Segment;
@@ -58,11 +58,10 @@ pub(crate) fn is_loss(
         return false;
     }
     let state = CompactionState {
-        policy: if options.compact { CleanupPolicy::Compact } else { CleanupPolicy::Delete },
+        situation: options.situation(&location.dir),
         cleaner_point,
         // No other process changes the files, but the cleaner point may date from before a crash.
         directory: State::Unclean,
-        is_single_node: !options.is_replicated,
     };
     let files = PartitionFiles::at(location);
     let verdict = GapDetector::new(&files, state).and_then(|mut detector| detector.judge(gap));
@@ -74,7 +73,7 @@ pub(crate) fn is_loss(
 pub(super) fn lost_start(loader: &LogLoader<'_>, loaded: &LoadedLog, files: &Files) -> Option<LostStart> {
     let location = loader.location;
     let checkpointed = loader.hints.log_start_offset;
-    let is_all_local = loader.is_partition() && loader.options.tiering == Tiering::Off;
+    let is_all_local = loader.situation.is_partition() && loader.options.tiering == Tiering::Off;
     let (_, first_epoch) = loaded.epochs.entries().first().filter(|_| is_all_local)?;
     let lost = missing_at_start(loaded.log_start_offset, Some(*first_epoch), checkpointed)?;
     if files.deleted.first().is_some_and(|base| *base <= lost.start) {
@@ -112,7 +111,7 @@ pub(super) fn sort_out_orphans(
         let next_orphan = files.orphans.range(base.next()..).next().copied().unwrap_or(Offset(i64::MAX));
         let is_lost = loaded.segments.get(slot).is_some_and(|next| next.base.min(next_orphan) > start)
             && gap_start <= base
-            && loader.is_partition();
+            && loader.situation.is_partition();
         if !is_lost {
             remove_indexes(location, base)?;
             continue;
@@ -179,7 +178,7 @@ pub(super) fn log_missing_end(loader: &LogLoader<'_>, loaded: &LoadedLog, files:
     }
     let loss = if is_filled { Loss::Replaced } else { Loss::of_batches_in(&location.dir) };
     let advice = advice(loss, &place_of(loader));
-    let remedy = if loader.options.is_replicated {
+    let remedy = if loader.situation.is_replicated() {
         "They are fetched again if another replica is the leader".to_owned()
     } else if is_filled {
         format!("The torn batch is truncated, and new records get later offsets. {advice}")
@@ -205,7 +204,9 @@ fn skips_lost_offsets(loader: &LogLoader<'_>, loaded: &LoadedLog) -> bool {
     // If the high watermark checkpoint agrees with the log, the recovery point is what is wrong.
     let is_contradicted = hints.clean && hints.high_watermark == Some(end);
     let is_plausible = !is_contradicted && hints.recovery_point < Offset(i64::MAX / 2);
-    end.max(loaded.log_start_offset) < hints.recovery_point && is_plausible && loader.is_sole_log()
+    end.max(loaded.log_start_offset) < hints.recovery_point
+        && is_plausible
+        && loader.situation.may_have_no_other_replica()
 }
 
 /// The offsets above the recovery point that an only replica had reached, and has lost.
@@ -214,7 +215,7 @@ fn lost_unsynced(loader: &LogLoader<'_>, loaded: &LoadedLog) -> Option<Range<Off
         loaded.log_end_offset.max(loader.hints.recovery_point).max(loaded.log_start_offset)..loader.reached;
     // No segment could hold more, so such a checkpoint is corrupt.
     let is_plausible = lost.end - loaded.log_end_offset <= i64::from(i32::MAX);
-    (!lost.is_empty() && is_plausible && loader.is_sole_log()).then_some(lost)
+    (!lost.is_empty() && is_plausible && loader.situation.may_have_no_other_replica()).then_some(lost)
 }
 
 /// Whether recovery truncated a partial batch from the last segment, and no synced batch is known to have followed it.

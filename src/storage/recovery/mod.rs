@@ -12,11 +12,12 @@
 //!    sync would write them.
 //! 5. The leader epoch cache and the producer state are rebuilt to match.
 //!
-//! An unreplicated log loses no intact batch. Damage below the recovery point, which no crash explains, is logged and
-//! left in place if batches follow it; truncated bytes are saved in `.kept` files. The same applies to changed bytes in
-//! a sealed segment above the recovery point, unless a power failure could have caused them. An unreplicated log that
-//! ends below the offset that it [had reached](crate::log_end) continues there, so that no offset is reused. A replica is truncated at any
-//! damage and fetches the rest again, but saves the intact batches, which the other replicas may have lost.
+//! What happens at damage depends on the log's [`Situation`]. In an unreplicated log, damage below the recovery point, which no
+//! crash explains, is logged and left in place if batches follow it. The same applies to changed bytes in a sealed segment above
+//! the recovery point, unless a power failure could have caused them. At other damage the log is cut, and the rest is saved in
+//! `.kept` files, with its intact batches. An unreplicated log that then ends below the offset that it
+//! [had reached](crate::log_end) continues there, so that no offset is reused. A replica is truncated at any damage and fetches
+//! the rest again, but saves the intact batches, which the other replicas may have lost.
 
 mod files;
 mod losses;
@@ -31,7 +32,7 @@ use std::ops::Range;
 pub(crate) use files::remove_indexes;
 use files::{Files, list_files};
 use klamm_config::Tiering;
-use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, Uuid};
+use klamm_types::{LeaderEpoch, Offset, Uuid};
 pub(crate) use losses::{KnownLosses, LostStart, is_loss};
 use replay::find_first_epochs;
 pub(crate) use replay::{close_stale_transactions, replay_producers, visit_batches};
@@ -43,6 +44,7 @@ use super::checkpoint::{PARTITION_METADATA_FILE, parse_partition_metadata};
 use super::deletions::DeletionQueue;
 use super::disk::read_small;
 use super::error::StorageError;
+use super::gaps::State;
 use super::kept::rename_to_kept;
 use super::leader_epochs::LeaderEpochs;
 use super::log_end::Checkpointed;
@@ -50,11 +52,11 @@ use super::log_files::{LogLocation, Suffix};
 use super::mirror_checkpoint::MirrorCheckpoint;
 use super::options::LogOptions;
 use super::outcomes::TransactionOutcomes;
-use super::partition_dir::{DirKind, PartitionDir};
 use super::producer_state::ProducerStateManager;
 use super::recovery_snapshot::RecoverySnapshot;
 use super::scan::LOOKUP_WINDOW;
 use super::segment::{RecoveryRules, Segment};
+use super::situation::Situation;
 use super::time_ranges::discard_stale;
 use super::transaction_index::AbortedTransaction;
 
@@ -204,11 +206,13 @@ pub(super) fn load(
     let hints = &OpenHints { recovery_point: hints.recovery_point.max(synced_to), ..*hints };
     let unsynced_from = unsynced_from.max(synced_to);
     let outcomes = OnceCell::new();
-    let reached = reached_offset(location, options, hints);
+    let situation = options.situation(&location.dir);
+    let reached = reached_offset(location, situation, hints);
     let loader = LogLoader {
         location,
         deletions,
         options,
+        situation,
         hints,
         reached,
         unsynced_from,
@@ -242,15 +246,13 @@ fn update_epochs(
     Ok(())
 }
 
-fn reached_offset(location: &LogLocation, options: &LogOptions, hints: &OpenHints) -> Offset {
+fn reached_offset(location: &LogLocation, situation: Situation, hints: &OpenHints) -> Offset {
     let checkpointed = Checkpointed {
-        is_clean: hints.clean,
+        directory: if hints.clean { State::Clean } else { State::Unclean },
         recovery_point: Some(hints.recovery_point).filter(|point| *point > Offset::ZERO),
         high_watermark: hints.high_watermark,
-        // A copy gets the rest from its source.
-        is_only_replica: !options.is_replicated && options.owns_transactions,
     };
-    checkpointed.reached_offset(&location.disk, &location.dir)
+    checkpointed.reached_offset(situation, &location.disk, &location.dir)
 }
 
 /// If the start of a tiered log is in doubt, it is too low: a higher one would delete records in the tier (KAFKA-15351), whose
@@ -270,6 +272,7 @@ struct LogLoader<'a> {
     location: &'a LogLocation,
     deletions: &'a DeletionQueue,
     options: &'a LogOptions,
+    situation: Situation,
     hints: &'a OpenHints,
     /// The log has lost records if it ends before this offset.
     reached: Offset,
@@ -337,25 +340,11 @@ impl LogLoader<'_> {
     /// Whether the log continues after a gap that no checkpoint explains.
     fn keeps_unexplained_gaps(&self, loaded: &LoadedLog) -> bool {
         // A future log copies the rest again from the current one.
-        let is_future =
-            PartitionDir::parse(&self.location.dir).is_some_and(|dir| dir.kind == DirKind::Future);
-        if !self.options.compact || is_future {
+        if !self.options.compact || self.situation.is_future() {
             return false;
         }
         // The only replica cannot fetch the rest again. Without a gap checkpoint, another program may have left the gap.
-        !self.options.is_replicated || loaded.gap_checkpoint.is_none()
-    }
-
-    /// Whether this is the only replica of a regular partition. The metadata log and future logs must have no gaps;
-    /// their owners fetch what is missing.
-    fn is_sole_log(&self) -> bool {
-        !self.options.is_replicated && self.is_partition()
-    }
-
-    /// Whether this is the current log of a regular partition.
-    fn is_partition(&self) -> bool {
-        PartitionDir::parse(&self.location.dir)
-            .is_some_and(|dir| dir.kind == DirKind::Current && dir.partition.topic.as_str() != METADATA_TOPIC)
+        !self.situation.is_replicated() || loaded.gap_checkpoint.is_none()
     }
 
     /// After a clean shutdown, trusts the segments and loads the producer state from its snapshot.
@@ -446,7 +435,7 @@ impl LogLoader<'_> {
     /// then unsynced.
     fn recheck_from(&self, loaded: &LoadedLog) -> Offset {
         let point = self.hints.recovery_point;
-        if self.is_partition() && !self.hints.clean && point > loaded.log_start_offset {
+        if self.situation.is_partition() && !self.hints.clean && point > loaded.log_start_offset {
             point.previous()
         } else {
             point
@@ -480,7 +469,7 @@ impl LogLoader<'_> {
         let base = loaded.segments[slot].base;
         let end = loaded.log_end_offset;
         // An unreplicated log continues past a flushed segment that overlaps the previous one.
-        let is_tolerated = base < self.synced_to() && !self.options.is_replicated;
+        let is_tolerated = base < self.synced_to() && !self.situation.is_replicated();
         if base < end && !is_tolerated {
             return Some(format!(
                 "the segment at {base} begins before {end}, the end of the previous segment"
@@ -517,10 +506,10 @@ impl LogLoader<'_> {
             synced_to: self.synced_to(),
             end: segments.get(slot + 1).map(|next| next.base),
             clean_end: self.hints.clean.then_some(self.hints.recovery_point),
-            is_only_copy: !self.options.is_replicated,
-            saves_intact_batches: self.is_partition(),
+            is_replicated: self.situation.is_replicated(),
+            saves_intact_batches: self.situation.is_partition(),
             saves_cut_bytes: self.options.saves_cut_bytes,
-            tolerates_gaps: self.is_sole_log(),
+            tolerates_gaps: self.situation.may_have_no_other_replica(),
             unsynced_from: self.unsynced_from,
         };
         let base = segments[slot].base;
@@ -598,7 +587,7 @@ impl LogLoader<'_> {
 
     /// Saves segments as `.kept` files before they are dropped, except those of a quorum's metadata log.
     fn save_segments(&self, segments: &[Segment]) -> Result<(), StorageError> {
-        if self.options.is_replicated && !self.is_partition() {
+        if self.situation.is_replicated() && !self.situation.is_partition() {
             return Ok(());
         }
         for segment in segments.iter().filter(|segment| segment.size > 0) {

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_config::Tiering;
 use klamm_types::Offset;
 use tracing::subscriber::{NoSubscriber, with_default};
 
@@ -12,6 +13,7 @@ use crate::disk::{Disk, OverlayDisk};
 use crate::error::StorageError;
 use crate::log_files::LogLocation;
 use crate::options::LogOptions;
+use crate::situation::{CleanupPolicy, Situation};
 
 /// A log as the next recovery will leave it.
 #[derive(Debug)]
@@ -22,19 +24,21 @@ pub struct RecoveryPreview {
     pub cut_offset: Offset,
 }
 
-/// Runs the recovery of an only replica on `host`, without changing a file.
+/// Runs the recovery of the log in `dir` on `host`, without changing a file.
 pub fn preview_recovery(
     host: &Arc<dyn Disk>,
     dir: &Path,
-    options: LogOptions,
+    situation: Situation,
     hints: OpenHints,
 ) -> Result<RecoveryPreview, StorageError> {
     let disk: Arc<dyn Disk> = OverlayDisk::for_reader(Arc::clone(host));
     let options = LogOptions {
-        owns_transactions: true,
+        assignment: situation.assignment(),
+        compact: situation.policy() == CleanupPolicy::Compact,
+        tiering: if situation.is_tiered() { Tiering::On } else { Tiering::Off },
         saves_cut_bytes: false,
         producer_id_expiration_ms: i64::MAX,
-        ..options
+        ..LogOptions::default()
     };
     let location = LogLocation::new(Arc::clone(&disk), dir, &options);
     let recover = || load(&location, &DeletionQueue::default(), &options, &hints, Offset(i64::MAX), 0);

@@ -74,7 +74,7 @@ fn outcomes<'a>(
 
 /// Call this before records are discarded. A replica fetches them again, with their markers.
 pub(super) fn examine(loader: &LogLoader<'_>, producers: &ProducerStateManager) -> Result<(), StorageError> {
-    if loader.is_sole_log() {
+    if loader.situation.may_have_no_other_replica() {
         outcomes(loader, producers)?;
     }
     Ok(())
@@ -153,7 +153,8 @@ pub(super) fn markers_after_truncation(
     loader: &LogLoader<'_>,
     loaded: &LoadedLog,
 ) -> Result<Vec<MarkerBatch>, StorageError> {
-    if loader.outcomes.get().is_none() || !loader.options.owns_transactions || !loader.is_sole_log() {
+    // A copy gets a lost marker from its source.
+    if loader.outcomes.get().is_none() || !loader.situation.is_only_replica() {
         return Ok(Vec::new());
     }
     let LostMarkers { proven: mut markers, unknown } = lost_markers(loader, loaded)?;

@@ -37,8 +37,8 @@ pub(crate) struct RecoveryRules {
     pub(crate) end: Option<Offset>,
     /// The log end offset at the clean shutdown, if there was one.
     pub(crate) clean_end: Option<Offset>,
-    /// No other broker has the records that are truncated here.
-    pub(crate) is_only_copy: bool,
+    /// The records that are truncated here are fetched again.
+    pub(crate) is_replicated: bool,
     /// A replica saves the intact batches that it truncates, because the other replicas may have lost them.
     pub(crate) saves_intact_batches: bool,
     /// False in a preview for readers.
@@ -52,7 +52,7 @@ pub(crate) struct RecoveryRules {
 impl RecoveryRules {
     /// Whether the log continues at `offset` despite damage before it.
     pub(crate) fn continues_at(&self, offset: Offset) -> bool {
-        self.is_only_copy && offset <= self.synced_to
+        !self.is_replicated && offset <= self.synced_to
     }
 }
 
@@ -207,7 +207,7 @@ impl Segment {
         let path = location.file(self.base, Suffix::Log);
         let file = self.log_file(location)?;
         file.set_len(position).map_err(StorageError::io("truncate", &path))?;
-        if !rules.is_only_copy {
+        if rules.is_replicated {
             // Otherwise another power failure could bring removed batches back, among those that are fetched next.
             file.sync().map_err(StorageError::io("sync", &path))?;
         }
@@ -320,7 +320,7 @@ impl Segment {
             if is_complete && self.has_only_zeros_from(location, bad)? {
                 return Ok(None);
             }
-            if !rules.is_only_copy {
+            if rules.is_replicated {
                 if rules.saves_intact_batches && self.next_intact_batch(location, bad, expected)?.is_some() {
                     self.save_tail(location, bad, expected)?;
                 }

@@ -24,7 +24,6 @@ struct CheckedLog<'a> {
     log: &'a LogOutcome,
     was_clean: bool,
     was_repaired: bool,
-    is_only_replica: bool,
     /// An old entry may be what shows a segment from another partition, or a loss that the repair leaves, so all of them stay.
     keeps_entries: bool,
 }
@@ -40,7 +39,7 @@ impl CheckedLog<'_> {
 
     fn high_watermark(&self, old: Option<Offset>) -> Option<Offset> {
         let LogOutcome { start, end, .. } = *self.log;
-        if self.was_clean && self.is_only_replica {
+        if self.was_clean && self.log.situation.has_no_other_replica() {
             return Some(end);
         }
         old.or(self.was_clean.then_some(start)).map(|old| old.max(start).min(end))
@@ -68,7 +67,6 @@ fn checked_logs<'a>(
     findings: &[Finding],
     logs: &'a [LogOutcome],
     repaired: &BTreeSet<PathBuf>,
-    known: Option<&KnownMetadata>,
 ) -> Vec<CheckedLog<'a>> {
     let foreign = findings.iter().filter(|finding| finding.remedy == Remedy::ForeignSegment);
     let foreign: BTreeSet<&Path> = foreign.filter_map(|finding| finding.file.parent()).collect();
@@ -76,13 +74,11 @@ fn checked_logs<'a>(
     for log in logs.iter().filter(|log| log.kind == DirKind::Current) {
         let partition = log.partition.as_ref().filter(|partition| partition.topic.as_str() != METADATA_TOPIC);
         let Some(partition) = partition else { continue };
-        let registered = known.and_then(|known| known.partition(partition));
         current.push(CheckedLog {
             partition,
             log,
             was_clean,
             was_repaired: repaired.contains(&log.dir),
-            is_only_replica: registered.is_some_and(|registered| registered.assigned.len() == 1),
             keeps_entries: foreign.contains(&*log.dir)
                 || log.losses.are_left_to_replicas
                 || (log.is_tiered && log.first_base.is_none()),
@@ -101,7 +97,7 @@ pub fn repair_checkpoints(
     repaired: &BTreeSet<PathBuf>,
     known: Option<&KnownMetadata>,
 ) -> Result<Vec<RepairAction>, StorageError> {
-    let current = checked_logs(was_clean, findings, logs, repaired, known);
+    let current = checked_logs(was_clean, findings, logs, repaired);
     let files: [(&str, &Offsets, NewEntry<'_>); 4] = [
         (RECOVERY_POINT_FILE, &info.recovery_points, CheckedLog::recovery_point),
         (HIGH_WATERMARK_FILE, &info.high_watermarks, CheckedLog::high_watermark),

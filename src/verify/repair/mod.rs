@@ -40,7 +40,7 @@ use klamm_storage::time_ranges::{INDEXED_BYTES_MIN, LogId, TimeRangeIndex};
 use klamm_storage::{
     DirKind, Log, LogDirContext, LogOptions, OpenHints, PartitionDir, StorageError, Tiering, time_ranges,
 };
-use klamm_types::{METADATA_TOPIC, Offset, TopicPartition, plural};
+use klamm_types::{Assignment, METADATA_TOPIC, Offset, TopicPartition, plural};
 
 pub use self::checkpoints::repair_checkpoints;
 pub use self::copy::{Lack, LogCopy, MatchedCopy, RepairTarget, Taken};
@@ -132,8 +132,7 @@ pub fn repair_partition(
         producer_id_expiration_ms: i64::MAX,
         compact: true,
         tiering: if log.is_tiered { Tiering::On } else { Tiering::Off },
-        owns_transactions: log.is_only_copy
-            && !dir.parent().is_some_and(|directory| Marker::exists(&**disk, directory)),
+        assignment: assignment_for(&**disk, log),
         ..LogOptions::default()
     };
     let context = LogDirContext::new(Arc::clone(disk));
@@ -163,6 +162,17 @@ pub fn repair_partition(
         ));
     }
     Ok(PartitionRepair { done, undecided })
+}
+
+/// Recovery is to keep the batches after damage, also in a replica. It may write markers only into an only replica, which a backup
+/// is not.
+fn assignment_for(disk: &dyn Disk, log: &LogOutcome) -> Assignment {
+    let is_backup = || log.dir.parent().is_some_and(|directory| Marker::exists(disk, directory));
+    if log.situation.is_only_replica() && !is_backup() {
+        Assignment::OnlyReplica
+    } else {
+        Assignment::Unknown
+    }
 }
 
 /// Makes recovery read the whole log.

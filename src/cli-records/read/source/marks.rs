@@ -106,10 +106,7 @@ impl Source {
     /// Whether this is a directory whose log of the partition may be behind that of another replica.
     pub(crate) fn is_one_replica_of(&self, partition: &TopicPartition) -> bool {
         let Self::Directory { directory, .. } = self else { return false };
-        let topic = directory.image().and_then(|image| image.topic(partition.topic.as_str()));
-        topic
-            .and_then(|topic| topic.partitions.get(&partition.partition))
-            .is_some_and(|it| it.replicas.len() > 1)
+        directory.situation(partition).is_replicated()
     }
 
     /// The offsets after the last records, also after those that a consumer does not see yet.

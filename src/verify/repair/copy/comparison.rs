@@ -125,7 +125,7 @@ impl Difference {
     /// Whether the log with the older epoch has missed a change of leader.
     fn is_uncommitted_tail(&self, target: &RepairTarget) -> bool {
         let Some(own_epoch) = self.own_epoch else { return false };
-        let may_be_own_tail = target.is_replica && target.high_watermark <= Some(self.offset);
+        let may_be_own_tail = target.is_replicated && target.high_watermark <= Some(self.offset);
         self.other_epoch < own_epoch || (own_epoch < self.other_epoch && may_be_own_tail)
     }
 }

@@ -65,7 +65,7 @@ impl Holes {
             epoch: None,
             compacted_end: target.compaction.cleaner_point.unwrap_or_default(),
             is_compacted: target.compaction.is_compacted()
-                || target.compaction.policy == CleanupPolicy::Unknown,
+                || target.compaction.situation.policy() == CleanupPolicy::Unknown,
         };
         let files = PartitionFiles::new(Arc::clone(&target.disk), &target.dir);
         for (slot, segment) in target.segments.iter().enumerate() {

@@ -153,7 +153,7 @@ impl<'a> Search<'a> {
             })?;
             offset = end;
         }
-        if target.is_replica {
+        if target.is_replicated {
             let is_unproven =
                 |hole: &&Hole| !hole.markers.is_empty() && hole.offsets.start < self.found.unproven_end;
             self.found

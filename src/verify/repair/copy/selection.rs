@@ -36,7 +36,7 @@ impl MatchedCopy {
             return Ok(Verdict::Take(intact.bytes.clone()));
         }
         // A replica can fetch the right records. For an only replica, a certain loss is worse than a key that may return.
-        if self.target.is_replica && part.offsets.start < ahead.unproven_end {
+        if self.target.is_replicated && part.offsets.start < ahead.unproven_end {
             return Ok(Verdict::Lacking(Lack::MayBeDeleted));
         }
         if ahead.left_holes.contains(&hole.offsets.start) {
@@ -65,7 +65,7 @@ impl MatchedCopy {
                 return Some(Lack::OtherEpoch);
             }
             // An emptied marker has no outcome. A replica does better to fetch the whole log again.
-            if self.is_compacted_further(hole, part) && (header.is_control() || self.target.is_replica) {
+            if self.is_compacted_further(hole, part) && (header.is_control() || self.target.is_replicated) {
                 return Some(Lack::Compacted);
             }
         }
@@ -81,7 +81,7 @@ impl MatchedCopy {
     fn is_in_two_holes(&self, part: &Part) -> bool {
         let ends = self.holes.at(part.offsets.start).zip(self.holes.at(part.offsets.end.previous()));
         let Some((first, last)) = ends else { return false };
-        first.segment == last.segment && first.is_repaired != last.is_repaired && !self.target.is_replica
+        first.segment == last.segment && first.is_repaired != last.is_repaired && !self.target.is_replicated
     }
 
     pub(super) fn is_compacted(&self) -> bool {

@@ -14,7 +14,7 @@ use klamm_types::{LeaderEpoch, METADATA_TOPIC, Offset, TopicPartition, Uuid};
 
 use super::LogCopy;
 use super::parts::Parts;
-use crate::info::{DirectoryInfo, KnownMetadata, compaction_state};
+use crate::info::{DirectoryInfo, KnownMetadata, compaction_state, situation_of};
 use crate::losses::Losses;
 use crate::outcome::LogOutcome;
 
@@ -42,7 +42,7 @@ pub struct RepairTarget {
     /// The partition's leader epoch in the metadata log.
     pub leader_epoch: Option<LeaderEpoch>,
     /// Other replicas can supply what it lacks.
-    pub is_replica: bool,
+    pub is_replicated: bool,
     pub(super) segments: Vec<SegmentFile>,
     pub(super) losses: Losses,
     pub(super) compaction: CompactionState,
@@ -69,6 +69,7 @@ impl RepairTarget {
         // The lists of a backup describe only the batches that its runs have copied.
         let is_backup = Marker::is_unopened_in(&**disk, info.path());
         let registered = known.and_then(|known| known.partition(partition));
+        let situation = situation_of(partition, DirKind::Current, known);
         Some(Self {
             disk: Arc::clone(disk),
             topic_id: topic.map(|topic| topic.id).or_else(|| stored_topic_id(disk, &dir)),
@@ -83,10 +84,10 @@ impl RepairTarget {
             has_holes: true,
             high_watermark,
             leader_epoch: registered.map(|registered| registered.leader_epoch),
-            is_replica: registered.is_some_and(|registered| registered.assigned.len() > 1),
+            is_replicated: situation.is_replicated(),
             segments: Vec::new(),
             losses: Losses::default(),
-            compaction: compaction_state(Some(partition), Some(info), known),
+            compaction: compaction_state(situation, Some(partition), Some(info)),
         })
     }
 
@@ -114,9 +115,9 @@ impl RepairTarget {
         }
         target.has_holes = !target.losses.offsets.is_empty() || log.counts.fillers > 0;
         // After a crash, a replica fetches the rest of its log from the leader.
-        target.may_continue &= !target.is_replica;
+        target.may_continue &= !target.is_replicated;
         target.segments.clone_from(&log.segments);
-        if log.is_only_copy && !Marker::is_unopened_in(&**disk, info.path()) {
+        if log.situation.has_no_other_replica() && !Marker::is_unopened_in(&**disk, info.path()) {
             target.note_restart();
             target.cluster_id = info.meta.as_ref().and_then(|meta| meta.cluster_id.clone());
         }

@@ -25,6 +25,7 @@ mod settings;
 mod share_groups;
 mod share_states;
 mod sole_voter;
+mod strays;
 mod transactions;
 mod wrong_nodes;
 

@@ -16,6 +16,7 @@ mod modes;
 mod privacy;
 mod renames;
 mod running_writers;
+mod situations;
 mod stress;
 mod suspension;
 mod syncs;

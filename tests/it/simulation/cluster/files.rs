@@ -16,7 +16,7 @@ use klamm_storage::journal::Retirement;
 use klamm_storage::{Checkpoint, Disk, Log, LogDirectory, LogOptions};
 use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
 use klamm_test_support::simulation::{count, count_if};
-use klamm_types::{LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
+use klamm_types::{Assignment, LeaderEpoch, Offset, TopicName, TopicPartition, Uuid};
 
 use super::flaw::Flaw;
 use super::replica::Record;
@@ -65,7 +65,7 @@ impl Files {
             recovery_step_ms: 0,
             burst_bytes: 0,
             compact: partition == 0,
-            is_replicated: true,
+            assignment: Assignment::Replicated,
             flush_messages: if scenario.is_durable { 1 } else { i64::MAX },
             file_delete_delay_ms: 0,
             ..LogOptions::default()

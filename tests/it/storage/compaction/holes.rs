@@ -6,7 +6,7 @@ use klamm_record::{Codec, ProducerState};
 use klamm_storage::disk::{Access, read_small};
 use klamm_storage::{AppendOrigin, Disk as _, FlushKind, Log, LogDirContext, LogOptions, OpenHints};
 use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
-use klamm_types::{Offset, ProducerEpoch, ProducerId, Uuid};
+use klamm_types::{Assignment, Offset, ProducerEpoch, ProducerId, Uuid};
 
 use super::world::{
     Entry, START_MS, append, batch, clean_with, create, id, last_values, limits, marker, names, open,
@@ -15,7 +15,8 @@ use super::world::{
 
 /// The cleaner merges no segments of this size, so it leaves gaps between them.
 fn options(is_replicated: bool) -> LogOptions {
-    LogOptions { is_replicated, segment_bytes: 120, ..super::crash::options() }
+    let assignment = if is_replicated { Assignment::Replicated } else { Assignment::Unknown };
+    LogOptions { assignment, segment_bytes: 120, ..super::crash::options() }
 }
 
 fn new_replica() -> (Arc<FaultyDisk>, Log) {

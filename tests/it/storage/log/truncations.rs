@@ -7,7 +7,7 @@ use klamm_record::{BatchBuilder, Compression};
 use klamm_storage::disk::DiskSpace;
 use klamm_storage::{AppendOrigin, Disk as _, Log, LogDirContext, LogOptions, OpenHints, StorageError};
 use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
-use klamm_types::{LeaderEpoch, Offset, TopicPartition};
+use klamm_types::{Assignment, LeaderEpoch, Offset, TopicPartition};
 
 const DIR: &str = "/t-0";
 const SEGMENT: &str = "/t-0/00000000000000000000.log";
@@ -19,7 +19,7 @@ fn open(disk: &Arc<FaultyDisk>) -> Log {
 fn try_open(disk: &Arc<FaultyDisk>) -> Result<Log, StorageError> {
     let context = LogDirContext::new(Arc::<FaultyDisk>::clone(disk));
     let id = TopicPartition::from_dir_name("t-0").unwrap();
-    let options = LogOptions { is_replicated: true, ..LogOptions::default() };
+    let options = LogOptions { assignment: Assignment::Replicated, ..LogOptions::default() };
     Log::open(&context, Path::new(DIR), id, options, OpenHints::default(), 0).map(|(log, _)| log)
 }
 

@@ -13,8 +13,8 @@ use klamm_copier::{
     Bounds, Checkpoint, Cut, CutCause, Description, Gap, Group, GroupKind, GroupOffset, LastBatch,
     PartitionReport, Report, Run, Target as _, Topic,
 };
-use klamm_log_reader::DirectoryReader;
 use klamm_log_reader::backup::Backup;
+use klamm_log_reader::{DirectoryReader, Situation};
 use klamm_node::{NodeOptions, RunningNode};
 use klamm_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use klamm_protocol::messages::init_producer_id_request::InitProducerIdRequest;
@@ -239,7 +239,7 @@ fn records(disk: &Arc<FaultyDisk>) -> anyhow::Result<BTreeMap<String, Vec<BatchH
     for directory in
         reader.dirs()?.iter().filter(|directory| !directory.partition.topic.as_str().starts_with("__"))
     {
-        let Some(log) = reader.log(&directory.partition)? else { continue };
+        let Some(log) = reader.log(&directory.partition, Situation::UNKNOWN)? else { continue };
         let mut cursor = log.cursor(log.log_start_offset()?);
         let mut headers = Vec::new();
         while let Some(bytes) = cursor.read(1 << 20, Offset(i64::MAX))? {
@@ -414,7 +414,8 @@ fn daily_runs_leave_few_segments_of_group_offsets() {
         runtime.block_on(source.back_up(&disk)).unwrap();
     }
     let reader = DirectoryReader::open(disk, Path::new(DIR)).unwrap();
-    assert!(reader.log(&partition("__consumer_offsets")).unwrap().unwrap().segments().unwrap().len() <= 3);
+    let log = reader.log(&partition("__consumer_offsets"), Situation::BACKUP).unwrap().unwrap();
+    assert!(log.segments().unwrap().len() <= 3);
 }
 
 #[test]

@@ -112,7 +112,7 @@ impl Run {
 
     /// `leader` has been elected in the partition's epoch as it is now.
     fn assume(&self, name: &str, leader: i32) {
-        let is_alone = leader == OWN && !self.setup.options.is_replicated;
+        let is_alone = leader == OWN && !self.setup.options.assignment.is_replicated();
         let registration = PartitionRegistration {
             replicas: if is_alone { vec![OWN] } else { vec![OWN, OTHER] },
             isr: vec![leader],

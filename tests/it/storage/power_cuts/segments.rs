@@ -9,7 +9,7 @@ use klamm_storage::{
     AppendOrigin, Disk as _, Log, LogDirContext, LogOptions, OpenHints, RemotePart, Tiering,
 };
 use klamm_test_support::faulty_disk::{FaultyDisk, Survival};
-use klamm_types::{LeaderEpoch, Offset, Uuid};
+use klamm_types::{Assignment, LeaderEpoch, Offset, Uuid};
 
 use super::run::partition;
 use crate::support::in_process::batch;
@@ -20,7 +20,7 @@ const DIR: &str = "/d/t-0";
 
 fn replica() -> LogOptions {
     LogOptions {
-        is_replicated: true,
+        assignment: Assignment::Replicated,
         index_interval_bytes: 1,
         segment_index_bytes: 240,
         ..LogOptions::default()
@@ -148,7 +148,7 @@ fn the_segments_that_recovery_drops_do_not_return() {
 
 #[test]
 fn the_segment_before_a_lost_end_is_durable_before_the_empty_batches() {
-    let options = LogOptions { is_replicated: false, owns_transactions: true, ..replica() };
+    let options = LogOptions { assignment: Assignment::OnlyReplica, ..replica() };
     let (disk, mut log) = flushed(options, ".");
     write(&mut log, "..");
     drop(log);

@@ -2,6 +2,7 @@
 
 use klamm_storage::journal::Retirement;
 use klamm_storage::{Checkpoint, LogOptions};
+use klamm_types::Assignment;
 
 use super::journal;
 use super::run::{Run, Setup};
@@ -72,7 +73,7 @@ pub fn setup_of(name: &str) -> Setup {
         "append, each flushed" => setup.options.flush_messages = 1,
         "a compacted replica's rolls that no flush follows" => {
             setup.options.compact = true;
-            setup.options.is_replicated = true;
+            setup.options.assignment = Assignment::Replicated;
         }
         "preallocated acknowledgements" | "a journal's preallocated acknowledgements" => {
             setup.options.preallocate = true;
@@ -485,8 +486,8 @@ pub fn draw_setup(random: &mut Random) -> Setup {
     setup.options.index_interval_bytes = [1, 150, 4_096][random.below(3)];
     setup.options.preallocate = random.one_in(4);
     setup.options.flush_messages = if random.one_in(3) { 1 } else { i64::MAX };
-    setup.options.is_replicated = random.one_in(2);
-    setup.options.compact = setup.options.is_replicated && random.one_in(2);
+    setup.options.assignment = if random.one_in(2) { Assignment::Replicated } else { Assignment::Unknown };
+    setup.options.compact = setup.options.assignment.is_replicated() && random.one_in(2);
     setup
 }
 
