@@ -130,7 +130,7 @@ fn advice_if_unreachable(
 ) -> Option<String> {
     let answers = |check: &ConnectionCheck| match &check.end {
         Ok(arrival) => arrival.metadata.cluster_id == home.metadata.cluster_id,
-        Err(failed) => !matches!(failed.step, Step::Name | Step::Port),
+        Err(failed) => !matches!(failed.step, Step::Name | Step::Port | Step::Versions),
     };
     if checks.values().flatten().any(answers) {
         return None;

@@ -87,11 +87,11 @@ impl WireOptions {
     }
 
     /// Explains the failure of a connection's first request.
-    fn explain_silence(&self, peer: &str, error: Error) -> Error {
+    fn explain_silence(&self, peer: &str, error: &Error) -> Error {
         use io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
         let kind = error.downcast_ref().map(io::Error::kind);
         if !matches!(kind, Some(BrokenPipe | ConnectionReset | UnexpectedEof)) {
-            return error;
+            return self.advised(format!("{error:#}"));
         }
         let causes = self.client.connection_options().causes_of_closing();
         self.advised(format!("{peer} closed the connection before responding; {causes}"))
@@ -132,7 +132,7 @@ impl Wire {
         loop {
             match Self::attempt(address, options, timeout) {
                 Err(error) if error.is::<Postponed>() && began.elapsed() < timeout => {
-                    pause(Entry::pause_after_refusal());
+                    pause(Login::pause_after_refusal());
                 }
                 outcome => return outcome,
             }
@@ -155,7 +155,7 @@ impl Wire {
         let mut wire = Self { transport, peer, versions: BTreeMap::new(), next_correlation_id: 0 };
         // Every broker since 0.10 supports version 0.
         let response = wire.call_version(&ApiVersionsRequest::default(), 0);
-        let response = response.map_err(|error| options.explain_silence(&wire.peer, error))?;
+        let response = response.map_err(|error| options.explain_silence(&wire.peer, &error))?;
         BrokerError::check(response.error_code, || wire.peer.clone(), None)?;
         wire.versions =
             response.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();

@@ -643,7 +643,9 @@ impl Cluster {
         // The warning must come before the error, with which the command may end.
         if is_advertised
             && let Err(ClientError::Connection(
-                ConnectionError::Connect { .. } | ConnectionError::Disconnected { .. },
+                ConnectionError::Connect { .. }
+                | ConnectionError::Disconnected { .. }
+                | ConnectionError::TimedOut { .. },
             )) = opened
         {
             self.check_reachability(None).await;

@@ -162,8 +162,12 @@ impl Cluster {
             return None;
         }
         let others = advertised.iter().filter(|address| Some(*address) != misleading);
-        let (answering, reached) =
-            tokio::join!(self.first_answering(bootstrap.iter()), self.first_answering(others));
+        // A short limit also ends other waits of the command, and the warning must come before that.
+        let limit = options.reach_limit.time().unwrap_or(Duration::MAX);
+        let (answering, reached) = tokio::join!(
+            self.first_answering(bootstrap.iter(), PROBE_TIMEOUT),
+            self.first_answering(others, PROBE_TIMEOUT.min(limit / 5 * 2))
+        );
         let (Ok(answering), Err(error)) = (answering, reached) else { return None };
         if self.has_reached_a_broker() || is_advertised(&answering) {
             return None;
@@ -198,11 +202,12 @@ impl Cluster {
     async fn first_answering(
         &self,
         addresses: impl Iterator<Item = &Address>,
+        timeout: Duration,
     ) -> Result<Address, Option<ConnectionError>> {
         // A login can take long, and says nothing about the address.
         let options = ConnectionOptions {
             login: None,
-            connect_timeout: PROBE_TIMEOUT,
+            connect_timeout: timeout,
             ..self.options().connection_options()
         };
         let mut probes = JoinSet::new();

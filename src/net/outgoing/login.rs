@@ -20,8 +20,6 @@ use super::options::Login;
 /// Amazon MSK gives these reasons with the error code of a wrong password: for more new connections in a second than a broker
 /// takes, and for credentials that are about to expire.
 const PASSING_REFUSALS: [&str; 2] = ["too many connects", "session too short"];
-/// The pause after such a refusal is between one and two of these.
-const REFUSAL_PAUSE_MIN: Duration = Duration::from_millis(500);
 
 /// One SASL exchange, independent of the transport: SaslHandshake, then SaslAuthenticate until it is complete.
 #[derive(Debug)]
@@ -37,7 +35,7 @@ pub enum Entered {
     Not(SaslAuthenticateRequest),
     /// Authenticated, with the session lifetime if it is limited.
     For(Option<Duration>),
-    /// Refused for this reason, which passes. A new connection may try after [`Entry::pause_after_refusal`].
+    /// Refused for this reason, which passes. A new connection may try after [`Login::pause_after_refusal`].
     Postponed(String),
 }
 
@@ -48,11 +46,6 @@ impl Entry {
     pub fn begin(proof: &ClientCredentials) -> (Self, SaslHandshakeRequest) {
         let (exchange, first) = proof.begin(&random::nonce());
         (Self { exchange, first }, SaslHandshakeRequest { mechanism: proof.mechanism().name().into() })
-    }
-
-    /// It is random, so that connections that were refused together do not return together.
-    pub fn pause_after_refusal() -> Duration {
-        REFUSAL_PAUSE_MIN + REFUSAL_PAUSE_MIN * u32::from(random::bytes::<1>()[0]) / 256
     }
 
     /// The first SaslAuthenticate request, or why the broker rejects the mechanism.

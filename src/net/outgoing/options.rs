@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use klamm_security::client::ClientCredentials;
 use klamm_security::{Mechanism, jwt};
-use klamm_types::{Clock, SystemClock};
+use klamm_types::{Clock, SystemClock, random};
 
 use super::connect_to::ConnectTo;
 use super::expected::ExpectedNode;
@@ -14,6 +14,8 @@ use super::stream::RequestFilter;
 use super::token::{TokenError, TokenSource};
 use super::traffic::Traffic;
 use crate::tls::{DEAD_TUNNEL, TlsClient};
+
+const REFUSAL_PAUSE_MIN: Duration = Duration::from_millis(500);
 
 #[derive(Clone)]
 pub struct ConnectionOptions {
@@ -100,6 +102,11 @@ pub enum Login {
 }
 
 impl Login {
+    /// The pause after a refusal that passes. It is random, so that connections that were refused together do not return together.
+    pub fn pause_after_refusal() -> Duration {
+        REFUSAL_PAUSE_MIN + REFUSAL_PAUSE_MIN * u32::from(random::bytes::<1>()[0]) / 256
+    }
+
     pub fn mechanism(&self) -> Mechanism {
         match self {
             Self::By(proof) => proof.mechanism(),

@@ -36,8 +36,7 @@ pub use self::pending::{Pending, Written};
 use super::address::Address;
 use super::error::ConnectionError;
 use super::expected::{RoleErrors, api_versions_request};
-use super::login::Entry;
-use super::options::ConnectionOptions;
+use super::options::{ConnectionOptions, Login};
 use super::stream::{self, Dial, Dialed, Endpoint, ReadHalf, Target, WriteHalf};
 use super::versions::ApiVersions;
 use crate::tls::ConnectError;
@@ -133,7 +132,7 @@ impl Connection {
                 if !matches!(outcome, Err(ConnectionError::LoginPostponed { .. })) {
                     return outcome;
                 }
-                let pause = Entry::pause_after_refusal();
+                let pause = Login::pause_after_refusal();
                 // The next attempt needs time too, or its timeout would hide the refusal.
                 if options.clock.elapsed() + pause * 2 > deadline {
                     options.clock.wait_until(deadline.min(options.clock.elapsed() + pause)).await;
@@ -556,7 +555,8 @@ impl Shared {
         }
         // These have certainly not been processed.
         for waiting in held.into_iter().flatten().filter_map(|(_, waiting)| waiting) {
-            let source = Arc::new(io::Error::other(reason.clone()));
+            let source =
+                Arc::new(io::Error::other("the connection has ended during the renewal of its login"));
             let _ =
                 waiting.response.send(Err(ConnectionError::Connect { peer: Arc::clone(&self.peer), source }));
         }
