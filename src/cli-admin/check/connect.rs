@@ -191,6 +191,8 @@ fn evaluate(
             format!("{address} leads to another cluster, {other}")
         }
         Some(Err(FailedStep { step: Step::Name | Step::Port, why })) => at_address(&address, why),
+        // A dead tunnel, or another program, accepts connections too.
+        Some(Err(FailedStep { step: at @ Step::Versions, why })) => format!("{address}: {at}: {why}"),
         // The address is reachable, so the problem is not `advertised.listeners`.
         Some(Err(FailedStep { step: at, why })) => {
             return Finding::failed(step, format!("{address}: {at}: {why}"), None);

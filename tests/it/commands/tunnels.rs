@@ -145,6 +145,7 @@ fn a_port_that_accepts_and_closes_gets_the_warning_too() {
         let warning = Process::start(&mut command(&broker, line)).log_line();
         assert!(warning.contains("closes each connection, as a dead tunnel does; behind a"), "{warning}");
     }
+    assert!(advised(&run(&mut command(&broker, "check")).out).ends_with(broker.address()));
 }
 
 #[test]
