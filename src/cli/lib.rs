@@ -17,6 +17,7 @@ pub mod registry;
 mod reports;
 mod scripts;
 pub mod serve;
+mod thread_limit;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -41,7 +42,7 @@ use klamm_cli_monitor::{bench, metrics, top};
 use klamm_cli_records::{audit, consume, count, erase, get, pipe, produce, tail, work};
 use klamm_client::ClientError;
 use klamm_observe::printable;
-use klamm_storage::disk::{raise_open_files_limit, restore_open_files_limit};
+use klamm_storage::disk::{raise_open_files_limit, restore_open_files_limit, survive_file_size_limit};
 use klamm_types::TargetFlags;
 
 use crate::parsing::print_clap;
@@ -200,6 +201,8 @@ pub fn run(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     }
     target_of(&matches).set_for_process();
     raise_open_files_limit();
+    survive_file_size_limit();
+    thread_limit::exit_instead_of_panicking();
     klamm_net::credential_program::prepare_with(|program| {
         restore_open_files_limit(program);
         pause_bars();
@@ -272,9 +275,13 @@ fn report_error(error: &anyhow::Error, matches: &ArgMatches, output: &mut Output
         return output.verdict(Exit::Damage).into();
     }
     let is_no_broker = matches!(error.downcast_ref(), Some(ClientError::NoBroker { .. }));
-    let remedy =
-        if is_no_broker && takes_dir(matches) { "; '-d DIR' uses a log directory instead" } else { "" };
-    output.error(format_args!("{}{remedy}", in_one_line(error)));
+    let message = in_one_line(error);
+    let remedy = if is_no_broker && takes_dir(matches) {
+        "; '-d DIR' uses a log directory instead"
+    } else {
+        thread_limit::remedy_for(&message)
+    };
+    output.error(format_args!("{message}{remedy}"));
     if error.is::<BadFile>() { Exit::Usage.into() } else { Exit::Failed.into() }
 }
 

@@ -182,10 +182,10 @@ impl SnapshotJob {
         let part = self.dir.join(self.head.id.part_name(unique));
         let bytes = match self.write_part(&part) {
             // Only a failure is worth encoding the image again, so that the error names its size.
-            Err(error) if error.no_space().is_some() => {
-                let whole = Demand::of(self.size_bytes()?, Reserve::NearlyAll);
-                whole.check(&*self.disk, &self.dir).map_err(|lack| io(&part)(lack.into()))?;
-                Err(error)
+            Err(error) if let Some(first) = error.no_space() => {
+                let bytes = self.size_bytes()?;
+                let checked = Demand::of(bytes, Reserve::NearlyAll).check(&*self.disk, &self.dir);
+                Err(io(&part)(checked.err().unwrap_or(first.of_copy(bytes)).into()))
             }
             written => written,
         }?;

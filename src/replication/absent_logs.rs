@@ -40,6 +40,11 @@ pub(crate) fn is_given_up(
         || (is_in_absent_dir(directories, node, registration) && is_wiped(directories, node, registration))
 }
 
+/// Whether the last run had no log of the partition, as when that did not fit.
+pub(crate) fn was_never_created(directories: &LogDirectories, id: &TopicPartition) -> bool {
+    directories.failed().is_empty() && directories.log_dirs().all(|directory| directory.had_no_log(id))
+}
+
 /// Names the partitions that got an empty log at the start. Nothing may show whether they had one before.
 pub(crate) fn log_created(image: &Image, created: impl Iterator<Item = TopicPartition>) {
     let is_replicated = |id: &TopicPartition| {

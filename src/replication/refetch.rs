@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use klamm_record::batches;
 use klamm_storage::gaps::{is_filler, lacks_records};
-use klamm_storage::{Demand, Log, LogDirectory, Reserve, StorageError};
+use klamm_storage::{AppendError, Demand, Log, LogDirectory, Reserve, StorageError};
 use klamm_types::{LeaderEpoch, Offset, random};
 use klamm_workers::SyncException;
 use tracing::{error, info, warn};
@@ -114,10 +114,18 @@ impl Refetch {
             total_bytes_max: partition.peek_log(Log::size_bytes),
         })?;
         let segments = log.segment_count();
-        append_to(log, sent, self.leader_epoch, now_ms)?;
+        let total_bytes = partition.peek_log(Log::size_bytes).max(log.size_bytes());
+        append_to(log, sent, self.leader_epoch, now_ms).map_err(|error| match error {
+            PartitionError::Append(AppendError::Storage(error)) | PartitionError::Storage(error)
+                if error.no_space().is_some() =>
+            {
+                PartitionError::Storage(error.of_copy(total_bytes))
+            }
+            other => other,
+        })?;
         let has_caught_up = log.log_end_offset() >= sent.high_watermark;
         if has_caught_up || log.segment_count() > segments {
-            log.flush()?;
+            log.flush().map_err(|error| error.of_copy(total_bytes))?;
             log.limit_open_files();
         }
         if has_caught_up {

@@ -96,7 +96,7 @@ impl Partition {
         match &mut *self.future.lock() {
             Some(future) => {
                 self.context().touch();
-                future.flush()
+                future.flush().map_err(|error| error.of_copy(future.size_bytes()))
             }
             None => Ok(()),
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use klamm_protocol::Str;
+use klamm_storage::NoSpace;
 use klamm_types::{TopicName, Uuid};
 
 use super::partition::Partition;
@@ -22,6 +23,8 @@ pub(super) enum Slot {
     Missing,
     /// Its log directory has failed, or its log could not be opened.
     Offline,
+    /// Its log did not fit, and is tried again with each image.
+    NoSpace(NoSpace),
     Online(Arc<Partition>),
 }
 
@@ -30,13 +33,21 @@ impl Topic {
     pub fn partition(&self, index: i32) -> Option<&Arc<Partition>> {
         match self.slot(index)? {
             Slot::Online(partition) => Some(partition),
-            Slot::Missing | Slot::Offline => None,
+            Slot::Missing | Slot::Offline | Slot::NoSpace(_) => None,
         }
     }
 
     /// Whether the partition is assigned to this broker, but its log is unusable.
     pub fn is_offline(&self, index: i32) -> bool {
         matches!(self.slot(index), Some(Slot::Offline))
+    }
+
+    /// Why the partition has no log yet, if it waits for space.
+    pub fn lack_of_space(&self, index: i32) -> Option<NoSpace> {
+        match self.slot(index)? {
+            Slot::NoSpace(lack) => Some(*lack),
+            Slot::Missing | Slot::Offline | Slot::Online(_) => None,
+        }
     }
 
     pub(super) fn slot(&self, index: i32) -> Option<&Slot> {

@@ -5,12 +5,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::copy_space::{Demand, Reserve};
+use crate::copy_space::{Demand, NoSpace, Reserve};
 use crate::disk::{Access, Disk, DiskFile};
 
 const PIECE_BYTES: u64 = 1 << 20;
 
-/// Checks the space before each write. It is removed unless it is finished, so that a full disk gets its space back.
+/// Checks the space before each write, and reports a refused write or sync as [`NoSpace`] too. It is removed unless it is finished,
+/// so that a full disk gets its space back. In a log directory that is served, the guarded disk must know its name as that of a copy.
 #[derive(Debug)]
 pub struct CopyFile<'a> {
     disk: &'a dyn Disk,
@@ -26,7 +27,10 @@ impl<'a> CopyFile<'a> {
     pub fn create(disk: &'a dyn Disk, path: &Path, bytes_max: u64, reserve: Reserve) -> io::Result<Self> {
         let demand = Demand { reserve, written_bytes: 0, next_bytes: 0, total_bytes_max: bytes_max };
         demand.check(disk, folder_of(path))?;
-        let file = disk.open(path, Access::Replace)?;
+        let file = disk.open(path, Access::Replace).map_err(|error| {
+            NoSpace::of_creation(&error, disk, folder_of(path))
+                .map_or(error, |lack| lack.of_copy(bytes_max).into())
+        })?;
         Ok(Self { disk, path: path.to_owned(), file, demand, is_finished: false })
     }
 
@@ -52,7 +56,8 @@ impl<'a> CopyFile<'a> {
             return Ok(());
         }
         self.check(bytes.len() as u64)?;
-        self.file.write_at(&mut [IoSlice::new(bytes)], self.size_bytes())?;
+        let written = self.file.write_at(&mut [IoSlice::new(bytes)], self.size_bytes());
+        written.map_err(|error| Demand { next_bytes: bytes.len() as u64, ..self.demand }.explain(error))?;
         self.demand.written_bytes += bytes.len() as u64;
         Ok(())
     }
@@ -76,12 +81,12 @@ impl<'a> CopyFile<'a> {
     /// Appends zeros that take no space.
     pub(crate) fn append_hole(&mut self, bytes: u64) -> io::Result<()> {
         self.demand.written_bytes += bytes;
-        self.file.set_len(self.size_bytes())
+        self.file.set_len(self.size_bytes()).map_err(|error| self.demand.explain(error))
     }
 
     /// Syncs the file, and keeps it.
     pub fn finish(&mut self) -> io::Result<()> {
-        self.file.sync()?;
+        self.file.sync().map_err(|error| self.demand.explain(error))?;
         self.is_finished = true;
         Ok(())
     }

@@ -1,15 +1,25 @@
 //! The check of space that every copy or rewrite of stored data passes before it writes.
 //!
-//! A failed write takes a log directory offline, so such work must give up before the disk is full. Its size may be unknown, and
-//! other writers use the disk meanwhile, so it repeats the check for each piece.
+//! Such work gives up before the disk is full, so that it leaves room for the others. Its size may be unknown, and other writers use
+//! the disk meanwhile, so it repeats the check for each piece. `statvfs` shows no quota, so a refused write has the same meaning.
 
-use std::io;
 use std::path::Path;
+use std::{fmt, io};
 
 use klamm_types::ByteSize;
 use thiserror::Error;
 
-use crate::disk::{Disk, DiskFile, DiskSpace};
+use crate::disk::{Disk, DiskFile, DiskSpace, Shortage};
+
+/// The most that the lock file preallocates, which comes first when a quota has room again.
+pub(crate) const PREALLOCATED_BYTES_MAX: u64 = 8 << 20;
+/// For indexes, and for what a file system counts beside the bytes.
+const OVERHEAD_BYTES: u64 = 1 << 20;
+/// What a folder and its small files take.
+pub(crate) const NEW_LOG_BYTES: u64 = 32 << 10;
+/// Half of the free inodes may go to the reserve, so messages ask for twice what is used.
+const INODES_PER_NODE: u64 = 50;
+const INODES_PER_LOG: u64 = 12;
 
 /// How much of the disk's [reserve](crate::reserved_space) a writer may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +69,19 @@ impl Demand {
 
     pub fn check(self, disk: &dyn Disk, dir: &Path) -> Result<(), NoSpace> {
         // If the free space is unknown, the write decides.
-        disk.space(dir).map_or(Ok(()), |space| self.check_against(space))
+        let Ok(space) = disk.space(dir) else { return Ok(()) };
+        self.check_against(space).map_err(|lack| match disk.shortage(dir) {
+            Shortage::Quota => {
+                NoSpace { kept_bytes: PREALLOCATED_BYTES_MAX, shortage: Shortage::Quota, ..lack }
+            }
+            shortage => NoSpace { shortage, ..lack },
+        })
+    }
+
+    /// Turns a refusal of this copy's write or sync into a [`NoSpace`] that names its size. Other errors stay as they are.
+    pub fn explain(self, error: io::Error) -> io::Error {
+        let bytes = self.total_bytes_max.max(self.written_bytes + self.next_bytes);
+        NoSpace::of_refusal(&error).map_or(error, |lack| lack.of_copy(bytes).into())
     }
 
     /// Like [`Self::check`], for a copy that is growing `file`.
@@ -85,36 +107,132 @@ impl Demand {
         }
         let needed_bytes = self.total_bytes_max.max(bytes);
         let kept_bytes = self.reserve.kept_bytes(space, needed_bytes);
-        Err(NoSpace { needed_bytes, is_exact: needed_bytes == bytes, kept_bytes, free_bytes })
+        let is_exact = needed_bytes == bytes;
+        Err(NoSpace { needed_bytes, is_exact, kept_bytes, free_bytes, shortage: Shortage::Bytes })
     }
 }
 
-/// A copy does not fit. Nothing has failed, so its directory stays online.
+/// A copy or a new log does not fit. Nothing has failed, so its directory stays online.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
-#[error(
-    "the copy {} {}, and {} must stay free, but the disk has only {} of free space; free another {}, or enlarge the disk",
-    if *is_exact { "needs" } else { "may need" },
-    ByteSize(*needed_bytes),
-    ByteSize(*kept_bytes),
-    ByteSize(*free_bytes),
-    ByteSize(self.missing_bytes())
-)]
 pub struct NoSpace {
+    /// 0 if a write was refused, and nobody has said how large the copy is.
     pub needed_bytes: u64,
     /// Otherwise the copy may turn out smaller.
     is_exact: bool,
     kept_bytes: u64,
-    /// Once the partial copy is removed.
+    /// Once the partial copy is removed. 0 if it is unknown.
     pub free_bytes: u64,
+    shortage: Shortage,
 }
 
 impl NoSpace {
+    pub(crate) fn refused(shortage: Shortage) -> Self {
+        Self { needed_bytes: 0, is_exact: false, kept_bytes: OVERHEAD_BYTES, free_bytes: 0, shortage }
+    }
+
+    /// What an error means on a file that is only a copy. `None` if it has nothing to do with space.
+    pub fn of_refusal(error: &io::Error) -> Option<Self> {
+        match error.kind() {
+            io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+                Some(Self::refused(Shortage::Refused))
+            }
+            io::ErrorKind::FileTooLarge => Some(Self::refused(Shortage::FileSize)),
+            _ => Self::in_error(error),
+        }
+    }
+
+    /// Like [`Self::of_refusal`], for the creation of a file or folder in `dir`.
+    pub(crate) fn of_creation(error: &io::Error, disk: &dyn Disk, dir: &Path) -> Option<Self> {
+        let lack = Self::of_refusal(error)?;
+        Some(match (lack.shortage, disk.shortage(dir)) {
+            (Shortage::Refused, Shortage::Inodes) => Self::refused(Shortage::Inodes),
+            (Shortage::Refused, _) => Self::refused(Shortage::RefusedFile),
+            _ => lack,
+        })
+    }
+
+    /// Adds the size of the copy to a refusal. What was written before it proves nothing, because it may not have been stored.
+    #[must_use]
+    pub fn of_copy(self, bytes_max: u64) -> Self {
+        if !self.is_refusal() {
+            return self;
+        }
+        Self { needed_bytes: bytes_max, kept_bytes: OVERHEAD_BYTES + bytes_max / 16, ..self }
+    }
+
+    /// Whether only another attempt shows that there is room again.
+    pub fn is_refusal(&self) -> bool {
+        matches!(self.shortage, Shortage::Refused | Shortage::RefusedFile | Shortage::FileSize)
+    }
+
     pub fn missing_bytes(&self) -> u64 {
         self.needed_bytes + self.kept_bytes - self.free_bytes
     }
 
     pub fn in_error(error: &io::Error) -> Option<Self> {
         error.get_ref()?.downcast_ref().copied()
+    }
+
+    /// What is short, without sizes or a remedy.
+    pub fn cause(&self) -> &'static str {
+        match self.shortage {
+            Shortage::Bytes => "the disk is full, except for its reserve",
+            Shortage::Inodes => "the disk is full: it has too few free inodes ('df -i')",
+            Shortage::Quota | Shortage::Refused => "the disk is full, or a quota is used up",
+            Shortage::RefusedFile => "the disk is full, or a quota of inodes or bytes is used up",
+            Shortage::FileSize => "a file has reached the limit of its size ('ulimit -f')",
+        }
+    }
+
+    /// The cause, and what lets `count` new logs be created and written.
+    pub fn for_new_logs(&self, count: usize) -> String {
+        let inodes = INODES_PER_NODE + INODES_PER_LOG * count as u64;
+        let own_bytes = NEW_LOG_BYTES * count as u64 + OVERHEAD_BYTES;
+        let under_quota = ByteSize(own_bytes + PREALLOCATED_BYTES_MAX);
+        let remedy = match self.shortage {
+            Shortage::Bytes => {
+                // A new log leaves half of the reserve, but records leave all of it.
+                let reserve_bytes = 2 * self.kept_bytes + self.kept_bytes.min(PREALLOCATED_BYTES_MAX);
+                let missing = ByteSize((own_bytes + reserve_bytes).saturating_sub(self.free_bytes));
+                format!("free another {missing}, or enlarge the disk")
+            }
+            Shortage::Inodes => format!("free {inodes} inodes by removing other files or topics"),
+            Shortage::Quota | Shortage::Refused => format!("free another {under_quota}, or raise the quota"),
+            Shortage::RefusedFile => format!("free {inodes} inodes and {under_quota}, or raise the quota"),
+            Shortage::FileSize => "raise that limit".to_owned(),
+        };
+        format!("{}; {remedy}", self.cause())
+    }
+}
+
+impl fmt::Display for NoSpace {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let needs = if self.is_exact { "needs" } else { "may need" };
+        let (needed, missing, cause) =
+            (ByteSize(self.needed_bytes), ByteSize(self.missing_bytes()), self.cause());
+        let inodes = INODES_PER_NODE + INODES_PER_LOG;
+        match self.shortage {
+            Shortage::Bytes => write!(
+                f,
+                "the copy {needs} {needed}, and {} must stay free, but the disk has only {} of free space; free another \
+                 {missing}, or enlarge the disk",
+                ByteSize(self.kept_bytes),
+                ByteSize(self.free_bytes)
+            ),
+            Shortage::Inodes => write!(f, "{cause}; free {inodes} inodes by removing other files or topics"),
+            Shortage::FileSize => write!(f, "{cause}; raise that limit"),
+            Shortage::RefusedFile => {
+                write!(f, "{cause}; free {inodes} inodes and {missing}, or raise the quota")
+            }
+            Shortage::Quota | Shortage::Refused if self.needed_bytes == 0 => {
+                write!(f, "{cause}; free some space, or raise the quota")
+            }
+            Shortage::Quota | Shortage::Refused => write!(
+                f,
+                "the copy {needs} {needed}, but the disk or a quota has run out of free space; free another {missing}, or raise \
+                 the quota"
+            ),
+        }
     }
 }
 
@@ -147,6 +265,18 @@ mod tests {
         assert_eq!(largest(100), [28, 48, 68, 84, 96]);
         assert_eq!(largest(32), [0, 16, 0, 16, 28], "a follower that has used its half can compact");
         assert!(Demand::of(0, NearlyAll).check_against(space(0)).is_err(), "an empty file needs an inode");
+    }
+
+    #[test]
+    fn a_refusal_asks_for_the_whole_copy() {
+        let demand =
+            Demand { written_bytes: 10 * MIB, next_bytes: MIB, ..Demand::of(32 * MIB, Reserve::Most) };
+        let message = demand.explain(io::ErrorKind::QuotaExceeded.into()).to_string();
+        assert!(
+            message.starts_with("the copy may need 32MiB") && message.contains("free another 35MiB"),
+            "{message}"
+        );
+        assert_eq!(NoSpace::in_error(&demand.explain(io::ErrorKind::NotFound.into())), None);
     }
 
     #[test]

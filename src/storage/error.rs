@@ -19,6 +19,14 @@ pub struct DirectoryOffline {
     pub why: String,
 }
 
+impl DirectoryOffline {
+    /// Whether the first failure was ENOSPC or EDQUOT.
+    pub fn is_for_lack_of_space(&self) -> bool {
+        let text_of = |number| io::Error::from_raw_os_error(number).to_string();
+        [nix::libc::ENOSPC, nix::libc::EDQUOT].into_iter().any(|number| self.why.ends_with(&text_of(number)))
+    }
+}
+
 #[derive(Debug, Error)]
 pub enum StorageError {
     #[error("{action} {}: {source}{}", path.display(), disk_full_hint(source))]
@@ -54,12 +62,17 @@ pub(crate) fn is_out_of_space(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// The remedy to append to an ENOSPC or EDQUOT error; empty for other errors.
+/// The remedy to append to an ENOSPC, EDQUOT or EFBIG error; empty for other errors.
 pub fn disk_full_hint(error: &io::Error) -> &'static str {
-    if is_out_of_space(error) {
-        ": free a few MiB there and restart; then topics can be deleted and records trimmed"
-    } else {
-        ""
+    match error.kind() {
+        io::ErrorKind::StorageFull => {
+            ": free a few MiB there, or some inodes if 'df -i' shows none, and restart; then topics can be deleted and records trimmed"
+        }
+        io::ErrorKind::QuotaExceeded => {
+            ": free a few MiB there and some inodes, or raise the quota, and restart; then topics can be deleted and records trimmed"
+        }
+        io::ErrorKind::FileTooLarge => ": raise the limit of a file's size ('ulimit -f'), and restart",
+        _ => "",
     }
 }
 
@@ -78,6 +91,17 @@ impl StorageError {
         match self {
             Self::Io { source, .. } => NoSpace::in_error(source),
             _ => None,
+        }
+    }
+
+    /// Adds the size of the copy, if one of its writes was refused.
+    #[must_use]
+    pub fn of_copy(self, bytes_max: u64) -> Self {
+        match (self.no_space(), self) {
+            (Some(lack), Self::Io { action, path, .. }) => {
+                Self::Io { action, path, source: lack.of_copy(bytes_max).into() }
+            }
+            (_, other) => other,
         }
     }
 

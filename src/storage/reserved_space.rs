@@ -7,6 +7,8 @@
 //! Other programs can fill the disk too. Part of the reserve is therefore preallocated beyond the end of the lock file,
 //! which still reads as empty. A write that finds the disk full takes from it what it needs. The lock holds a reserve of
 //! inodes too.
+//!
+//! `statvfs` shows no quota. While the lock file cannot get its part back, the disk counts as full, whatever `statvfs` says.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -14,6 +16,7 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use super::copy_space::PREALLOCATED_BYTES_MAX;
 use super::disk::{DiskLock, DiskSpace};
 use super::error::is_out_of_space;
 
@@ -21,8 +24,8 @@ use super::error::is_out_of_space;
 const RESERVED_BYTES_MAX: u64 = 64 << 20;
 /// A small disk reserves 1/16 of its size.
 const RESERVED_DIVISOR: u64 = 16;
-/// Half of the reserve is preallocated, up to this limit.
-const PREALLOCATED_BYTES_MAX: u64 = 8 << 20;
+/// With less room under a quota, a start does not settle for a smaller preallocation.
+const SHARED_BYTES_MIN: u64 = 1 << 20;
 /// The longest time for which a check of the free space is trusted.
 const CHECK_INTERVAL_MS: u64 = 20;
 const PAGE_BYTES: u64 = 4_096;
@@ -55,6 +58,7 @@ impl DiskSpace {
     }
 }
 
+/// Half of the reserve, up to a limit.
 fn preallocated_bytes(space: DiskSpace) -> u64 {
     (space.reserved_bytes() / 2).min(PREALLOCATED_BYTES_MAX)
 }
@@ -77,14 +81,29 @@ impl Preallocation {
         !is_out_of_space(&error)
     }
 
-    /// A binary search. What it leaves is lost to the next start, so it is exact to a page.
-    fn take_what_fits(&self) {
+    /// A binary search. What it leaves is lost to the next start, so it is exact to a page. Returns what it holds.
+    fn take_what_fits(&self) -> u64 {
         let (mut held, mut step) = (0, self.bytes.next_power_of_two());
         while step >= PAGE_BYTES {
             if held + step <= self.bytes && self.set(held + step) {
                 held += step;
             }
             step /= 2;
+        }
+        held
+    }
+
+    /// Takes all of it at a start. If a quota has room, but not that much, records get half of the room. What an earlier run
+    /// has held stays held.
+    fn begin(&mut self, earlier_bytes: u64) {
+        if self.refill() {
+            return;
+        }
+        let fitting_bytes = self.take_what_fits();
+        if fitting_bytes >= earlier_bytes + SHARED_BYTES_MIN {
+            self.bytes = earlier_bytes.max(fitting_bytes / 2);
+            self.set(0);
+            self.refill();
         }
     }
 
@@ -109,15 +128,21 @@ impl SpaceBudget {
     /// Preallocates part of the reserve. If space is too short, keeps what an earlier run has left, and returns `false`.
     pub(super) fn preallocate(&self, lock: &Arc<dyn DiskLock>, space: DiskSpace) -> bool {
         let bytes = preallocated_bytes(space);
+        let mut preallocation = Preallocation { lock: Arc::downgrade(lock), bytes, is_whole: false };
         // Leave the same amount again for what the startup writes.
-        let has_space = space.usable_bytes > 2 * bytes;
-        let preallocation = Preallocation { lock: Arc::downgrade(lock), bytes, is_whole: has_space };
-        if has_space {
-            preallocation.set(bytes);
+        if space.usable_bytes > 2 * bytes {
+            preallocation.begin(lock.reserved_bytes());
         }
+        let is_whole = preallocation.is_whole;
         *self.preallocation.lock() = Some(preallocation);
         lock.reserve_inodes();
-        has_space
+        is_whole
+    }
+
+    /// Whether the preallocation is refused, although `space` has room for it.
+    pub(super) fn is_over_quota(&self, space: DiskSpace) -> bool {
+        let mut preallocation = self.preallocation.lock();
+        preallocation.as_mut().is_some_and(|it| space.usable_bytes > 2 * it.bytes && !it.refill())
     }
 
     pub(super) fn reserve_inodes(&self) {
@@ -128,13 +153,13 @@ impl SpaceBudget {
         }
     }
 
-    /// Runs `write`. If that is refused for lack of space, releases the preallocation and runs it once more. Records are then
-    /// rejected until the preallocation is whole again. `write` must be repeatable, which a sync is not.
-    pub(super) fn with_reserve<T>(&self, mut write: impl FnMut() -> io::Result<T>) -> io::Result<T> {
-        let error = match write() {
-            Err(error) if is_out_of_space(&error) => error,
-            outcome => return outcome,
-        };
+    /// Releases the preallocation, and runs `write` once more, which was refused with `error`. Records are then rejected until
+    /// the preallocation is whole again. `write` must be repeatable, which a sync is not.
+    pub(super) fn with_reserve<T>(
+        &self,
+        error: io::Error,
+        mut write: impl FnMut() -> io::Result<T>,
+    ) -> io::Result<T> {
         let Some(preallocation) = &mut *self.preallocation.lock() else { return Err(error) };
         self.left.store(0, Ordering::Relaxed);
         while preallocation.lock.upgrade().is_some_and(|lock| lock.release_inode()) {
@@ -182,7 +207,7 @@ impl SpaceBudget {
                     usable_bytes,
                     "the disk is full: records are rejected until space is freed; delete topics (klamm topics delete), \
                      trim records (klamm offsets trim), set a retention ({}), enlarge the disk or, in a cluster, move \
-                     partitions to other brokers (klamm reassign); 'df -i' shows whether it lacks inodes",
+                     partitions to other brokers (klamm reassign); 'df -i' shows whether it lacks inodes, and a quota has the same effect",
                     klamm_types::suggest!("configs set broker log.retention.ms=7d --execute")
                 );
             } else {
@@ -244,6 +269,21 @@ mod tests {
             *self.held.lock() = bytes;
             Ok(())
         }
+
+        fn reserved_bytes(&self) -> u64 {
+            *self.held.lock()
+        }
+    }
+
+    #[test]
+    fn a_start_under_a_quota_shares_new_room_with_records_but_nothing_that_was_held() {
+        let lock = Arc::new(Lock { room: (4 * MIB).into(), held: 0.into() });
+        let start = || SpaceBudget::default().preallocate(&(Arc::clone(&lock) as _), space(100).unwrap());
+        assert!(start() && start());
+        assert_eq!(*lock.held.lock(), 2 * MIB);
+        *lock.room.lock() = 2 * MIB;
+        assert!(!start());
+        assert_eq!(*lock.held.lock(), 2 * MIB);
     }
 
     #[test]
@@ -258,7 +298,7 @@ mod tests {
             *lock.room.lock() -= MIB;
             Ok(())
         };
-        budget.with_reserve(write).unwrap();
+        budget.with_reserve(write().unwrap_err(), write).unwrap();
         assert_eq!(*lock.held.lock(), 4 * MIB);
         assert!(!budget.preallocate(&(Arc::clone(&lock) as _), space(0).unwrap()));
         assert_eq!(*lock.held.lock(), 4 * MIB, "a start on the full disk keeps it");

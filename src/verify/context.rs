@@ -63,10 +63,11 @@ impl Context {
         self.segments.get(slot + 1).map(|segment| segment.base)
     }
 
-    /// Whether startup skips recovery of the segment: it was completely flushed, or the shutdown was clean.
+    /// Whether startup skips recovery of the segment: it ends before the recovery point, or the shutdown was clean. The indexes of
+    /// one that ends there are rebuilt in place, so a kill can leave them incomplete.
     pub(super) fn is_flushed(&self, slot: usize) -> bool {
         let flushed = self.recovery_point.unwrap_or(Offset::ZERO);
-        self.state == State::Clean || self.next_base(slot).is_some_and(|next| next <= flushed)
+        self.state == State::Clean || self.next_base(slot).is_some_and(|next| next < flushed)
     }
 
     /// The severity of a wrong index entry. Recovery rebuilds the indexes of the segments that it scans, but a copy is

@@ -116,14 +116,16 @@ impl DirectoryListing {
         files.into_iter().flatten().any(|offsets| offsets.contains_key(partition))
     }
 
-    /// Whether a stop during the creation of the partition cannot explain that it is missing.
+    /// Whether neither a stop nor a full disk at the creation of the partition can explain that it is missing.
     fn has_had(&self, missing: &Missing) -> bool {
         let partition = &missing.partition;
         if self.lacks_checkpoints {
             return true;
         }
         if self.info.state() == State::Clean {
-            return missing.has_changed || self.lists(partition);
+            // A clean shutdown lists every log that it has.
+            let has_lists = self.info.recovery_points.is_some() && self.info.high_watermarks.is_some();
+            return self.lists(partition) || (missing.has_changed && !has_lists);
         }
         // After a crash the checkpoints may still list a deleted topic of the same name.
         let was_deleted =
@@ -404,6 +406,7 @@ impl<'a> CrossCheck<'a> {
         const LOST: &str = "name a copy with --from before the next start, which refuses to begin or creates an empty folder";
         const COPY: &str =
             "the next start creates it, and fetches the records if another replica is the leader";
+        const CREATE: &str = "the next start that has room creates it";
         let Some(known) = self.known else { return };
         let locations = self.node.locations();
         let claimed = self.node.claimed();
@@ -427,6 +430,15 @@ impl<'a> CrossCheck<'a> {
                 "no other broker has its records".to_owned()
             };
             let path = one.path().join(partition.to_string());
+            let was_made = one.has_had(&missing);
+            if !was_made && one.info.state() == State::Clean && !one.emptied.contains(&path) {
+                let what = "the node had not created this partition when it stopped, as on a full disk";
+                self.push(
+                    one,
+                    Finding::damage(path, what, Remedy::Manual(CREATE)).with_severity(Severity::Note),
+                );
+                continue;
+            }
             let state = if one.emptied.contains(&path) {
                 "has no segment"
             } else {
@@ -434,7 +446,6 @@ impl<'a> CrossCheck<'a> {
             };
             let what =
                 format!("the metadata log assigns the partition here, but its folder {state}: {elsewhere}");
-            let was_made = one.has_had(&missing);
             let severity = if was_made { Severity::Damage } else { Severity::Note };
             // Somebody may have moved the folder to a disk that is not named, and empty batches would hide a tier's records.
             let broker = one.node_id().and_then(|id| known.brokers.get(&id));

@@ -18,13 +18,17 @@ pub fn for_each_parallel<T: Send>(
     }
     let queue = Mutex::new(VecDeque::from(items));
     let next = || queue.lock().pop_front();
+    let work = || {
+        while let Some(item) = next() {
+            action(item);
+        }
+    };
     thread::scope(|scope| {
         for _ in 0..threads {
-            scope.spawn(|| {
-                while let Some(item) = next() {
-                    action(item);
-                }
-            });
+            // At the limit on processes, this thread does the work.
+            if thread::Builder::new().spawn_scoped(scope, work).is_err() {
+                return work();
+            }
         }
     });
 }

@@ -232,8 +232,12 @@ async fn wait(
                 MoveState::Abandoned => {
                     failed = true;
                     let Move { partition, broker, directory } = &each;
-                    let cause = lack_of_space(&each, &dirs)
-                        .map_or_else(|| format!("see the log of broker {broker}"), |lack| lack.to_string());
+                    let cause = match lack_of_space(&each, &dirs) {
+                        Some(lack) => lack.to_string(),
+                        None => format!(
+                            "see the log of broker {broker}. If a quota has refused the copy, that log says how much to free"
+                        ),
+                    };
                     output.error(format_args!("{partition} is no longer moving to {directory}: {cause}"));
                 }
             }

@@ -2,6 +2,7 @@
 
 pub(crate) mod privacy;
 mod release;
+mod space;
 mod status;
 
 use std::path::{Path, PathBuf};
@@ -260,7 +261,18 @@ async fn back_up(
     }
     let source =
         Arc::new(BackupSource::new(origin, &selection, &catalog, tier).reading_losses(args.keep.is_some()));
-    let copied = copying::copy(source, &mut target, &options, args.copy.json, metrics, output).await;
+    let mut wait = space::Wait::default();
+    let copied = loop {
+        let copied =
+            copying::copy(source.clone(), &mut target, &options, args.copy.json, metrics.clone(), output)
+                .await;
+        // What a bucket has staged is lost with a failed write.
+        let may_wait = args.follow && !is_bucket(&args.backup);
+        match copied {
+            Err(error) if may_wait && wait.for_space(&error, output).await? => target.forget_failure(),
+            copied => break copied,
+        }
+    };
     let closed = target.close();
     let mut report = copied?;
     for gap in closed? {

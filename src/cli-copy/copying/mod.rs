@@ -16,7 +16,7 @@ pub use klamm_directory::contents::{time_text, unselected_topics};
 pub use metrics::Metrics;
 pub use report::{exit_of, lag_text, print_report};
 use screen::{Screen, Tolerance};
-pub use signals::block_on;
+pub use signals::{block_on, first_signal, has_signal};
 
 /// Copies until the end or the first signal. With `json`, a copy that follows prints the report of each round.
 pub async fn copy(
@@ -52,7 +52,7 @@ async fn run(
     options: &Options,
     mut screen: Screen<'_>,
 ) -> anyhow::Result<Report> {
-    let mut signal = signals::first_signal()?;
+    let mut signal = first_signal()?;
     let stop = Box::pin(async {
         match signal.recv().await {
             Some(Exit::Interrupted) => Stop::Interrupt,

@@ -15,7 +15,7 @@ use klamm_metadata::{Image, Replay};
 use klamm_protocol::messages::voters_record::VotersRecord;
 use klamm_record::batches;
 use klamm_storage::disk::{Access, read_small, replace_file};
-use klamm_storage::{AppendError, Demand, Disk, DiskFile, Reserve};
+use klamm_storage::{AppendError, Demand, Disk, DiskFile, NoSpace, Reserve};
 use klamm_types::{Clock, LeaderEpoch, Offset, Uuid};
 
 use super::super::error::ControllerError;
@@ -42,6 +42,8 @@ pub(super) struct ReplicaLog {
     clock: Arc<dyn Clock>,
     /// The snapshot being fetched.
     part: Option<Part>,
+    /// A write of that snapshot was refused, which the next check of space reports.
+    refusal: Option<NoSpace>,
 }
 
 #[derive(Debug)]
@@ -91,7 +93,7 @@ impl ReplicaLog {
         }
         let wants_dynamic_voters = disk.stat(&dynamic_marker).map_err(io(&dynamic_marker))?.is_some();
         let may_vote = disk.stat(&marker).map_err(io(&marker))?.is_none();
-        let mut log = Self { inner: home.open(replayed)?, dir, clock, part: None };
+        let mut log = Self { inner: home.open(replayed)?, dir, clock, part: None, refusal: None };
         if wants_dynamic_voters && log.end_offset() > Offset::ZERO {
             disk.remove_file(&dynamic_marker).map_err(io(&dynamic_marker))?;
         }
@@ -146,7 +148,7 @@ impl ReplicaLog {
             membership.add_voters(voters_offset, voters);
             membership.add_kraft_version(voters_offset, 1);
         }
-        let log = Self { inner: home.open(replayed)?, dir, clock, part: None };
+        let log = Self { inner: home.open(replayed)?, dir, clock, part: None, refusal: None };
         Ok(Opened {
             log,
             local,
@@ -209,6 +211,12 @@ impl ReplicaLog {
         self.disk().sync_dir(path).map_err(io(path))
     }
 
+    /// Fails, unless `error` only means that the snapshot being fetched does not fit.
+    fn note_refusal(&mut self, error: &ControllerError) -> Result<(), LogFailure> {
+        self.refusal = Some(error.no_space().ok_or_else(|| failure(error))?);
+        Ok(())
+    }
+
     fn begin_part(&mut self, snapshot: SnapshotId) -> Result<(), ControllerError> {
         let unique = u64::try_from(self.clock.now_ms()).unwrap_or_default();
         let path = self.dir.join(named(snapshot).part_name(unique));
@@ -221,7 +229,6 @@ impl ReplicaLog {
 
     fn install(&mut self, id: Snapshot, part: &Part) -> Result<Replay, AppendRejected> {
         let failed = |error: ControllerError| AppendRejected::Failed(failure(&error));
-        part.file.sync().map_err(|error| failed(io(&part.path)(error)))?;
         let bytes = read_small(self.disk(), &part.path).map_err(|error| failed(io(&part.path)(error)))?;
         let mut replay = Replay::default();
         let whole = replay.load_snapshot(id, bytes.unwrap_or_default().into());
@@ -386,7 +393,11 @@ impl QuorumLog for ReplicaLog {
     }
 
     fn has_space_for_snapshot(&mut self, bytes: u64) -> Result<bool, LogFailure> {
-        let Err(lack) = Demand::of(bytes, Reserve::NearlyAll).check(self.disk(), &self.dir) else {
+        let checked = match self.refusal.take() {
+            Some(lack) => Err(lack.of_copy(bytes)),
+            None => Demand::of(bytes, Reserve::NearlyAll).check(self.disk(), &self.dir),
+        };
+        let Err(lack) = checked else {
             return Ok(true);
         };
         self.inner.snapshots().note_no_space(lack);
@@ -402,13 +413,16 @@ impl QuorumLog for ReplicaLog {
         position: u64,
         bytes: &[u8],
     ) -> Result<(), LogFailure> {
-        if position == 0 {
-            self.begin_part(snapshot).map_err(|error| failure(&error))?;
+        if position == 0
+            && let Err(error) = self.begin_part(snapshot)
+        {
+            return self.note_refusal(&error);
         }
         let Some(part) = &self.part else {
             return Err(LogFailure("received a snapshot chunk before the first chunk".to_owned()));
         };
-        part.file.write_at(&mut [IoSlice::new(bytes)], position).map_err(|error| failure(&error))
+        let written = part.file.write_at(&mut [IoSlice::new(bytes)], position).map_err(io(&part.path));
+        written.or_else(|error| self.note_refusal(&error))
     }
 
     fn install_snapshot(
@@ -416,6 +430,14 @@ impl QuorumLog for ReplicaLog {
         snapshot: SnapshotId,
         membership: &mut Membership,
     ) -> Result<(), AppendRejected> {
+        if let Some(part) = &self.part
+            && let Err(error) = part.file.sync().map_err(io(&part.path))
+        {
+            self.note_refusal(&error).map_err(AppendRejected::Failed)?;
+        }
+        if let Some(lack) = self.refusal {
+            return Err(AppendRejected::Damaged(lack.to_string()));
+        }
         let Some(part) = self.part.take() else {
             return Err(AppendRejected::Damaged("the leader sent no snapshot data".to_owned()));
         };

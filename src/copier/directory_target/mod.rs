@@ -97,8 +97,13 @@ pub struct DirectoryTarget {
     /// Opened by the first description, so that nothing is created for a source that cannot be reached.
     store: Option<Store>,
     /// After a failed write, memory may be ahead of the disk, and only opening the directory again repairs that.
-    failure: Option<String>,
+    failure: Option<Failure>,
     on_notice: Box<dyn Fn(Notice) + Send>,
+}
+
+enum Failure {
+    DiskFull { cause: String },
+    Other { message: String },
 }
 
 impl DirectoryTarget {
@@ -149,6 +154,11 @@ impl DirectoryTarget {
         Arc::clone(&self.disk)
     }
 
+    /// Drops what a failed write has left in memory. The next copy opens the directory again, like a new process.
+    pub fn forget_failure(&mut self) {
+        (self.store, self.failure) = (None, None);
+    }
+
     /// Closes the logs and marks the directory clean. Returns the gaps that an earlier process stored but did not live to
     /// report.
     pub fn close(mut self) -> Result<Vec<Gap>, CopyError> {
@@ -178,13 +188,28 @@ impl DirectoryTarget {
         &mut self,
         work: impl FnOnce(&mut Store) -> Result<T, CopyError>,
     ) -> Result<T, CopyError> {
-        if let Some(failure) = &self.failure {
-            return Err(CopyError::BackupStopped(failure.clone()));
+        match &self.failure {
+            Some(Failure::DiskFull { cause }) => {
+                return Err(CopyError::DiskFull { path: self.path.clone(), cause: cause.clone() });
+            }
+            Some(Failure::Other { message }) => return Err(CopyError::BackupStopped(message.clone())),
+            None => {}
         }
         let store = self.store.as_mut().ok_or(CopyError::BackupNotPrepared)?;
-        let result = work(store).map_err(|error| explain_full_disk(error, &self.path));
+        let result = work(store).map_err(|error| match store.directory.health().failure() {
+            // Another thread, or a write whose error is ignored, may have been refused first.
+            Some(offline) if offline.is_for_lack_of_space() => {
+                CopyError::DiskFull { path: self.path.clone(), cause: offline.why.clone() }
+            }
+            _ => explain_full_disk(error, &self.path),
+        });
         store.notices.drain(..).for_each(&self.on_notice);
-        result.inspect_err(|error| self.failure = Some(error.to_string()))
+        result.inspect_err(|error| {
+            self.failure = Some(match error {
+                CopyError::DiskFull { cause, .. } => Failure::DiskFull { cause: cause.clone() },
+                error => Failure::Other { message: error.to_string() },
+            });
+        })
     }
 
     fn open_and_prepare(&mut self, description: &Description) -> Result<Prepared, CopyError> {
@@ -194,7 +219,8 @@ impl DirectoryTarget {
             Some(store) => opening::check_source(&store.marker, &self.path, cluster_id)?,
             None => {
                 let settings = self.settings.clone();
-                let store = Store::open(&self.disk, &self.path, settings, cluster_id, description.time_ms)?;
+                let store = Store::open(&self.disk, &self.path, settings, cluster_id, description.time_ms)
+                    .map_err(|error| explain_full_disk(error, &self.path))?;
                 // Only now, so that the backup of another cluster does not stop the right one.
                 if let Some(bucket) = &self.bucket {
                     let spared =
@@ -228,9 +254,7 @@ impl DirectoryTarget {
 /// The storage layer advises a broker's operator to delete topics, which would end the backup.
 fn explain_full_disk(error: CopyError, path: &Path) -> CopyError {
     let cause = match error.io_cause() {
-        Some(cause) if NoSpace::in_error(cause).is_some() => {
-            "the disk is full, except for its reserve".to_owned()
-        }
+        Some(cause) if let Some(lack) = NoSpace::in_error(cause) => lack.cause().to_owned(),
         Some(cause) if !disk_full_hint(cause).is_empty() => cause.to_string(),
         _ => return error,
     };

@@ -102,7 +102,12 @@ impl Broker {
         let (controls, received) = unbounded_channel();
         let (states, state) = watch::channel(State::Starting);
         let thread = thread::Builder::new().name("broker".to_owned()).spawn(move || {
-            let runtime = Builder::new_multi_thread().worker_threads(2).enable_all().build();
+            // At the limit on processes, the shutdown could not replace a blocking thread that has ended.
+            let runtime = Builder::new_multi_thread()
+                .worker_threads(2)
+                .thread_keep_alive(Duration::from_hours(24 * 365))
+                .enable_all()
+                .build();
             let reason = runtime.map_err(EmbeddedError::from).and_then(|runtime| {
                 runtime.block_on(async {
                     let Some((node, holder)) = start().await? else { return Ok(StopReason::Replaced) };

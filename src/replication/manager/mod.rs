@@ -4,9 +4,10 @@
 //! A single caller passes images to [`Partitions::apply`] in order, while lookups continue. A partition is added to the
 //! map once its log is open, and removed before its directory is renamed.
 
+mod new_logs;
 mod removal;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -23,8 +24,9 @@ use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 use tracing::{error, info, warn};
 
+use self::new_logs::NewLogs;
 use self::removal::{Absence, Removal, Stray, rename_as_stray};
-use super::absent_logs::{is_given_up, log_created, log_emptied, may_be_in_offline_dir};
+use super::absent_logs::{is_given_up, log_created, log_emptied, may_be_in_offline_dir, was_never_created};
 use super::partition::Partition;
 use super::partition::context::ReplicaContext;
 use super::recoveries::Recoveries;
@@ -56,6 +58,8 @@ pub struct Partitions {
     misplaced: Mutex<Vec<ReplicaDirectory>>,
     /// The directories that AlterReplicaLogDirs has named for replicas that do not exist yet.
     preferred: Mutex<HashMap<TopicPartition, Arc<LogDirectory>>>,
+    /// The topics that have a partition whose log waits for space.
+    waiting: Mutex<BTreeSet<Uuid>>,
     /// Partitions whose role has changed.
     changed: Mutex<Vec<Arc<Partition>>>,
 }
@@ -111,6 +115,7 @@ impl Partitions {
             compacts: AtomicBool::new(false),
             misplaced: Mutex::default(),
             preferred: Mutex::default(),
+            waiting: Mutex::default(),
             changed: Mutex::default(),
         };
         let settings: Settings = image
@@ -120,11 +125,17 @@ impl Partitions {
             .collect();
         image.topics().iter().for_each(|topic| warn_of_ignored_configs(None, &image, &topic.name));
         let found = partitions.open_all(&image, &config, &settings, planned, threads)?;
+        // Creating a log removes its entries from the checkpoints.
+        let mut missing = BTreeSet::new();
         for topic in image.topics().iter() {
+            let ids = topic.partitions.keys().map(|index| TopicPartition::new(topic.name.clone(), *index));
+            missing.extend(
+                ids.filter(|id| !found.contains_key(id) && !was_never_created(&partitions.directories, id)),
+            );
             partitions.put(partitions.load_topic(&config, &settings, topic, &found));
         }
         let online = partitions.all().into_iter().map(|partition| partition.id().clone());
-        log_created(&image, online.filter(|id| !found.contains_key(id)));
+        log_created(&image, online.filter(|id| missing.contains(id)));
         moving.into_iter().for_each(|planned| partitions.resume_move(&config, planned));
         partitions.finish(image, config);
         Ok(partitions)
@@ -283,7 +294,7 @@ impl Partitions {
         self.applied.subscribe()
     }
 
-    /// Applies the differences from the previous image.
+    /// Applies the differences from the previous image, and creates the logs that have waited for space.
     pub fn apply(&self, image: Arc<Image>, config: Arc<BrokerConfig>) {
         self.context.follow(&image, &config);
         let Some(before) = self.last.lock().take() else { return self.finish(image, config) };
@@ -296,9 +307,10 @@ impl Partitions {
         }
         let all_settings_changed = !Arc::ptr_eq(&before.config, &config);
         let shares_settings = image.shares_configs_with(&before.image);
+        let waiting = std::mem::take(&mut *self.waiting.lock());
         for topic in image.topics().iter() {
             let known = before.image.topic_by_id(topic.id).filter(|_| !topic.is_newer_than(&before.image));
-            if known.is_none_or(|known| !Arc::ptr_eq(known, topic)) {
+            if known.is_none_or(|known| !Arc::ptr_eq(known, topic)) || waiting.contains(&topic.id) {
                 self.follow(&image, &config, known.map(Arc::as_ref), topic, removal);
             }
             let own_changed = !shares_settings && settings_differ(&before.image, &image, &topic.name);
@@ -493,14 +505,17 @@ impl Partitions {
         found: &BTreeMap<TopicPartition, Slot>,
     ) -> Topic {
         let settings = settings.get(&topic.id).cloned().unwrap_or_default();
-        self.build(topic, |index, registration| {
+        let mut new_logs = NewLogs::of(self, topic, &settings, config);
+        let loaded = self.build(topic, |index, registration| {
             let id = TopicPartition::new(topic.name.clone(), index);
             match found.get(&id) {
                 Some(slot) => slot.clone(),
                 None if may_be_in_offline_dir(&self.directories, self.node, registration) => Slot::Offline,
-                None => self.create_partition(topic, &id, registration, &settings, config),
+                None => new_logs.create(index, registration),
             }
-        })
+        });
+        new_logs.finish(None, &loaded);
+        loaded
     }
 
     /// Applies a new or changed topic.
@@ -518,6 +533,7 @@ impl Partitions {
         let new = topic.partitions.keys().filter(|index| !is_here(**index));
         let new: Vec<_> = new.map(|index| TopicPartition::new(topic.name.clone(), *index)).collect();
         self.directories.forget(&new);
+        let mut new_logs = NewLogs::of(self, topic, &settings, config);
         let next = self.build(topic, |index, registration| {
             let slot = current.as_ref().and_then(|topic| topic.slot(index)).cloned();
             match slot {
@@ -530,12 +546,12 @@ impl Partitions {
                 {
                     Slot::Offline
                 }
-                Some(Slot::Offline | Slot::Missing) | None => {
-                    let id = TopicPartition::new(topic.name.clone(), index);
-                    self.create_partition(topic, &id, registration, &settings, config)
+                Some(Slot::Offline | Slot::Missing | Slot::NoSpace(_)) | None => {
+                    new_logs.create(index, registration)
                 }
             }
         });
+        new_logs.finish(current.as_deref(), &next);
         let gone = current.iter().flat_map(|topic| topic.slots.iter().enumerate());
         let gone: Vec<_> = gone
             .filter_map(|(index, slot)| match (slot, next.slots.get(index)) {
@@ -565,39 +581,6 @@ impl Partitions {
         });
         let slots = slots.collect();
         Topic { name: topic.name.clone(), text: Str::from(topic.name.as_str()), id: topic.id, slots }
-    }
-
-    fn create_partition(
-        &self,
-        topic: &TopicImage,
-        id: &TopicPartition,
-        registration: &PartitionRegistration,
-        settings: &Arc<TopicConfig>,
-        config: &BrokerConfig,
-    ) -> Slot {
-        let options = LogOptions::new(settings, registration.assignment(), config.producer_id_expiration_ms);
-        let assigned = registration.directory_of(self.node.0);
-        let is_usable =
-            |it: &Arc<LogDirectory>| it.health().failure().is_none() && !self.directories.is_cordoned(it);
-        let preferred = self.preferred.lock().remove(id).filter(is_usable);
-        let directory = preferred
-            .as_ref()
-            .or_else(|| self.directories.log_dirs().find(|known| known.id() == Some(assigned)));
-        let now_ms = self.clock.now_ms();
-        let log = match directory {
-            Some(directory) => directory.create_log(id.clone(), Some(topic.id), options, now_ms),
-            None => self.directories.create_log(id.clone(), Some(topic.id), options, now_ms),
-        };
-        match log {
-            Ok(log) => {
-                self.note_directory(topic, id.partition, registration, &log);
-                Slot::Online(self.add_partition(id, topic, registration, Arc::clone(settings), log))
-            }
-            Err(error) => {
-                error!(partition = %id, "cannot create the log: {error}");
-                Slot::Offline
-            }
-        }
     }
 
     fn put(&self, topic: Topic) {

@@ -22,7 +22,7 @@ use klamm_net::outgoing::ConnectionOptions;
 use klamm_protocol::ErrorCode;
 use klamm_replication::{Partition, PartitionError, Partitions, Topic};
 use klamm_security::authorization::Operation;
-use klamm_storage::{AppendError, Checkpoint, Log, LogDirectories, ReadError};
+use klamm_storage::{AppendError, Checkpoint, Log, LogDirectories, NoSpace, ReadError};
 use klamm_types::{BrokerId, Clock, Offset, TargetFlags, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -61,8 +61,11 @@ pub struct Core {
 /// Compaction is tried again as soon as one of the two has come.
 #[derive(Clone, Copy)]
 pub(crate) struct SpaceWait {
-    pub free_bytes: u64,
+    /// `None` after a refused write, because the free space does not show a quota.
+    pub free_bytes: Option<u64>,
     pub until: Duration,
+    /// How long before `until` the wait began.
+    pub pause: Duration,
 }
 
 pub(crate) struct LogAtStart {
@@ -78,6 +81,8 @@ pub enum Absence {
     Expected,
     /// Its log directory has failed.
     Offline,
+    /// Its log is created once that fits on the disk.
+    NoSpace(NoSpace),
     /// It is assigned to other brokers only.
     Elsewhere,
     /// It does not exist.
@@ -88,7 +93,7 @@ impl Absence {
     pub fn code(self) -> ErrorCode {
         match self {
             Self::Expected | Self::Elsewhere => ErrorCode::NotLeaderOrFollower,
-            Self::Offline => ErrorCode::KafkaStorageError,
+            Self::Offline | Self::NoSpace(_) => ErrorCode::KafkaStorageError,
             Self::Unknown => ErrorCode::UnknownTopicOrPartition,
         }
     }
@@ -156,6 +161,9 @@ impl Core {
     pub fn absence(&self, found: Option<&Topic>, name: &str, index: i32) -> Absence {
         if found.is_some_and(|topic| topic.is_offline(index)) {
             return Absence::Offline;
+        }
+        if let Some(lack) = found.and_then(|topic| topic.lack_of_space(index)) {
+            return Absence::NoSpace(lack);
         }
         match self.image().partition(name, index) {
             Some(registration) if registration.replicas.contains(&self.id.0) => Absence::Expected,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use klamm_config::{BrokerConfig, Scope, consequence_for_topics, overridden_min_isr, without_effect};
 use klamm_metadata::{ConfigResourceType, Image};
@@ -16,6 +17,9 @@ use crate::access::connection_limits;
 use crate::broker::Broker;
 use crate::core::Core;
 use crate::tasks::fetcher_sources::BrokerFetcherContext;
+
+/// How often the logs that did not fit are tried again.
+const NO_SPACE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Applies dynamic configuration first, then partitions, then coordinators. When the broker begins to stop, it finishes
 /// the current image.
@@ -73,8 +77,10 @@ pub(super) async fn follow(broker: Arc<Broker>, quotas: ConnectionQuotas) {
         }
         log_new_warnings(&broker.core, &published, &mut warnings);
         fetchers.follow(&broker.core.partitions.take_changed());
+        let has_waiting_logs = !broker.core.partitions.waiting_for_space().is_empty();
         tokio::select! {
             changed = changes.changed() => if changed.is_err() { break },
+            () = broker.core.clock.wait(NO_SPACE_PAUSE), if has_waiting_logs => {}
             () = broker.core.stopping() => break,
         }
     }

@@ -31,6 +31,8 @@ const COMMAND_ACTIVE_BYTES_MAX: u64 = 128 << 10;
 
 /// A log that lacked space is tried again after this time even without more space, because it may have more replaced records.
 const NO_SPACE_BACKOFF: Duration = Duration::from_secs(300);
+/// After a refused write, only an attempt shows more space. The pause begins with this, and doubles up to that time.
+const REFUSAL_BACKOFF_MIN: Duration = Duration::from_secs(10);
 
 struct Cleaner {
     core: Arc<Core>,
@@ -272,15 +274,20 @@ impl Cleaner {
     fn waits_for_space(&self, partition: &Partition) -> bool {
         let id = (partition.topic_id(), partition.id().partition);
         let Some(wait) = self.core.waiting_cleanings.lock().get(&id).copied() else { return false };
-        self.core.clock.elapsed() < wait.until
-            && self.space_of(partition).is_some_and(|it| it.usable_bytes < wait.free_bytes)
+        let is_short = |free_bytes| self.space_of(partition).is_some_and(|it| it.usable_bytes < free_bytes);
+        self.core.clock.elapsed() < wait.until && wait.free_bytes.is_none_or(is_short)
     }
 
     fn wait_for_space(&self, partition: &Partition, lack: NoSpace) {
-        // Later records may shrink the copy, and its size may be only an upper bound.
-        let free_bytes = lack.free_bytes + lack.missing_bytes().div_ceil(8);
-        let wait = SpaceWait { free_bytes, until: self.core.clock.elapsed() + NO_SPACE_BACKOFF };
         let id = (partition.topic_id(), partition.id().partition);
+        let (free_bytes, pause) = if lack.is_refusal() {
+            let earlier = self.core.waiting_cleanings.lock().get(&id).map(|wait| wait.pause);
+            (None, earlier.map_or(REFUSAL_BACKOFF_MIN, |pause| (2 * pause).min(NO_SPACE_BACKOFF)))
+        } else {
+            // Later records may shrink the copy, and its size may be only an upper bound.
+            (Some(lack.free_bytes + lack.missing_bytes().div_ceil(8)), NO_SPACE_BACKOFF)
+        };
+        let wait = SpaceWait { free_bytes, until: self.core.clock.elapsed() + pause, pause };
         if self.core.waiting_cleanings.lock().insert(id, wait).is_none() {
             warn!(partition = %partition.id(), directory = %partition.directory().display(), "compaction waits for space: {lack}");
         }

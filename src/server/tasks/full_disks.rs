@@ -74,7 +74,8 @@ impl FullDisks {
     fn assignments(&mut self, core: &Core) -> Vec<ReplicaDirectory> {
         let image = core.image();
         let out_of_space = std::mem::take(&mut *core.out_of_space.lock());
-        if (self.directories.is_empty() && !self.has_been_full)
+        let uncreated = core.partitions.waiting_for_space();
+        if (self.directories.is_empty() && uncreated.is_empty() && !self.has_been_full)
             || image.feature(METADATA_VERSION) < LEVEL_DIRECTORIES
         {
             return Vec::new();
@@ -82,6 +83,15 @@ impl FullDisks {
         self.has_been_full = true;
         let to_repeat = std::mem::take(&mut self.to_repeat);
         let mut assignments = Vec::new();
+        // The creation of the log reports its real directory.
+        for (topic_id, partition) in uncreated {
+            let state = image.topic_by_id(topic_id).and_then(|topic| topic.partitions.get(&partition));
+            // A replica without a log delays all writes.
+            let delays_writes = true;
+            if state.is_some_and(|state| must_leave(state, core.id.0, delays_writes)) {
+                assignments.push(ReplicaDirectory { topic_id, partition, directory: FULL_DIRECTORY });
+            }
+        }
         for replica in core.partitions.all().iter().filter(|it| !it.is_moving()) {
             let key @ (topic_id, partition) = (replica.topic_id(), replica.id().partition);
             let state = image.topic_by_id(topic_id).and_then(|topic| topic.partitions.get(&partition));

@@ -206,7 +206,7 @@ impl LogDirectories {
                 node_id: Some(node_id),
                 directory_id: Some(directory.id().unwrap_or_else(&mut new_id)),
             };
-            if self.directories.len() > 1 && directory.space()?.is_full() {
+            if self.directories.len() > 1 && directory.lacks_space()? {
                 duplicates::remove_unfinished_moves(directory, &self.directories, &mut new_id)?;
             }
             directory.remove_clean_shutdown_file()?;

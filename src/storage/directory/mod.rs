@@ -1,5 +1,6 @@
 //! One log directory: its lock, identity, checkpoints, clean shutdown file and health.
 
+mod new_logs;
 mod transfer;
 
 use std::cell::Cell;
@@ -11,6 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use klamm_types::{METADATA_TOPIC, TopicPartition, Uuid};
+pub use new_logs::Headroom;
 use parking_lot::Mutex;
 use thiserror::Error;
 
@@ -156,8 +158,12 @@ impl LogDirectory {
     }
 
     /// Writes back the journal of a crash, and durably removes the clean shutdown file; call it before any other write. Also
-    /// preallocates reserved space or, on a full disk, frees what it can.
+    /// preallocates reserved space and, on a full disk or after a crash, frees what it can.
     pub fn remove_clean_shutdown_file(&self) -> Result<(), StorageError> {
+        // What a killed cleaner has left may fill a quota, which nothing shows.
+        if self.clean_broker_epoch.is_none() {
+            self.discard_unfinished_rounds()?;
+        }
         if !self.preallocate()? {
             self.remove_leftovers()?;
             self.preallocate()?;
@@ -183,6 +189,12 @@ impl LogDirectory {
         Ok(self.health.budget.preallocate(&self.lock, self.space()?))
     }
 
+    /// Whether the disk is full, or a quota is used up. Preallocates reserved space to find that out.
+    pub(crate) fn lacks_space(&self) -> Result<bool, StorageError> {
+        self.preallocate()?;
+        Ok(self.space()?.is_full())
+    }
+
     /// The folders that are named like a partition.
     pub(crate) fn folders(&self) -> Result<Vec<(PathBuf, PartitionDir)>, StorageError> {
         let entries = self.context.disk.list(&self.path).map_err(StorageError::io("list", &self.path))?;
@@ -192,17 +204,20 @@ impl LogDirectory {
 
     /// Removes the `-delete` folders and the cleaner's unfinished files now, because a start writes before it gets to them.
     fn remove_leftovers(&self) -> Result<(), StorageError> {
-        let disk = &*self.context.disk;
+        self.discard_unfinished_rounds()?;
         let deleted = DeletionQueue::default();
-        for (dir, found) in self.folders()? {
-            match found.kind {
-                DirKind::Deleted => deleted.add_dir(dir, 0),
-                DirKind::Current => UnfinishedRound::discard_in(disk, &dir)
-                    .map_err(StorageError::io("remove the cleaner's files in", &dir))?,
-                _ => {}
-            }
+        for (dir, _) in self.folders()?.into_iter().filter(|(_, found)| found.kind == DirKind::Deleted) {
+            deleted.add_dir(dir, 0);
         }
-        deleted.remove_due(disk, 0).map(drop)
+        deleted.remove_due(&*self.context.disk, 0).map(drop)
+    }
+
+    fn discard_unfinished_rounds(&self) -> Result<(), StorageError> {
+        for (dir, _) in self.folders()?.into_iter().filter(|(_, found)| found.kind == DirKind::Current) {
+            UnfinishedRound::discard_in(&*self.context.disk, &dir)
+                .map_err(StorageError::io("remove the cleaner's files in", &dir))?;
+        }
+        Ok(())
     }
 
     pub fn write_meta(&self, meta: MetaProperties) -> Result<(), StorageError> {
@@ -254,6 +269,14 @@ impl LogDirectory {
         }
     }
 
+    /// Whether it is certain that the last run had no log of the partition here. A clean shutdown lists every log.
+    pub fn had_no_log(&self, partition: &TopicPartition) -> bool {
+        let checkpoints = &self.context.checkpoints;
+        self.clean_broker_epoch.is_some()
+            && checkpoints.has(Checkpoint::RecoveryPoint)
+            && checkpoints.offset(Checkpoint::RecoveryPoint, partition).is_none()
+    }
+
     /// Lists the logs to open, including future logs. Queues `-delete` directories for removal, and skips the metadata
     /// log and stray partitions.
     pub fn plan(self: &Arc<Self>, now_ms: i64) -> Result<Vec<PlannedLog>, StorageError> {
@@ -295,6 +318,7 @@ impl LogDirectory {
         Ok(planned)
     }
 
+    /// If the log does not fit, the error has a [`crate::NoSpace`], and nothing has changed.
     pub fn create_log(
         &self,
         partition: TopicPartition,
@@ -303,7 +327,8 @@ impl LogDirectory {
         now_ms: i64,
     ) -> Result<Log, StorageError> {
         let dir = self.path.join(partition.to_string());
-        let log = Log::create(&self.context, &dir, partition, topic_id, options, now_ms)?;
+        self.check_space_for_log()?;
+        let log = self.create_or_remove(&self.context, &dir, partition, topic_id, options, now_ms)?;
         self.partitions.fetch_add(1, Ordering::Relaxed);
         Ok(log)
     }
@@ -323,8 +348,14 @@ impl LogDirectory {
                 "{partition}: the topic's name is too long for the name of a future log directory"
             ))
         })?;
-        let log =
-            Log::create(&self.context, &self.path.join(name), partition, Some(topic_id), options, now_ms)?;
+        let log = self.create_or_remove(
+            &self.context,
+            &self.path.join(name),
+            partition,
+            Some(topic_id),
+            options,
+            now_ms,
+        )?;
         self.partitions.fetch_add(1, Ordering::Relaxed);
         Ok(log)
     }
@@ -335,7 +366,14 @@ impl LogDirectory {
         let dir = self.path.join(dir_name_for_delete(of.partition(), unique));
         // The entries in the checkpoints are those of the other log.
         let context = LogDirContext { checkpoints: Arc::default(), ..self.context.clone() };
-        let log = Log::create(&context, &dir, of.partition().clone(), of.topic_id(), *of.options(), now_ms)?;
+        let log = self.create_or_remove(
+            &context,
+            &dir,
+            of.partition().clone(),
+            of.topic_id(),
+            *of.options(),
+            now_ms,
+        )?;
         self.partitions.fetch_add(1, Ordering::Relaxed);
         Ok(log)
     }
@@ -389,7 +427,7 @@ impl LogDirectory {
         if self.health.check_segments().is_err() || self.unopened.load(Ordering::Relaxed) > 0 {
             return Ok(false);
         }
-        if !self.journal.remove_files()? {
+        if self.health.has_broken_future_log() || !self.journal.remove_files()? {
             return Ok(false);
         }
         self.note_recovery();
@@ -398,14 +436,25 @@ impl LogDirectory {
         rename_into_place(&*self.context.disk, &path, &bytes).map_err(StorageError::io("replace", &path))?;
         match command {
             // If a power failure takes both files, the next start recovers logs that are complete.
-            Some(command) => {
-                command
-                    .write(&*self.context.disk, &self.path)
-                    .map_err(StorageError::io("write to", &self.path))?;
-            }
+            Some(command) => self.write_last_command(command)?,
             None => self.sync_entries()?,
         }
         Ok(true)
+    }
+
+    /// The file only saves the next command some work, so it is left out if it does not fit.
+    fn write_last_command(&self, command: &LastCommand) -> Result<(), StorageError> {
+        let (disk, path) = (&*self.context.disk, self.path.join(LAST_COMMAND_FILE));
+        match self
+            .health
+            .as_copy(&path, || command.write(disk, &self.path))
+            .map_err(StorageError::io("write", &path))
+        {
+            Err(error) if error.no_space().is_some() => {
+                disk.remove_file(&path).map_err(StorageError::io("remove", &path))
+            }
+            written => written,
+        }
     }
 }
 
@@ -477,6 +526,13 @@ impl PlannedLog {
         let context = &self.directory.context;
         let open = || Log::open(context, &self.dir, self.partition.clone(), options, hints, now_ms);
         let opened = match open() {
+            // The move ends, as it does if this happens later.
+            Err(error) if error.no_space().is_some() && self.is_future => {
+                let directory = Arc::clone(&self.directory);
+                self.rename_for_delete(klamm_types::random::id(), now_ms)?;
+                directory.context.deletions.remove_all(&*directory.context.disk);
+                return Err(error);
+            }
             Err(error) if error.no_space().is_some() && context.deletions.remove_all(&*context.disk) => {
                 open()
             }

@@ -69,6 +69,7 @@ impl ReservedInodes {
     }
 
     pub(super) fn release(&self, dir: impl AsFd) -> bool {
-        is_exhausted(dir) && self.0.lock().pop().is_some()
+        let is_over_quota = || matches!(unnamed_file(&dir), Err(Errno::DQUOT | Errno::NOSPC));
+        (is_exhausted(&dir) || is_over_quota()) && self.0.lock().pop().is_some()
     }
 }

@@ -56,6 +56,11 @@ pub trait DiskLock: Send + Sync + fmt::Debug {
         Ok(())
     }
 
+    /// What [`DiskLock::reserve_space`] holds, also from an earlier run.
+    fn reserved_bytes(&self) -> u64 {
+        0
+    }
+
     /// Holds some inodes, if the file system may run out of them.
     fn reserve_inodes(&self) {}
 
@@ -199,8 +204,12 @@ impl DiskLock for RealLock {
         if bytes == 0 {
             return self.file.set_len(self.file.metadata()?.len());
         }
-        let len = i64::try_from(bytes).map_err(io::Error::other)?;
+        let len = i64::try_from(bytes.min(super::file_bytes_max())).map_err(io::Error::other)?;
         Ok(fallocate(&self.file, FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, len)?)
+    }
+
+    fn reserved_bytes(&self) -> u64 {
+        self.file.metadata().map_or(0, |found| found.blocks() * 512)
     }
 
     fn reserve_inodes(&self) {

@@ -12,6 +12,7 @@
 
 mod durable;
 mod failures;
+mod file_size;
 mod inodes;
 mod job_control;
 mod links;
@@ -47,6 +48,7 @@ use std::time::UNIX_EPOCH;
 pub(crate) use durable::rename_into_place;
 pub use durable::{create_dir_durably, create_log_dir_durably, read_small, replace_file};
 pub use failures::{FailureWatch, is_failure_list};
+pub use file_size::{file_bytes_max, survive_file_size_limit};
 pub use inodes::lacks_inodes;
 pub use job_control::StopRequests;
 use klamm_types::{DescriptorBudget, duration_of_ms};
@@ -126,6 +128,20 @@ impl DiskSpace {
     pub const UNKNOWN: Self = Self { total_bytes: u64::MAX, usable_bytes: u64::MAX };
 }
 
+/// Why there is no room.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shortage {
+    Bytes,
+    Inodes,
+    /// `statvfs` shows free space, but the lock file cannot get its reserve back.
+    Quota,
+    /// A write or a sync was refused, although the check had passed.
+    Refused,
+    /// The same for a new file or folder.
+    RefusedFile,
+    FileSize,
+}
+
 /// A file system.
 pub trait Disk: Send + Sync + fmt::Debug {
     fn open(&self, path: &Path, access: Access) -> io::Result<Arc<dyn DiskFile>>;
@@ -179,6 +195,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
         false
     }
     fn space(&self, dir: &Path) -> io::Result<DiskSpace>;
+    /// What is missing if [`Disk::space`] is too little.
+    fn shortage(&self, _dir: &Path) -> Shortage {
+        Shortage::Bytes
+    }
     /// Whether `bytes` of records may be written. Some space is reserved for the node's own files. With the time,
     /// a recent check of the free space may be reused.
     fn has_space(&self, _bytes: u64, _now_ms: Option<i64>) -> bool {
@@ -478,6 +498,10 @@ impl Disk for RealDisk {
         })
     }
 
+    fn shortage(&self, dir: &Path) -> Shortage {
+        if lacks_inodes(dir) { Shortage::Inodes } else { Shortage::Bytes }
+    }
+
     fn stats(&self) -> &DiskStats {
         &self.stats
     }
@@ -644,18 +668,22 @@ fn set_thread_groups(groups: &[Gid]) -> io::Result<()> {
 enum SignalAction {
     Default,
     Ignore,
+    /// Like `Ignore`, but a program that is started gets the default.
+    Discard,
     /// Call [`job_control::note_signal`].
     Note,
 }
 
 /// Returns the previous action.
 fn set_signal_action(signal: Signal, action: SignalAction) -> io::Result<SignalAction> {
+    extern "C" fn discard(_: libc::c_int) {}
     let handler = match action {
+        SignalAction::Discard => SigHandler::Handler(discard),
         SignalAction::Default => SigHandler::SigDfl,
         SignalAction::Ignore => SigHandler::SigIgn,
         SignalAction::Note => SigHandler::Handler(job_control::note_signal),
     };
-    // SAFETY: the handler only stores an atomic and writes to a pipe, which is async-signal-safe. The previous handler
+    // SAFETY: a handler at most stores an atomic and writes to a pipe, which is async-signal-safe. The previous handler
     // is compared, never called.
     let previous =
         unsafe { sigaction(signal, &SigAction::new(handler, SaFlags::SA_RESTART, SigSet::all())) }?;

@@ -24,7 +24,7 @@ pub(super) fn is_garbage(path: &Path) -> bool {
     path.to_string_lossy().ends_with(DELETED_SUFFIX) || kind_of(path) == Some(DirKind::Deleted)
 }
 
-fn kind_of(path: &Path) -> Option<DirKind> {
+pub(super) fn kind_of(path: &Path) -> Option<DirKind> {
     PartitionDir::parse(path).map(|found| found.kind)
 }
 

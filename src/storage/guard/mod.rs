@@ -5,10 +5,11 @@
 //! returned EIO, every call fails with [`DirectoryOffline`] and nothing is retried. Regions that were already handed
 //! out stay readable. A segment that another program removes, shortens or extends counts as a failed write.
 //!
-//! A write that is refused for lack of space has not failed yet: it is repeated once with the reserved space. Nor has a
-//! refused removal of files that are already renamed as deleted.
+//! A write that is refused for lack of space has not failed yet: it is repeated with the reserved space, unless it is that of a
+//! [copy](copies), which is given up. Nor has a refused removal of files that are already renamed as deleted.
 
 mod changes;
+mod copies;
 mod garbage;
 mod segments;
 
@@ -19,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock, Weak};
 
 pub(crate) use changes::{Change, ChangeListener};
+use copies::Copies;
 pub use garbage::is_refusal;
 pub(crate) use garbage::rename;
 use klamm_workers::{Operand, checked_sync, disk_operation};
@@ -27,7 +29,7 @@ use segments::{WatchedSegment, WatchedSegments};
 
 use super::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
-    Permissions, ReadFile, Region,
+    Permissions, ReadFile, Region, Shortage,
 };
 use super::error::DirectoryOffline;
 use super::reserved_space::SpaceBudget;
@@ -40,6 +42,7 @@ pub struct DirectoryHealth {
     /// Not guarded.
     disk: Arc<dyn Disk>,
     segments: WatchedSegments,
+    copies: Copies,
     listener: OnceLock<Weak<dyn ChangeListener>>,
     pub(super) budget: SpaceBudget,
 }
@@ -51,6 +54,7 @@ impl DirectoryHealth {
             failure: OnceLock::new(),
             disk,
             segments: WatchedSegments::default(),
+            copies: Copies::default(),
             listener: OnceLock::new(),
             budget: SpaceBudget::default(),
         })
@@ -100,27 +104,39 @@ impl DirectoryHealth {
             .inspect_err(|error| self.fail(&format!("{what} {}: {error}", path.display())))
     }
 
-    fn sync_op(&self, path: &Path, op: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    fn sync_op(
+        &self,
+        path: &Path,
+        copy: Option<&Path>,
+        op: impl FnOnce() -> io::Result<()>,
+    ) -> io::Result<()> {
         self.check()?;
-        checked_sync(&path.display(), || self.write_op("sync", path, op))
+        checked_sync(&path.display(), || match copy {
+            Some(copy) => self.copy_op("sync", path, copy, op).and_then(|()| self.copies.note_sync(path)),
+            None => self.write_op("sync", path, op),
+        })
     }
 
-    /// Like [`Self::write_op`], for an operation that may need space and can be repeated.
-    fn allocating_op<T>(
+    /// Like [`Self::write_op`], for a new file or folder.
+    fn creating_op<T>(
         &self,
-        what: &'static str,
         path: &Path,
+        copy: Option<&Path>,
         op: impl FnMut() -> io::Result<T>,
     ) -> io::Result<T> {
-        self.write_op(what, path, || self.budget.with_reserve(op))
+        match copy {
+            Some(copy) => self.copy_op("create", path, copy, op),
+            None => self.write_op("create", path, || self.with_room(op)),
+        }
     }
 
     /// Like [`Self::write_op`], but garbage that is still in use leaves the directory online.
-    fn removing_op(&self, path: &Path, op: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
+    fn removing_op(&self, path: &Path, op: impl FnMut() -> io::Result<()>) -> io::Result<()> {
         self.check()?;
-        match disk_operation("remove", Operand::Path(path), op) {
+        // A file system that copies on write needs space even for this.
+        match disk_operation("remove", Operand::Path(path), || self.with_room(op)) {
             Err(error) if is_refusal(&error) && garbage::is_garbage(path) => Err(error),
-            removed => self.write_op("remove", path, || removed),
+            removed => self.write_op("remove", path, || removed).inspect(|()| self.copies.forget(path)),
         }
     }
 
@@ -172,16 +188,26 @@ struct GuardedFile {
     health: Arc<DirectoryHealth>,
     path: PathBuf,
     segment: Option<Arc<WatchedSegment>>,
+    /// The copy that it belonged to when it was opened.
+    copy: Option<PathBuf>,
 }
 
 impl GuardedFile {
     /// `change` returns the file's new length, given the old one.
     fn change(&self, what: &'static str, mut change: impl FnMut(u64) -> io::Result<u64>) -> io::Result<()> {
-        let mut change = |len| self.health.budget.with_reserve(|| change(len));
-        self.health.write_op(what, &self.path, || match &self.segment {
+        match &self.copy {
+            Some(copy) => self.health.copy_op(what, &self.path, copy, || self.change_watched(change)),
+            None => self.health.write_op(what, &self.path, || {
+                self.change_watched(|len| self.health.with_room(|| change(len)))
+            }),
+        }
+    }
+
+    fn change_watched(&self, change: impl FnOnce(u64) -> io::Result<u64>) -> io::Result<()> {
+        match &self.segment {
             Some(segment) => segment.change(&*self.health.disk, &self.path, &*self.inner, change),
             None => change(0).map(drop),
-        })
+        }
     }
 }
 
@@ -200,9 +226,13 @@ impl Disk for GuardedDisk {
             self.health.announce(path, Change::Other)?;
             segments.forget(path);
         }
+        let copy = self.health.copy_of(path);
+        if access == Access::Replace && copy.is_some() {
+            self.health.copies.forget(path);
+        }
         let inner = match access {
             Access::Read | Access::Write => self.health.read_op("open", path, open),
-            Access::Create | Access::Replace => self.health.allocating_op("create", path, open),
+            Access::Create | Access::Replace => self.health.creating_op(path, copy.as_deref(), open),
         };
         let is_missing = inner.as_ref().is_err_and(|error| error.kind() == io::ErrorKind::NotFound);
         if is_missing && access == Access::Write && segments.contains(path) {
@@ -210,7 +240,13 @@ impl Disk for GuardedDisk {
         }
         let inner = inner?;
         let segment = self.health.read_op("stat", path, || segments.watch(path, access, &*inner))?;
-        Ok(Arc::new(GuardedFile { inner, health: Arc::clone(&self.health), path: path.to_owned(), segment }))
+        Ok(Arc::new(GuardedFile {
+            inner,
+            health: Arc::clone(&self.health),
+            path: path.to_owned(),
+            segment,
+            copy,
+        }))
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<DirectoryEntry>> {
@@ -222,15 +258,21 @@ impl Disk for GuardedDisk {
     }
 
     fn create_dir(&self, path: &Path) -> io::Result<()> {
-        self.health.allocating_op("create", path, || self.inner.create_dir(path))
+        self.health.creating_op(path, self.health.copy_of(path).as_deref(), || self.inner.create_dir(path))
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.health.announce(from, if garbage::is_garbage(to) { Change::Deletion } else { Change::Other })?;
+        let change = if garbage::is_garbage(to) { Change::Deletion } else { Change::Other };
+        if change != Change::Deletion {
+            self.health.copies.check(from)?;
+        }
+        self.health.announce(from, change)?;
         self.health.announce(to, Change::Other)?;
         self.health.segments.forget(from);
         self.health.segments.forget(to);
-        self.health.allocating_op("rename", from, || rename(&*self.inner, from, to))
+        self.health.write_op("rename", from, || self.health.with_room(|| rename(&*self.inner, from, to)))?;
+        self.health.copies.forget(from);
+        Ok(())
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
@@ -246,7 +288,7 @@ impl Disk for GuardedDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        self.health.sync_op(dir, || self.inner.sync_dir(dir))
+        self.health.sync_op(dir, self.health.copy_of(dir).as_deref(), || self.inner.sync_dir(dir))
     }
 
     fn lock(&self, path: &Path) -> Result<Box<dyn DiskLock>, LockError> {
@@ -268,8 +310,18 @@ impl Disk for GuardedDisk {
     fn space(&self, dir: &Path) -> io::Result<DiskSpace> {
         self.health.read_op("statvfs", dir, || {
             self.health.budget.reserve_inodes();
-            self.inner.space(dir)
+            let space = self.inner.space(dir)?;
+            Ok(if self.health.budget.is_over_quota(space) {
+                DiskSpace { usable_bytes: 0, ..space }
+            } else {
+                space
+            })
         })
+    }
+
+    fn shortage(&self, dir: &Path) -> Shortage {
+        let is_over_quota = self.inner.space(dir).is_ok_and(|space| self.health.budget.is_over_quota(space));
+        if is_over_quota { Shortage::Quota } else { self.inner.shortage(dir) }
     }
 
     fn has_space(&self, bytes: u64, now_ms: Option<i64>) -> bool {
@@ -314,8 +366,14 @@ impl ReadFile for GuardedFile {
 impl DiskFile for GuardedFile {
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         let end = position + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
-        // A partial write advances the slices, so each attempt gets a copy of them.
-        self.change("write", |len| self.inner.write_at(&mut pieces.to_vec(), position).map(|()| len.max(end)))
+        self.change("write", |len| {
+            if let Some(copy) = &self.copy {
+                // Recovery writes stored batches again, which must stay.
+                self.health.copies.note_write(copy, &self.path, position.max(self.inner.len()?));
+            }
+            // A partial write advances the slices, so each attempt gets a copy of them.
+            self.inner.write_at(&mut pieces.to_vec(), position).map(|()| len.max(end))
+        })
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -324,7 +382,7 @@ impl DiskFile for GuardedFile {
     }
 
     fn sync(&self) -> io::Result<()> {
-        self.health.sync_op(&self.path, || {
+        self.health.sync_op(&self.path, self.copy.as_deref(), || {
             self.inner.sync()?;
             self.segment.as_ref().map_or(Ok(()), |segment| segment.check(&*self.health.disk, &self.path))
         })

@@ -204,7 +204,9 @@ impl Journal {
     /// 0 if a whole file would leave the disk nearly full.
     fn file_bytes_max(&self) -> u64 {
         let Ok(space) = self.disk.space(&self.directory) else { return 0 };
-        let bytes = FILE_BYTES_MAX.min(space.total_bytes / DISK_DIVISOR);
+        // A file is longer than its entries, by zeros and by the rest of each commit's last block.
+        let allowed_bytes = crate::disk::file_bytes_max().saturating_sub(1 << 20) / 2;
+        let bytes = FILE_BYTES_MAX.min(space.total_bytes / DISK_DIVISOR).min(allowed_bytes);
         if Demand::of(bytes, Reserve::Untouched).check_against(space).is_ok() { bytes } else { 0 }
     }
 

@@ -15,7 +15,7 @@ use crate::bursts::Bursts;
 use crate::checkpoint::{PARTITION_METADATA_FILE, render_partition_metadata};
 use crate::damage::{Damage, DamageKind};
 use crate::deletions::DeletionQueue;
-use crate::disk::{Access, Disk, create_dir_durably};
+use crate::disk::{Access, Disk, create_dir_durably, file_bytes_max};
 use crate::error::StorageError;
 use crate::journal::Journal;
 use crate::kept;
@@ -49,6 +49,15 @@ impl LogDirContext {
             checkpoints: Arc::default(),
             journal: None,
         }
+    }
+}
+
+/// Lets a log roll before one of its files reaches the limit of this process.
+pub(super) fn within_file_size_limit(options: LogOptions) -> LogOptions {
+    LogOptions {
+        segment_bytes: options.segment_bytes.min(file_bytes_max()),
+        segment_index_bytes: options.segment_index_bytes.min(file_bytes_max()),
+        ..options
     }
 }
 
@@ -87,6 +96,7 @@ impl Log {
         now_ms: i64,
     ) -> Result<Self, StorageError> {
         create_empty_dir(context, dir, &partition)?;
+        let options = within_file_size_limit(options);
         let location = LogLocation::new(Arc::clone(&context.disk), dir, &options);
         let preallocated_len = options.preallocate.then_some(options.segment_bytes);
         let jitter_ms = options.random_jitter_ms();
@@ -176,6 +186,7 @@ impl Log {
         unsynced_from: Offset,
         now_ms: i64,
     ) -> Result<(Self, Recovered), StorageError> {
+        let options = within_file_size_limit(options);
         let location = LogLocation::new(Arc::clone(&context.disk), dir, &options);
         let loaded = recovery::load(&location, &context.deletions, &options, &hints, unsynced_from, now_ms)?;
         let needs_flush = loaded.has_unsynced_sealed_segment();
@@ -268,7 +279,7 @@ impl Log {
         Ok(())
     }
 
-    fn close_files(&mut self) {
+    pub(crate) fn close_files(&mut self) {
         self.segments.iter_mut().for_each(Segment::close_files);
     }
 

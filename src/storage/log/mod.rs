@@ -193,7 +193,7 @@ impl Log {
 
     /// See [`LogOptions`] for when each setting takes effect.
     pub fn set_options(&mut self, options: LogOptions) {
-        self.options = options;
+        self.options = lifecycle::within_file_size_limit(options);
         if self.is_tiered() {
             self.abort_cleaning();
         } else if self.log_start_offset < self.local_log_start_offset {

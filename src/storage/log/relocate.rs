@@ -100,9 +100,10 @@ impl Log {
         } else if self.log_end_offset > copy_chunk.end {
             self.truncate_to(copy_chunk.end, now_ms)?;
         }
+        let total_bytes = self.size_bytes() + copy_chunk.remaining_bytes;
         let appended = match self.append_as_follower(&copy_chunk.bytes, ANY_EPOCH, now_ms) {
             Ok(appended) => appended,
-            Err(AppendError::Storage(error)) => return Err(error),
+            Err(AppendError::Storage(error)) => return Err(error.of_copy(total_bytes)),
             Err(error) => return Err(StorageError::corrupt(&self.location.dir, error.to_string())),
         };
         Ok((appended.size, (copy_chunk.end - self.log_end_offset).max(0)))
@@ -127,7 +128,7 @@ impl Log {
         kept::copy_all(&*current.location.disk, current.dir(), &*self.location.disk, self.dir())
             .map_err(StorageError::io("copy the .kept files of", current.dir()))?;
         self.assert_invariants();
-        self.flush()
+        self.flush().map_err(|error| error.of_copy(self.size_bytes()))
     }
 
     /// When the last batch was appended, at the latest: a producer may have given it a later timestamp. `None` if the log is
@@ -155,6 +156,9 @@ impl Log {
     /// Takes the name and the `.kept` files of `current`, in the same log directory. That becomes a stray partition first, so that a crash in
     /// between deletes neither.
     pub fn replace(&mut self, current: &mut Self, unique: Uuid) -> Result<(), StorageError> {
+        // This writes the last index entries. If they are refused, the sync fails, and `current` keeps its name.
+        self.close_files();
+        self.location.disk.sync_dir(self.dir()).map_err(StorageError::io("sync", self.dir()))?;
         current.rename_dir(&dir_name_for_stray(&current.partition, unique))?;
         current.generation.advance();
         self.options = current.options;

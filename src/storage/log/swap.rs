@@ -66,12 +66,7 @@ impl Log {
     }
 
     pub(crate) fn remove_cleaned(&self, base: Offset) -> Result<(), StorageError> {
-        let location = self.location.cleaned();
-        for suffix in WITHOUT_SNAPSHOT {
-            let path = location.file(base, suffix);
-            location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
-        }
-        Ok(())
+        self.location.remove_cleaned(base)
     }
 
     /// Begins to replace the `old` segments with `new` ones, which are synced and pinned. The caller has checked
@@ -151,6 +146,18 @@ impl Log {
         let slot = self.segments.partition_point(|segment| Some(&segment.base) < old.first());
         self.segments.splice(slot..slot + old.len(), new);
         self.continue_after_sync(Step::RenameNew { bases });
+        Ok(())
+    }
+}
+
+impl LogLocation {
+    /// The log is first, because it frees the most.
+    pub(crate) fn remove_cleaned(&self, base: Offset) -> Result<(), StorageError> {
+        let location = self.cleaned();
+        for suffix in WITHOUT_SNAPSHOT {
+            let path = location.file(base, suffix);
+            location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;
+        }
         Ok(())
     }
 }

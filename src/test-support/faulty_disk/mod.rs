@@ -9,6 +9,7 @@
 //! modifying call, and can be restarted any number of times.
 
 mod contents;
+mod quota;
 mod random;
 mod tree;
 
@@ -26,6 +27,7 @@ use klamm_storage::disk::{
 };
 use nix::libc;
 use parking_lot::Mutex;
+pub use quota::Quota;
 use random::Random;
 use tree::{NodeId, Tree, errno};
 
@@ -119,6 +121,7 @@ struct State {
     locked: Vec<NodeId>,
     random: Random,
     space: DiskSpace,
+    quota: Quota,
 }
 
 impl fmt::Debug for FaultyDisk {
@@ -148,6 +151,7 @@ impl FaultyDisk {
             locked: Vec::new(),
             random: Random::new(1),
             space: DiskSpace { total_bytes: 1 << 40, usable_bytes: 1 << 39 },
+            quota: Quota::default(),
         };
         Arc::new(Self { state: Arc::new(Mutex::new(state)), stats: Arc::default(), now_ms: Arc::default() })
     }
@@ -317,6 +321,9 @@ impl State {
         act: impl FnOnce(&mut Tree) -> io::Result<T>,
     ) -> io::Result<T> {
         self.change(what, path).map_err(errno)?;
+        if what == "create" {
+            self.quota.admit_inode(&self.tree)?;
+        }
         let done = act(&mut self.tree)?;
         self.note(what, path);
         Ok(done)
@@ -363,6 +370,8 @@ impl State {
             self.tree.file_mut(file.id)?.contents.write(&bytes[..done], position);
             return Err(errno(number));
         }
+        let added = (position + bytes.len() as u64).saturating_sub(self.tree.file(file.id)?.contents.len());
+        self.quota.admit_write(&self.tree, added)?;
         let inner = self.tree.file_mut(file.id)?;
         inner.contents.write(bytes, position);
         inner.modified_ms = now_ms;
@@ -376,7 +385,8 @@ impl State {
             self.failing = Some((self.calls + 1, Failure::EIO));
         }
         self.syncs_to_failure = self.syncs_to_failure.and_then(|count| count.checked_sub(1));
-        if let Err(number) = self.change("sync", &file.path) {
+        if let Err(number) = self.change("sync", &file.path).and_then(|()| self.quota.admit_sync(&self.tree))
+        {
             self.tree.file_mut(file.id)?.contents.fail_sync();
             return Err(errno(number));
         }

@@ -1,4 +1,5 @@
-"""Copies and rewrites that do not fit on their disk: on tmpfs, ext4 and XFS, and in a cluster. A sample uses only tmpfs.
+"""Copies and rewrites that do not fit on their disk: on tmpfs, ext4 and XFS, under a Btrfs quota, and in a cluster. A sample
+uses only tmpfs.
 
 It needs root, and the whole run a loop device."""
 
@@ -79,6 +80,12 @@ CASES = {
         fallocate -l $(($(df --output=avail -B 1 s | tail -n 1) - 5000000)) s/other
         fails_with 'need.* 1[12].*MiB, and' klamm verify --repair s/d --from b; find s/d -name '*.kept' -o -name '*.tmp' | equals
     """,
+    "a backup that follows waits for space": """
+        disk s 20; fallocate -l 14M s/other; lines 10 5 | klamm produce t -d d
+        klamm backup s/b --follow -d d 2> log & follower=$!; await grep -q 'waits for space' log
+        rm s/other; await eval 'klamm count t -d s/b | equals 10240'; kill $follower; wait $follower
+        grep -c 'waits for space' log | equals 1; klamm verify s/b
+    """,
     "recovery cuts nothing that it cannot save": """
         disk s 36; klamm topics create t -d s/d; serve -d s/d --set log.cleaner.enable=false; lines 3 5 | klamm produce t $at
         kill -9 $broker; wait $broker || true; segment=s/d/t-0/00000000000000000000.log; damage $segment; cp $segment before
@@ -88,6 +95,39 @@ CASES = {
         rm s/other; klamm topics create u -d s/d; cmp $segment.0.kept before
     """,
 }
+
+# `quota NAME MIB` is a Btrfs whose `statvfs` does not show that limit.
+QUOTA = """quota() {
+    mkdir $1; truncate -s 2G $1.image; mkfs.btrfs -q $1.image; mount -o loop $1.image $1
+    btrfs quota enable $1; btrfs qgroup limit $2M $1; }"""
+
+QUOTA_CASES = {
+    "compaction waits, topics can be written and deleted, and a higher quota helps": """
+        quota s 40; compacted -d s/d; lines 22 30000 | klamm produce t -K : -d s/d 2> said; grep 'compaction waits.*raise the quota' said
+        echo a | klamm produce u -d s/d; klamm topics delete u --execute -d s/d; find s/d -name '*.cleaned' | equals
+        serve -d s/d --set log.cleaner.backoff.ms=50; await grep -q 'compaction waits' log; echo a | klamm produce u $at
+        btrfs qgroup limit 80M s; stop; serve -d s/d --set log.cleaner.backoff.ms=50; await grep -q cleaned: log; stop
+        klamm count t -d s/d | equals 22528; klamm verify s/d
+    """,
+    "a move is canceled, and its target stays online": """
+        quota s 20; serve -d big -d s/d --set cordoned.log.dirs=$PWD/s/d; lines 30 5 | klamm produce t $at; echo a | klamm produce u $at
+        stop; serve -d big -d s/d; fails_with 'quota' klamm log-dirs move t:0=$PWD/s/d $at
+        klamm log-dirs move u:0=$PWD/s/d $at; await eval 'ls -d s/d/*-0* | equals s/d/u-0'; stop
+    """,
+    "records use up the quota, and each later command leaves the reserve": """
+        quota s 20; fails_with 'disk is full' eval 'lines 30 5 | klamm produce t --timeout 2s -d s/d'; lines 2 5 > input
+        for _ in $(seq 10); do klamm produce t -d s/d < input 2> said || grep 'disk is full' said; done
+        klamm topics delete t --execute -d s/d; sync; klamm produce u -d s/d < input
+    """,
+}
+
+INODES = """
+    mkdir s; mount -t tmpfs -o size=50m,nr_inodes=1000 s s; serve -d s/d; seq 5 | klamm produce old $at; seq 5 | klamm produce kept $at
+    for n in $(seq 1000); do : > s/other$n || break; done 2> /dev/null
+    klamm topics alter kept --partitions 3 $at; klamm consume kept -e -g group --timeout 1s $at || true
+    grep '__consumer_offsets.*waits for space.*inodes' log; klamm topics delete old --execute $at
+    rm s/other*; await test -d s/d/kept-2; klamm consume kept -e -g group $at | equals 1 2 3 4 5; stop; klamm verify s/d
+"""
 
 XFS_DEFAULTS = """
     compacted -d d; serve -d d --set log.cleaner.enable=false; lines 22 30000 | klamm produce t -K : $at; stop
@@ -160,6 +200,18 @@ def snapshots_wait(cluster: Cluster) -> None:
     logged(cluster, 3, "metadata snapshot written")
 
 
+def new_log_waits(cluster: Cluster) -> None:
+    third = cluster.nodes[3]
+    third.fill()
+    cluster.must("topics", "create", "t", "--replica-assignment", "3:1:2")
+    logged(cluster, 3, "the new log of t-0 waits for space")
+    cluster.must("produce", "t", given=b"a\n")
+    third.stop()
+    third.start()
+    third.drain()
+    cluster.await_whole()
+
+
 def in_cluster(case: Callable[[Cluster], None]) -> None:
     settings = ("log.cleaner.backoff.ms=50", "metadata.log.max.record.bytes.between.snapshots=500")
     with (tempfile.TemporaryDirectory() as name,
@@ -185,8 +237,13 @@ def cases(world: World, book: Book) -> None:
         for system in systems:
             for title, script in CASES.items():
                 book.case(f"{system}: {title}", run_case, folder, DISKS[system] + PRELUDE + script)
+        book.case("a broker without inodes creates new logs when there are some", run_case, folder, PRELUDE + INODES)
+        if len(systems) > 1:
+            for title, script in QUOTA_CASES.items():
+                book.case(f"Btrfs quota: {title}", run_case, folder, QUOTA + PRELUDE + script)
         if "XFS" in systems:
             book.case("XFS: space that is set aside for the copy counts as free", run_case, folder, DISKS["XFS"] + PRELUDE + XFS_DEFAULTS)
     book.case("three replicas on equal disks wait together", in_cluster, replicas_wait_together)
     book.case("a follower fetches its log again only when that fits", in_cluster, second_log_waits)
+    book.case("a replica whose new log does not fit lets another lead", in_cluster, new_log_waits)
     book.case("a metadata snapshot waits for space", in_cluster, snapshots_wait)

@@ -38,6 +38,7 @@ const WRITERS: &[(&str, usize, Space)] = &[
     ("replication/refetch.rs", 1, CheckedBy(".make_room(")),
     ("storage/cleaner/cleaning/mod.rs", 2, CheckedBy(".make_room(")),
     ("storage/copy_file.rs", 1, CheckedBy(".check_growing(")),
+    ("storage/directory/new_logs.rs", 1, CheckedBy("Demand::of(")),
     ("storage/disk/durable.rs", 1, SMALL),
     ("storage/disk/rewrite.rs", 2, IN_PLACE),
     ("storage/guard/mod.rs", 1, NotNeeded("it passes the writes of the others on")),

@@ -197,6 +197,10 @@ impl Job {
         match broker.core.absence(topic.here.as_deref(), &topic.name, data.index) {
             Absence::Expected => State::Expected(batch.clone()),
             Absence::Offline => State::Rejected(ErrorCode::KafkaStorageError.into()),
+            Absence::NoSpace(lack) => {
+                let message = format!("the partition's log cannot be created: {}", lack.for_new_logs(1));
+                State::Rejected(ProduceError::new(ErrorCode::KafkaStorageError, message))
+            }
             Absence::Elsewhere => State::Rejected(ErrorCode::NotLeaderOrFollower.into()),
             Absence::Unknown => State::Rejected(ErrorCode::UnknownTopicOrPartition.into()),
         }

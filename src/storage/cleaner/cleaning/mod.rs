@@ -12,7 +12,7 @@ use klamm_record::{BatchError, BatchHeader, BatchRef, empty_batch};
 use klamm_types::{Offset, TopicPartition};
 use klamm_workers::SyncException;
 
-use self::space::Measurement;
+use self::space::{GroupStart, Refusal};
 use super::conversion::Conversion;
 use super::filter::Filter;
 use super::groups::{SegmentSize, group_segments_by_size};
@@ -131,7 +131,10 @@ pub struct Cleaning {
     retained: Vec<u8>,
     marks: Vec<BatchIndexInfo>,
     groups: VecDeque<Range<usize>>,
-    measurement: Measurement,
+    group_start: GroupStart,
+    /// The size of the group's copy, as far as it has been measured.
+    measured_bytes: u64,
+    refusal: Option<Refusal>,
     /// The size of the first copy that did not fit.
     skipped_bytes: Option<u64>,
     outputs: Vec<Output>,
@@ -212,7 +215,9 @@ impl Cleaning {
             retained: Vec::new(),
             marks: Vec::new(),
             groups: VecDeque::new(),
-            measurement: Measurement::default(),
+            group_start: GroupStart::default(),
+            measured_bytes: 0,
+            refusal: None,
             skipped_bytes: None,
             outputs: Vec::new(),
             phase: Phase::Flush { upper, end: log.log_end_offset() },
@@ -255,7 +260,9 @@ impl Cleaning {
         }
         let done = match self.phase {
             Phase::BuildOffsetMap(at) => self.build_offset_map(at),
-            Phase::Copy(at) => self.clean_segment(at),
+            Phase::Copy(at) => {
+                self.clean_segment(at).or_else(|error| self.begin_group_again(error).map(|()| 0))
+            }
             Phase::CheckGroup(at) => self.check_group(at),
             Phase::Measure(at) => self.measure(at),
             Phase::Finish => {
@@ -301,7 +308,10 @@ impl Cleaning {
             }
             Phase::Open(base, at) => {
                 let may_abort = !self.aborted.is_empty();
-                let (segment, transactions) = log.create_cleaned(base, may_abort, self.now_ms)?;
+                let (segment, transactions) = match log.create_cleaned(base, may_abort, self.now_ms) {
+                    Ok(created) => created,
+                    Err(error) => return Err(self.give_up_output(base, error)),
+                };
                 self.outputs.push(Output {
                     segment,
                     transactions,

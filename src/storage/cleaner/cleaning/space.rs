@@ -3,10 +3,12 @@
 //! Such a group is first filtered without writing, and ends with the last segment that fits. A segment that does not fit by itself
 //! is skipped, because the later ones may free the space for it. It keeps its replaced values, so the round then leaves the
 //! tombstones and the cleaner point as they are.
+//!
+//! A quota shows only when a write is refused. The group then begins again, and this round attempts only smaller copies.
 
-use klamm_types::LeaderEpoch;
+use klamm_types::{LeaderEpoch, Offset};
 
-use super::{Cleaning, Cursor, Phase, damaged};
+use super::{CleanerStats, Cleaning, Cursor, Phase, damaged};
 use crate::cleaner::CleanError;
 use crate::cleaner::transactions::CleanedTransactionMetadata;
 use crate::copy_space::{Demand, NoSpace, Reserve};
@@ -14,31 +16,82 @@ use crate::error::StorageError;
 use crate::log_files::Suffix;
 use crate::scan::Scanner;
 
-/// The size of a group's copy so far, and the state from which the group is filtered again.
+/// The state from which a group is filtered again.
 #[derive(Debug, Default)]
-pub(super) struct Measurement {
-    retained_bytes: u64,
+pub(super) struct GroupStart {
     txn_metadata: CleanedTransactionMetadata,
     leader_epoch: LeaderEpoch,
+    done: CleanerStats,
+}
+
+/// What the last refused write has shown.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Refusal {
+    lack: NoSpace,
+    /// No copy of this size or more is attempted.
+    bytes: u64,
 }
 
 impl Cleaning {
     /// Decides whether the group that starts at `at` must be measured before it is copied.
     pub(super) fn check_group(&mut self, at: Cursor) -> Result<u64, CleanError> {
         self.free_replaced();
-        let group_bytes = self.group().iter().map(|segment| segment.size).sum();
-        if self.check_space(group_bytes).is_ok() {
+        self.group_start = GroupStart {
+            txn_metadata: self.txn_metadata.clone(),
+            leader_epoch: self.filter.leader_epoch,
+            done: self.done,
+        };
+        if self.check_space(self.group_bytes()).is_ok() {
             self.phase = Phase::Open(self.segments[at.slot].base, at);
             return Ok(0);
         }
         self.make_room(at)?;
-        self.measurement = Measurement {
-            retained_bytes: 0,
-            txn_metadata: self.txn_metadata.clone(),
-            leader_epoch: self.filter.leader_epoch,
-        };
+        self.measured_bytes = 0;
         self.phase = Phase::Measure(at);
         Ok(0)
+    }
+
+    fn group_bytes(&self) -> u64 {
+        self.group().iter().map(|segment| segment.size).sum()
+    }
+
+    fn rewind_group(&mut self) {
+        self.txn_metadata.clone_from(&self.group_start.txn_metadata);
+        self.filter.leader_epoch = self.group_start.leader_epoch;
+        self.done = self.group_start.done;
+    }
+
+    /// Removes the group's copy if `error` has refused it, so that it is checked again. Returns any other error.
+    pub(super) fn begin_group_again(&mut self, error: CleanError) -> Result<(), CleanError> {
+        let CleanError::Storage(StorageError::Io { source, .. }) = &error else { return Err(error) };
+        let Some(lack) = NoSpace::of_refusal(source) else { return Err(error) };
+        let written_bytes: u64 = self.outputs.iter().map(|output| output.segment.size).sum();
+        let attempted_bytes = written_bytes + self.retained.len() as u64;
+        while let Some(output) = self.outputs.last() {
+            self.location.remove_cleaned(output.segment.base)?;
+            self.outputs.pop();
+        }
+        self.retained.clear();
+        self.marks.clear();
+        if !self.deletions.remove_all(&*self.location.disk) {
+            // Each refusal lowers the limit by an eighth, so a group is not attempted once for each of its segments.
+            let bytes = self.refusal.map_or(attempted_bytes, |earlier| earlier.bytes.min(attempted_bytes));
+            self.refusal = Some(Refusal { lack, bytes: bytes - bytes.div_ceil(8) });
+        }
+        self.rewind_group();
+        self.begin_next_group();
+        Ok(())
+    }
+
+    /// The `.cleaned` segment at `base` could not be created. If that is for lack of space, no other one can.
+    pub(super) fn give_up_output(&self, base: Offset, error: StorageError) -> CleanError {
+        let StorageError::Io { source, .. } = &error else { return error.into() };
+        let Some(lack) = NoSpace::of_refusal(source) else { return error.into() };
+        match self.location.remove_cleaned(base) {
+            Ok(()) if self.deletions.remove_all(&*self.location.disk) => CleanError::Aborted,
+            Ok(()) => lack.of_copy(self.group_bytes()).into(),
+            Err(error) => error.into(),
+        }
     }
 
     /// Counts the retained bytes from `at` on, at most to the end of that segment.
@@ -61,7 +114,7 @@ impl Cleaning {
             filtered.map_err(|error| damaged(&path, &scanned, &error))?;
             position = scanned.end();
         }
-        self.measurement.retained_bytes += self.retained.len() as u64;
+        self.measured_bytes += self.retained.len() as u64;
         self.retained.clear();
         self.phase = Phase::Measure(Cursor { position, ..at });
         Ok(position - at.position)
@@ -70,7 +123,7 @@ impl Cleaning {
     /// The group has been measured up to the end of the segment in `slot`.
     fn finish_measuring(&mut self, slot: usize) -> Result<(), NoSpace> {
         let Some(group) = self.groups.front().cloned() else { return Ok(()) };
-        match self.check_space(self.measurement.retained_bytes) {
+        match self.check_space(self.measured_bytes) {
             Ok(()) if slot + 1 < group.end => {
                 self.phase = Phase::Measure(Cursor { slot: slot + 1, position: 0 });
                 return Ok(());
@@ -79,9 +132,7 @@ impl Cleaning {
             Err(lack) if slot == group.start => return self.skip_segment(slot, lack),
             Err(_) => self.end_group_before(slot),
         }
-        let measurement = std::mem::take(&mut self.measurement);
-        self.txn_metadata = measurement.txn_metadata;
-        self.filter.leader_epoch = measurement.leader_epoch;
+        self.rewind_group();
         self.phase = Phase::Open(self.segments[group.start].base, Cursor { slot: group.start, position: 0 });
         Ok(())
     }
@@ -115,6 +166,11 @@ impl Cleaning {
     }
 
     fn check_space(&self, bytes: u64) -> Result<(), NoSpace> {
+        if let Some(refusal) = self.refusal
+            && bytes >= refusal.bytes
+        {
+            return Err(refusal.lack.of_copy(bytes));
+        }
         let disk = &*self.location.disk;
         self.deletions.make_room(disk, || Demand::of(bytes, Reserve::IfSmall).check(disk, &self.location.dir))
     }

@@ -84,7 +84,14 @@ fn remove_covered_segments(
         {
             tracing::warn!("{} is saved, because the segment that replaces it is corrupt", kept.display());
         }
-        for suffix in Suffix::ALL.into_iter().filter(|suffix| *suffix != Suffix::Snapshot) {
+        // Readers turn to the `.swap` files when the log of their name goes. Any other log must outlast its indexes, which
+        // would show it as lost after a kill.
+        let mut suffixes =
+            Vec::from_iter(Suffix::ALL.into_iter().filter(|suffix| *suffix != Suffix::Snapshot));
+        if old != base {
+            suffixes.reverse();
+        }
+        for suffix in suffixes {
             files.of(suffix).remove(&old);
             let path = location.file(old, suffix);
             location.disk.remove_file(&path).map_err(StorageError::io("remove", &path))?;

@@ -1,5 +1,5 @@
-//! Histories of a node on one or two disks of a fixed size. Whatever klamm copies or rewrites there, the node runs on, nothing
-//! acknowledged is lost, and a topic can be deleted.
+//! Histories of a node on one or two disks with a fixed size, a quota or few inodes. Whatever klamm copies, rewrites or creates
+//! there, the node runs on, nothing acknowledged is lost, and a topic can be deleted.
 
 mod steps;
 mod world;
@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 
 pub use steps::Plan;
-use steps::{Step, Topic};
+use steps::{Limit, Step, Topic};
 use world::{Effect, World};
 
 use super::{Failure, binary, variant};
@@ -22,7 +22,8 @@ pub(super) fn run(steps: &[Step], _: Option<&str>) -> Option<Failure> {
 
 fn run_in(world: &mut World, steps: &[Step]) -> Option<Failure> {
     let ending = Topic::ALL.map(Step::Delete);
-    let mut all = steps.iter().chain(&ending).chain([&Step::Stop("TERM")]).enumerate();
+    let mut all =
+        steps.iter().chain(&ending).chain([&Step::DeleteAddedTopics, &Step::Stop("TERM")]).enumerate();
     let failed = all.find_map(|(index, step)| Some((index, step, world.step(step).err()?)));
     for effect in &world.effects {
         *EFFECTS.lock().unwrap().entry(*effect).or_default() += 1;
@@ -51,7 +52,7 @@ fn assert_passes_with(steps: &[Step], effects: &[Effect]) {
 fn rewrites_that_do_not_fit_give_up_and_name_the_space() {
     let topic = Topic::ManyKeys;
     let steps = [
-        Step::Mount { mib: 8, second_mib: None, segment_mib: 4 },
+        Step::Mount { mib: 8, second_mib: None, segment_mib: 4, limit: Limit::Size },
         Step::Produce { topic, mib: 5 },
         Step::Erase(topic),
         Step::Repair { topic, has_copy: true },
@@ -63,7 +64,7 @@ fn rewrites_that_do_not_fit_give_up_and_name_the_space() {
 #[test]
 fn compaction_frees_a_full_disk() {
     let steps = [
-        Step::Mount { mib: 10, second_mib: None, segment_mib: 8 },
+        Step::Mount { mib: 10, second_mib: None, segment_mib: 8, limit: Limit::Size },
         Step::Produce { topic: Topic::FewKeys, mib: 10 },
         Step::Produce { topic: Topic::Plain, mib: 1 },
     ];
@@ -73,7 +74,7 @@ fn compaction_frees_a_full_disk() {
 #[test]
 fn a_log_whose_first_batches_are_compacted_away_moves_without_a_loss() {
     let steps = [
-        Step::Mount { mib: 16, second_mib: Some(16), segment_mib: 1 },
+        Step::Mount { mib: 16, second_mib: Some(16), segment_mib: 1, limit: Limit::Size },
         Step::Produce { topic: Topic::FewKeys, mib: 3 },
         Step::AwaitCompaction,
         Step::Move(Topic::FewKeys),
@@ -84,9 +85,59 @@ fn a_log_whose_first_batches_are_compacted_away_moves_without_a_loss() {
 #[test]
 fn a_move_that_does_not_fit_is_canceled() {
     let steps = [
-        Step::Mount { mib: 16, second_mib: Some(6), segment_mib: 4 },
+        Step::Mount { mib: 16, second_mib: Some(6), segment_mib: 4, limit: Limit::Size },
         Step::Produce { topic: Topic::Plain, mib: 6 },
         Step::Move(Topic::Plain),
     ];
     assert_passes_with(&steps, &[Effect::MoveCanceled]);
+}
+
+#[test]
+fn rewrites_that_a_quota_refuses_give_up_and_name_the_space() {
+    let topic = Topic::ManyKeys;
+    let steps = [
+        Step::Mount { mib: 6, second_mib: None, segment_mib: 4, limit: Limit::Quota },
+        Step::Produce { topic, mib: 5 },
+        Step::Erase(topic),
+        Step::Repair { topic, has_copy: false },
+    ];
+    assert_passes_with(&steps, &[Effect::CompactionWaits, Effect::EraseRefused, Effect::RepairRefused]);
+}
+
+#[test]
+fn a_move_that_a_quota_refuses_is_canceled() {
+    let steps = [
+        Step::Mount { mib: 16, second_mib: Some(2), segment_mib: 1, limit: Limit::Quota },
+        Step::Produce { topic: Topic::Plain, mib: 5 },
+        Step::Move(Topic::Plain),
+    ];
+    assert_passes_with(&steps, &[Effect::MoveCanceled]);
+}
+
+#[test]
+fn a_new_log_without_inodes_is_no_loss_and_lets_topics_be_deleted() {
+    for limit in [Limit::SizeAndInodes, Limit::QuotaAndInodes] {
+        let steps = [
+            Step::Mount { mib: 8, second_mib: None, segment_mib: 4, limit },
+            Step::Produce { topic: Topic::Plain, mib: 1 },
+            Step::TakeInodes,
+            Step::AddTopic { partitions: 1 },
+            Step::Verify,
+        ];
+        assert_passes_with(&steps, &[Effect::LogWaits]);
+    }
+}
+
+#[test]
+fn a_broker_creates_the_log_when_inodes_return() {
+    let steps = [
+        Step::Mount { mib: 8, second_mib: None, segment_mib: 4, limit: Limit::SizeAndInodes },
+        Step::Serve,
+        Step::Produce { topic: Topic::Plain, mib: 1 },
+        Step::TakeInodes,
+        Step::AddTopic { partitions: 8 },
+        Step::FreeInodes,
+        Step::WriteAddedTopics,
+    ];
+    assert_passes_with(&steps, &[Effect::LogWaits]);
 }

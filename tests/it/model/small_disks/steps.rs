@@ -26,6 +26,19 @@ impl Topic {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Limit {
+    Size,
+    /// Also of [`INODES`] inodes.
+    SizeAndInodes,
+    /// `statvfs` shows a larger disk that is empty.
+    Quota,
+    /// Also of [`INODES`] inodes. A node reserves none under it, so only a command can be sure to find some.
+    QuotaAndInodes,
+}
+
+pub const INODES: u64 = 300;
+
 #[derive(Clone, Debug)]
 pub enum Step {
     /// A node with two disks is written only while it is served.
@@ -33,7 +46,19 @@ pub enum Step {
         mib: u64,
         second_mib: Option<u64>,
         segment_mib: u64,
+        limit: Limit,
     },
+    /// Another program takes all free inodes of the first disk, or gives them back.
+    TakeInodes,
+    FreeInodes,
+    /// Creates a topic that is only written once.
+    AddTopic {
+        partitions: u32,
+    },
+    /// Only for a history in which there is room for those topics.
+    WriteAddedTopics,
+    DeleteAddedTopics,
+    Verify,
     Produce {
         topic: Topic,
         mib: u64,
@@ -69,9 +94,15 @@ impl ReferenceStateMachine for Plan {
 
     fn transitions(plan: &Self) -> BoxedStrategy<Step> {
         if !plan.0 {
-            let parts = (8..32_u64, proptest::option::of(6..24_u64), select(vec![1, 4, 8]));
+            let limit = select(vec![Limit::Size, Limit::SizeAndInodes, Limit::Quota]);
+            let parts = (8..32_u64, proptest::option::of(6..24_u64), select(vec![1, 4, 8]), limit);
             return parts
-                .prop_map(|(mib, second_mib, segment_mib)| Step::Mount { mib, second_mib, segment_mib })
+                .prop_map(|(mib, second_mib, segment_mib, limit)| Step::Mount {
+                    mib,
+                    second_mib,
+                    segment_mib,
+                    limit,
+                })
                 .boxed();
         }
         let topic = || select(Topic::ALL.to_vec());
@@ -83,6 +114,9 @@ impl ReferenceStateMachine for Plan {
             3 => topic().prop_map(Step::Erase),
             3 => (topic(), any::<bool>()).prop_map(|(topic, has_copy)| Step::Repair { topic, has_copy }),
             1 => Just(Step::Backup),
+            2 => select(vec![Step::TakeInodes, Step::FreeInodes]),
+            2 => select(vec![1, 80]).prop_map(|partitions| Step::AddTopic { partitions }),
+            1 => Just(Step::Verify),
             1 => topic().prop_map(Step::Delete),
         ]
         .boxed()

@@ -5,12 +5,15 @@ use std::path::Path;
 
 use super::super::check::Violation;
 use super::super::shell::{Output, Shell};
-use super::steps::{Step, Topic};
+use super::steps::{INODES, Limit, Step, Topic};
+use crate::support::preload;
 
 /// Lines of 1 KiB, each with its key and its number.
 const LINES: &str =
     r#"lines() { seq $1 $2 | awk -v keys=$3 '{ printf "%d:%d %01010d\n", $1 % keys, $1, 0 }'; }"#;
-const NAMES_THE_SPACE: &str = "of free space; free another";
+const NAMES_THE_SPACE: [&str; 2] = ["of free space; free another", "inodes"];
+/// What the lock file takes of the disk that a quota seems to be.
+const PREALLOCATED_MIB: u64 = 2;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Effect {
@@ -24,10 +27,11 @@ pub enum Effect {
     Repaired,
     RepairRefused,
     BackupRefused,
+    LogWaits,
 }
 
 impl Effect {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::RecordsRejected,
         Self::Compacted,
         Self::CompactionWaits,
@@ -38,6 +42,7 @@ impl Effect {
         Self::Repaired,
         Self::RepairRefused,
         Self::BackupRefused,
+        Self::LogWaits,
     ];
 }
 
@@ -54,6 +59,9 @@ pub struct World {
     pub effects: BTreeSet<Effect>,
     dirs: Vec<&'static str>,
     segment_mib: u64,
+    limit: Limit,
+    /// They are named `added1` and so on.
+    added_topics: usize,
     is_served: bool,
     topics: BTreeMap<Topic, Records>,
 }
@@ -68,19 +76,44 @@ impl World {
         let mut shell = Shell::with_small_disk(binary, "model::small_disks")?;
         shell.must(LINES).unwrap();
         let (effects, topics) = Default::default();
-        Some(Self { shell, effects, dirs: Vec::new(), segment_mib: 0, is_served: false, topics })
+        Some(Self {
+            shell,
+            effects,
+            dirs: Vec::new(),
+            segment_mib: 0,
+            limit: Limit::Size,
+            added_topics: 0,
+            is_served: false,
+            topics,
+        })
     }
 
     pub fn step(&mut self, step: &Step) -> Result<(), Violation> {
         let exists = |topic| self.topics.contains_key(&topic);
         match *step {
-            Step::Mount { mib, second_mib, segment_mib } if self.dirs.is_empty() => {
+            Step::Mount { mib, second_mib, segment_mib, limit } if self.dirs.is_empty() => {
                 self.segment_mib = segment_mib;
+                self.set_limit(limit)?;
                 self.mount("one/data", mib)?;
                 second_mib.map_or(Ok(()), |mib| self.mount("two/data", mib))?;
             }
             _ if self.dirs.is_empty() => return Ok(()),
             Step::Produce { topic, mib } => self.produce(topic, mib)?,
+            // The first start needs some.
+            Step::TakeInodes if self.has_inode_limit() && !self.topics.is_empty() => {
+                self.shell.must(&format!(
+                    "for _ in $(seq {INODES}); do mktemp -p one other.XXXXXX || break; done &> /dev/null"
+                ))?;
+            }
+            Step::FreeInodes => drop(self.shell.must("rm -f one/other.*")?),
+            Step::AddTopic { partitions } => self.add_topic(partitions)?,
+            Step::WriteAddedTopics => self.write_added_topics()?,
+            Step::DeleteAddedTopics => self.delete_added_topics()?,
+            Step::Verify if !self.topics.is_empty() => {
+                self.stop("TERM")?;
+                let output = self.shell.run(&format!("klamm verify {}", self.dirs.join(" ")))?;
+                require(output.code == 0, "a healthy directory is called damaged", &output)?;
+            }
             Step::Serve => self.serve()?,
             Step::Stop(signal) => self.stop(signal)?,
             Step::AwaitCompaction => drop(self.shell.must("await $broker 'grep -q cleaned: broker.log'")?),
@@ -98,10 +131,64 @@ impl World {
         self.check()
     }
 
+    fn is_quota(&self) -> bool {
+        matches!(self.limit, Limit::Quota | Limit::QuotaAndInodes)
+    }
+
+    fn has_inode_limit(&self) -> bool {
+        matches!(self.limit, Limit::SizeAndInodes | Limit::QuotaAndInodes)
+    }
+
+    fn set_limit(&mut self, limit: Limit) -> Result<(), Violation> {
+        self.limit = limit;
+        if self.is_quota() {
+            preload::library(&self.shell.path(""), include_str!("quota.c"));
+            self.shell
+                .note("cc -shared -fPIC -o preloaded.so \"$OLDPWD/tests/it/model/small_disks/quota.c\"");
+            self.shell.must("export LD_PRELOAD=$PWD/preloaded.so")?;
+        }
+        Ok(())
+    }
+
+    fn add_topic(&mut self, partitions: u32) -> Result<(), Violation> {
+        let target = self.target()?;
+        self.added_topics += 1;
+        let name = format!("added{}", self.added_topics);
+        self.shell.must(&format!("klamm topics create {name} --partitions {partitions} {target}"))?;
+        let output =
+            self.shell.run(&format!("echo a > input; klamm produce {name} -p 0 {target} < input"))?;
+        require(
+            output.code == 0 || output.stderr.contains("the disk is full"),
+            "a command fails without a reason",
+            &output,
+        )
+    }
+
+    fn write_added_topics(&mut self) -> Result<(), Violation> {
+        let target = self.target()?;
+        for number in 1..=self.added_topics {
+            let produce = format!("echo b | klamm produce added{number} -p 0 --wait {target}");
+            self.shell.must(&format!("{produce} && klamm consume added{number} -e {target} | grep b"))?;
+        }
+        Ok(())
+    }
+
+    fn delete_added_topics(&mut self) -> Result<(), Violation> {
+        for number in 1..=std::mem::take(&mut self.added_topics) {
+            let target = self.target()?;
+            self.shell.must(&format!("klamm topics delete added{number} --execute {target}"))?;
+        }
+        Ok(())
+    }
+
     fn mount(&mut self, dir: &'static str, mib: u64) -> Result<(), Violation> {
+        let mib = if self.is_quota() { mib + PREALLOCATED_MIB } else { mib };
+        let inodes = if self.has_inode_limit() { format!(",nr_inodes={INODES}") } else { String::new() };
         self.dirs.push(dir);
         let disk = dir.trim_end_matches("/data");
-        self.shell.must(&format!("mkdir {disk} && mount -t tmpfs -o size={mib}m {disk} {disk}")).map(drop)
+        self.shell
+            .must(&format!("mkdir {disk} && mount -t tmpfs -o size={mib}m{inodes} {disk} {disk}"))
+            .map(drop)
     }
 
     fn all_dirs(&self) -> String {
@@ -160,8 +247,12 @@ impl World {
 
     /// Runs a command that succeeds or names the space. Returns whether it has succeeded.
     fn attempt(&mut self, line: &str, [done, refused]: [Effect; 2]) -> Result<bool, Violation> {
-        let output = self.shell.run(line)?;
-        let is_refused = output.code == 1 && output.stderr.contains(NAMES_THE_SPACE);
+        let mut output = self.shell.run(line)?;
+        if output.stderr.contains("see the log of broker") {
+            output.stderr += &self.shell.read("broker.log");
+        }
+        let is_refused =
+            output.code == 1 && NAMES_THE_SPACE.iter().any(|words| output.stderr.contains(words));
         require(output.code == 0 || is_refused, "a command fails without naming the space", &output)?;
         self.effects.insert(if is_refused { refused } else { done });
         let drafts = self.shell.query("find */data -name '*.log.tmp' -o -name '*-future'")?;
@@ -241,7 +332,11 @@ impl World {
     }
 
     fn check_messages(&mut self, output: &Output) -> Result<(), Violation> {
-        let has_failed = ["No space left", "taken offline"].iter().any(|words| output.stderr.contains(words));
+        let failures = ["No space left", "Disk quota exceeded", "taken offline"];
+        let has_failed = failures.iter().any(|words| output.stderr.contains(words));
+        if output.stderr.contains("the new log of") {
+            self.effects.insert(Effect::LogWaits);
+        }
         if output.stderr.contains("compaction waits for space") {
             self.effects.insert(Effect::CompactionWaits);
         }

@@ -28,7 +28,7 @@ pub(super) fn options() -> LogOptions {
 }
 
 /// Several groups of several segments, with tombstones, an aborted transaction and a committed one.
-fn write(log: &mut Log) {
+pub(super) fn write(log: &mut Log) {
     let transactional = |base_sequence| ProducerState {
         id: ProducerId(7),
         epoch: ProducerEpoch(0),
@@ -61,7 +61,7 @@ fn write(log: &mut Log) {
     }
 }
 
-fn seen(log: &Log) -> Vec<Entry> {
+pub(super) fn seen(log: &Log) -> Vec<Entry> {
     read_committed(log, log.log_start_offset(), 1 << 20)
 }
 

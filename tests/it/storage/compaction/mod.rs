@@ -7,6 +7,7 @@ mod edges;
 mod epochs;
 mod holes;
 mod old_formats;
+mod quotas;
 mod readers;
 mod workload;
 mod world;

@@ -67,6 +67,30 @@ fn the_recovery_of_a_swap_leaves_no_index_of_an_old_segment() {
 }
 
 #[test]
+fn a_kill_in_the_recovery_of_a_swap_is_no_damage() {
+    let (expected, moments) = recorded();
+    // Those of the first new segment, which replaces several.
+    for moment in moments.into_iter().filter(CrashPoint::is_rename_or_removal).take(12) {
+        let disk = moment.after_kill();
+        disk.record();
+        drop(open(
+            &disk,
+            options(),
+            OpenHints { recovery_point: expected.end, ..OpenHints::default() },
+            START_MS,
+        ));
+        for killed in disk.crash_points().iter().filter(|killed| killed.is_rename_or_removal()) {
+            let left = killed.restart(Survival::Everything);
+            assert_intact(&left, &format!("{moment:?}, then {killed:?}"));
+            // Recovery then rebuilds the last indexes, which only the checkpoints of a log directory excuse.
+            if !names(&left).iter().any(|name| name.ends_with(".swap")) {
+                break;
+            }
+        }
+    }
+}
+
+#[test]
 fn a_rename_between_any_two_calls_of_a_reader_hides_no_record() {
     let (expected, moments) = recorded();
     let newest = last_values(&expected.records);

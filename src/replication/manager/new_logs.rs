@@ -1,0 +1,124 @@
+//! Creates the missing logs of a topic. One that does not fit waits for space, and affects no other.
+
+use std::sync::Arc;
+
+use klamm_config::{BrokerConfig, TopicConfig};
+use klamm_metadata::{PartitionRegistration, Topic as TopicImage};
+use klamm_storage::{Headroom, LogDirectory, LogOptions, NoSpace};
+use klamm_types::{TopicPartition, Uuid, abbreviated_list};
+use tracing::{error, info, warn};
+
+use super::Partitions;
+use crate::topic::{Slot, Topic};
+
+pub(super) struct NewLogs<'a> {
+    partitions: &'a Partitions,
+    topic: &'a TopicImage,
+    settings: &'a Arc<TopicConfig>,
+    config: &'a BrokerConfig,
+    headroom: Headroom,
+    /// The directory that has last refused a log, and is not asked again.
+    refusal: Option<(Arc<LogDirectory>, NoSpace)>,
+}
+
+impl<'a> NewLogs<'a> {
+    pub(super) fn of(
+        partitions: &'a Partitions,
+        topic: &'a TopicImage,
+        settings: &'a Arc<TopicConfig>,
+        config: &'a BrokerConfig,
+    ) -> Self {
+        Self { partitions, topic, settings, config, headroom: Headroom::default(), refusal: None }
+    }
+
+    pub(super) fn create(&mut self, index: i32, registration: &PartitionRegistration) -> Slot {
+        let (partitions, topic) = (self.partitions, self.topic);
+        let id = TopicPartition::new(topic.name.clone(), index);
+        let Some(directory) = partitions.directory_for(&id, registration) else {
+            error!(partition = %id, "cannot create the log: no log directory is online");
+            return Slot::Offline;
+        };
+        if let Some((full, lack)) = &self.refusal
+            && Arc::ptr_eq(full, &directory)
+        {
+            return Slot::NoSpace(*lack);
+        }
+        let options =
+            LogOptions::new(self.settings, registration.assignment(), self.config.producer_id_expiration_ms);
+        match self.headroom.create_log(&directory, &id, topic.id, options, partitions.clock.now_ms()) {
+            Ok(log) => {
+                partitions.note_directory(topic, index, registration, &log);
+                Slot::Online(partitions.add_partition(
+                    &id,
+                    topic,
+                    registration,
+                    Arc::clone(self.settings),
+                    log,
+                ))
+            }
+            Err(error) if let Some(lack) = error.no_space() => {
+                self.refusal = Some((directory, lack));
+                Slot::NoSpace(lack)
+            }
+            Err(error) => {
+                error!(partition = %id, "cannot create the log: {error}");
+                Slot::Offline
+            }
+        }
+    }
+
+    /// Frees the headroom, and says which partitions have begun or ceased to wait.
+    pub(super) fn finish(self, before: Option<&Topic>, after: &Topic) {
+        let name_of = |index: &i32| TopicPartition::new(after.name.clone(), *index);
+        let waited = before.map(waiting_in).unwrap_or_default();
+        let created =
+            Vec::from_iter(waited.iter().filter(|index| after.partition(**index).is_some()).map(name_of));
+        if !created.is_empty() {
+            info!("there is space again: created the log of {}", abbreviated_list(created.iter()));
+        }
+        let Some((directory, lack)) = &self.refusal else { return };
+        self.partitions.waiting.lock().insert(after.id);
+        let waiting = waiting_in(after);
+        if waiting.iter().any(|index| waited.binary_search(index).is_err()) {
+            warn!(
+                directory = %directory.path().display(),
+                "the new log of {} waits for space: {}",
+                abbreviated_list(Vec::from_iter(waiting.iter().map(name_of)).iter()),
+                lack.for_new_logs(waiting.len())
+            );
+        }
+    }
+}
+
+/// Sorted.
+fn waiting_in(topic: &Topic) -> Vec<i32> {
+    (0..)
+        .zip(&topic.slots)
+        .filter(|(_, slot)| matches!(slot, Slot::NoSpace(_)))
+        .map(|(index, _)| index)
+        .collect()
+}
+
+impl Partitions {
+    /// The topic id and the index of each replica whose log waits for space.
+    pub fn waiting_for_space(&self) -> Vec<(Uuid, i32)> {
+        let ids = self.waiting.lock().clone();
+        let topics = ids.into_iter().filter_map(|id| self.topic_by_id(id));
+        topics.flat_map(|topic| waiting_in(&topic).into_iter().map(move |index| (topic.id, index))).collect()
+    }
+
+    fn directory_for(
+        &self,
+        id: &TopicPartition,
+        registration: &PartitionRegistration,
+    ) -> Option<Arc<LogDirectory>> {
+        let assigned = registration.directory_of(self.node.0);
+        let is_usable =
+            |it: &Arc<LogDirectory>| it.health().failure().is_none() && !self.directories.is_cordoned(it);
+        let preferred = self.preferred.lock().remove(id).filter(is_usable);
+        preferred.or_else(|| {
+            let named = self.directories.log_dirs().find(|known| known.id() == Some(assigned));
+            named.or_else(|| self.directories.for_new_log()).cloned()
+        })
+    }
+}
