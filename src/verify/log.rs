@@ -81,7 +81,6 @@ impl LogCheck {
         let situation = partition.as_ref().map_or(Situation::UNKNOWN, |it| situation_of(it, kind, known));
         // What the metadata log has under a stray's name is another log.
         let known = if situation.is_stray() { None } else { known };
-        let topic = partition.as_ref().and_then(|partition| known?.topic(partition));
         let compaction = compaction_state(situation, partition.as_ref(), current);
         if compaction.is_compacted()
             && state != State::Running
@@ -115,8 +114,7 @@ impl LogCheck {
         load_epochs(&mut context, &mut findings)?;
         check_snapshots(&context, &mut findings)?;
         check_orphans(&context, &names, &mut findings);
-        let metadata = known.filter(|_| kind == DirKind::Current);
-        check_topic_id(&context, metadata, topic.map(|it| it.id), &mut findings)?;
+        check_topic_id(&context, known, &mut findings)?;
         let metadata = check_quorum_files(&context, &mut names, info, known, &mut findings)?;
         let units = plan_all_units(&context)?;
         let remote = check_remote(&context, known, &mut findings);
@@ -444,13 +442,13 @@ fn check_orphans(context: &Context, names: &Names, findings: &mut Findings) {
 fn check_topic_id(
     context: &Context,
     metadata: Option<&KnownMetadata>,
-    known: Option<Uuid>,
     findings: &mut Findings,
 ) -> io::Result<()> {
     let path = context.dir.join(PARTITION_METADATA_FILE);
     let Some(partition) = &context.partition else { return Ok(()) };
     let is_quorum = partition.topic.as_str() == METADATA_TOPIC;
-    let due = if is_quorum { Some(METADATA_TOPIC_ID) } else { known };
+    let listed = metadata.and_then(|it| it.topic(partition)).map(|topic| topic.id);
+    let due = if is_quorum { Some(METADATA_TOPIC_ID) } else { listed };
     let remedy = due.map_or(Remedy::Nothing, Remedy::WriteTopicId);
     let severity = context.severity_of_files();
     let has_batches = context.segments.iter().any(|segment| segment.bytes > 0);
@@ -475,6 +473,7 @@ fn check_topic_id(
     } else if due.is_none()
         && has_batches
         && context.state == State::Clean
+        && !context.situation().is_future()
         && metadata.zip(value).is_some_and(|(metadata, id)| has_lost_topic(metadata, id))
     {
         const ADVICE: &str = "if it does not belong here, move the folder out of the log directory; \

@@ -165,6 +165,15 @@ impl Coverage {
         log.foreign_segment(segments, slot).ok()?
     }
 
+    /// Whether this is the last segment of a log that was dumped whole, and has lost the records after it.
+    pub(super) fn precedes_lost_end(&self, target: &Target) -> bool {
+        let Some((log, segments, slot)) = self.log_of(target) else { return false };
+        let is_loss = |damage: Damage| damage.kind == DamageKind::Missing && !damage.offsets.is_empty();
+        slot + 1 == segments.len()
+            && self.partition_dir_of(target).is_some_and(|(dir, _)| dir.is_whole())
+            && log.damage_at_end().ok().flatten().is_some_and(is_loss)
+    }
+
     /// The offset at which a segment should end: the next one's base offset, or the end of a log that was shut down.
     pub(super) fn expected_end(&self, target: &Target) -> Option<Offset> {
         let (log, segments, slot) = self.log_of(target)?;

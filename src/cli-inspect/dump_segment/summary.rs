@@ -59,6 +59,7 @@ struct Segment {
     transactional_batches: u64,
     old_messages: u64,
     damage: Vec<String>,
+    precedes_lost_end: bool,
 }
 
 impl Segment {
@@ -129,6 +130,7 @@ impl Segment {
 
     fn state(&self) -> String {
         match (self.damage.len(), self.old_messages) {
+            (0, _) if self.precedes_lost_end => "end missing".to_owned(),
             (0, 0) => "ok".to_owned(),
             (0, _) => "ok, old message format".to_owned(),
             (count, _) => format!("{count} damaged"),
@@ -280,6 +282,7 @@ fn read(
     segment.damage.extend(foreign.map(|damage| damage.why));
     seen.is_damaged = !segment.damage.is_empty();
     coverage.add(log, seen);
+    segment.precedes_lost_end = coverage.precedes_lost_end(log);
     Ok(segment)
 }
 

@@ -51,7 +51,7 @@ fn every_reader_reports_the_lost_end_of_an_only_replica() {
     let new = dir.above.path().join("new");
     let mut outputs = Vec::new();
     for line in
-        ["consume t -e", "consume t --skip-damaged", "tail t", "get t key", "count t", "topics list -l"]
+        ["consume t -e", "consume t --skip-damaged", "tail t -e", "get t key", "count t", "topics list -l"]
     {
         outputs.push((line, dir.run(line, "")));
     }
@@ -67,6 +67,7 @@ fn every_reader_reports_the_lost_end_of_an_only_replica() {
         let names_it = [&output.out, &output.err].iter().any(|text| text.contains("offsets 2 to 3"));
         assert!(output.code == Some(3) && names_it, "{line}: {output:?}");
     }
+    assert!(on_paths("dump-segment --summary", &[&folder]).out.ends_with(" end missing\n"));
 }
 
 #[test]
