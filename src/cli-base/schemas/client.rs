@@ -131,6 +131,21 @@ impl RegistryArgs {
         Ok(Self { url, ..self.clone() })
     }
 
+    /// Like [`Self::resolved_or_advertised`], but fails if the brokers cannot be asked.
+    pub(super) async fn required(
+        &self,
+        connection: &Connection,
+        output: &mut Output,
+    ) -> anyhow::Result<Self> {
+        if self.is_specified(connection) {
+            return self.resolved(connection, output).await;
+        }
+        let url = advertised_url(&connection.cluster(output).await?).await.map_err(|error| {
+            error.context("cannot ask the brokers for their schema registry, which '--schemas URL' can name")
+        })?;
+        Ok(Self { url, ..self.clone() })
+    }
+
     /// The registry that decodes the records of `connection`: the specified one, or else that of its brokers or its directory.
     pub fn for_decoding(
         &self,

@@ -33,8 +33,7 @@ impl RegistryConnection {
         };
         let connection = Connection::to_cluster(&bootstrap, timeout, &self.properties);
         let config = connection.client_config(output)?;
-        let found = Runtime::new(0)?
-            .block_on(self.registry.resolved_or_advertised(&connection, &mut Output::discard()))?;
+        let found = Runtime::new(0)?.block_on(self.registry.required(&connection, &mut Output::discard()))?;
         if found.named().is_none() {
             return Err(usage(format!(
                 "the cluster {bootstrap} advertises no schema registry: specify one with '--schemas URL', or with \

@@ -183,3 +183,10 @@ fn a_second_cluster_is_advised_to_use_its_own_file() {
     let mirror = Process::start(&mut command(&target, &format!("mirror run t --from {}", source.address())));
     assert!(mirror.wait_for_log("answers, but").contains("into the file of '--from-config FILE'"));
 }
+
+#[test]
+fn a_broker_that_cannot_be_asked_is_not_said_to_have_no_registry() {
+    let broker = Server::start(&["--advertise", &closed_port()]);
+    let error = run(&mut command(&broker, "schemas list -Xdefault.api.timeout.ms=500")).failed(1);
+    assert!(error.contains("cannot ask the brokers for their schema registry"), "{error}");
+}
