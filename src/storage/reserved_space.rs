@@ -26,6 +26,8 @@ const RESERVED_BYTES_MAX: u64 = 64 << 20;
 const RESERVED_DIVISOR: u64 = 16;
 /// With less room under a quota, a start does not settle for a smaller preallocation.
 const SHARED_BYTES_MIN: u64 = 1 << 20;
+/// What the preallocation leaves free under a quota.
+const QUOTA_SLACK_BYTES: u64 = 256 << 10;
 /// The longest time for which a check of the free space is trusted.
 const CHECK_INTERVAL_MS: u64 = 20;
 const PAGE_BYTES: u64 = 4_096;
@@ -93,6 +95,13 @@ impl Preallocation {
         held
     }
 
+    /// Gives a little of the `held` bytes back. Once a quota is used up to the last page, Btrfs refuses even their release.
+    fn leave_slack(&self, held: u64) {
+        if self.set(0) && !self.set(held.saturating_sub(QUOTA_SLACK_BYTES).max(held / 2)) {
+            self.take_what_fits();
+        }
+    }
+
     /// Takes all of it at a start. If a quota has room, but not that much, records get half of the room. What an earlier run
     /// has held stays held.
     fn begin(&mut self, earlier_bytes: u64) {
@@ -104,6 +113,8 @@ impl Preallocation {
             self.bytes = earlier_bytes.max(fitting_bytes / 2);
             self.set(0);
             self.refill();
+        } else {
+            self.leave_slack(fitting_bytes);
         }
     }
 
@@ -172,7 +183,10 @@ impl SpaceBudget {
         preallocation.set(0);
         let outcome = write();
         // The program that has filled the disk would take the rest.
-        preallocation.take_what_fits();
+        let held = preallocation.take_what_fits();
+        if error.kind() == io::ErrorKind::QuotaExceeded {
+            preallocation.leave_slack(held);
+        }
         outcome
     }
 
@@ -282,8 +296,8 @@ mod tests {
         assert!(start() && start());
         assert_eq!(*lock.held.lock(), 2 * MIB);
         *lock.room.lock() = 2 * MIB;
-        assert!(!start());
-        assert_eq!(*lock.held.lock(), 2 * MIB);
+        assert!(!start() && !start());
+        assert_eq!(*lock.held.lock(), 2 * MIB - QUOTA_SLACK_BYTES);
     }
 
     #[test]
@@ -299,9 +313,9 @@ mod tests {
             Ok(())
         };
         budget.with_reserve(write().unwrap_err(), write).unwrap();
-        assert_eq!(*lock.held.lock(), 4 * MIB);
+        assert_eq!(*lock.held.lock(), 4 * MIB - QUOTA_SLACK_BYTES);
         assert!(!budget.preallocate(&(Arc::clone(&lock) as _), space(0).unwrap()));
-        assert_eq!(*lock.held.lock(), 4 * MIB, "a start on the full disk keeps it");
+        assert_eq!(*lock.held.lock(), 4 * MIB - QUOTA_SLACK_BYTES, "a start on the full disk keeps it");
         assert!(!budget.has(1, Some(0), || space(100)), "statvfs does not show a quota");
         *lock.room.lock() = 50 * MIB;
         assert!(budget.has(1, Some(0), || space(100)));

@@ -81,7 +81,7 @@ CASES = {
         fails_with 'need.* 1[12].*MiB, and' klamm verify --repair s/d --from b; find s/d -name '*.kept' -o -name '*.tmp' | equals
     """,
     "a backup that follows waits for space": """
-        disk s 20; fallocate -l 14M s/other; lines 10 5 | klamm produce t -d d
+        disk s 20; fallocate -l $(($(df --output=avail -B 1 s | tail -n 1) - 8000000)) s/other; lines 10 5 | klamm produce t -d d
         klamm backup s/b --follow -d d 2> log & follower=$!; await grep -q 'waits for space' log
         rm s/other; await eval 'klamm count t -d s/b | equals 10240'; kill $follower; wait $follower
         grep -c 'waits for space' log | equals 1; klamm verify s/b
@@ -124,7 +124,7 @@ QUOTA_CASES = {
 INODES = """
     mkdir s; mount -t tmpfs -o size=50m,nr_inodes=1000 s s; serve -d s/d; seq 5 | klamm produce old $at; seq 5 | klamm produce kept $at
     for n in $(seq 1000); do : > s/other$n || break; done 2> /dev/null
-    klamm topics alter kept --partitions 3 $at; klamm consume kept -e -g group --timeout 1s $at || true
+    klamm topics alter kept --partitions 3 $at; timeout 1 klamm consume kept -e -g group $at || true
     grep '__consumer_offsets.*waits for space.*inodes' log; klamm topics delete old --execute $at
     rm s/other*; await test -d s/d/kept-2; klamm consume kept -e -g group $at | equals 1 2 3 4 5; stop; klamm verify s/d
 """
