@@ -13,6 +13,7 @@ pub mod moves;
 mod older_kafkas;
 mod overlay;
 mod power_cuts;
+mod process_limits;
 mod released;
 mod retention;
 mod slow_disks;

@@ -145,6 +145,9 @@ async fn write(client: &mut Client, acknowledged: &mut Acknowledged, partition: 
             return Err(format!("{partition} takes batches again"));
         }
         "NONE" => drop(acknowledged.values.insert((partition, response.base_offset), value)),
+        // A new log that is refused for lack of space costs no directory, and is created later.
+        "KAFKA_STORAGE_ERROR"
+            if response.error_message.as_deref().is_some_and(|it| it.contains("log cannot be created")) => {}
         "KAFKA_STORAGE_ERROR" => drop(acknowledged.rejected.insert(partition)),
         other => return Err(format!("{partition} answers {other}: {:?}", response.error_message)),
     }
