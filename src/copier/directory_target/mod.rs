@@ -40,6 +40,7 @@ use groups::Groups;
 use klamm_bucket::BucketDirectory;
 use klamm_log_reader::backup::Catalog;
 use klamm_storage::backup::Marker;
+use klamm_storage::disk::lacks_inodes;
 use klamm_storage::{Disk, LogDirectory, NoSpace, disk_full_hint};
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use logs::Logs;
@@ -255,8 +256,12 @@ impl DirectoryTarget {
 fn explain_full_disk(error: CopyError, path: &Path) -> CopyError {
     let cause = match error.io_cause() {
         Some(cause) if let Some(lack) = NoSpace::in_error(cause) => lack.cause().to_owned(),
-        Some(cause) if !disk_full_hint(cause).is_empty() => cause.to_string(),
-        _ => return error,
+        Some(cause) if disk_full_hint(cause).is_empty() => return error,
+        Some(_) if path.ancestors().take(2).any(lacks_inodes) => {
+            "the disk is full: it has too few free inodes ('df -i')".to_owned()
+        }
+        Some(cause) => cause.to_string(),
+        None => return error,
     };
     CopyError::DiskFull { path: path.to_owned(), cause }
 }

@@ -100,11 +100,7 @@ impl World {
             _ if self.dirs.is_empty() => return Ok(()),
             Step::Produce { topic, mib } => self.produce(topic, mib)?,
             // The first start needs some.
-            Step::TakeInodes if self.has_inode_limit() && !self.topics.is_empty() => {
-                self.shell.must(&format!(
-                    "for _ in $(seq {INODES}); do mktemp -p one other.XXXXXX || break; done &> /dev/null"
-                ))?;
-            }
+            Step::TakeInodes if self.has_inode_limit() && !self.topics.is_empty() => self.take_inodes()?,
             Step::FreeInodes => drop(self.shell.must("rm -f one/other.*")?),
             Step::AddTopic { partitions } => self.add_topic(partitions)?,
             Step::WriteAddedTopics => self.write_added_topics()?,
@@ -146,6 +142,18 @@ impl World {
             self.shell
                 .note("cc -shared -fPIC -o preloaded.so \"$OLDPWD/tests/it/model/small_disks/quota.c\"");
             self.shell.must("export LD_PRELOAD=$PWD/preloaded.so")?;
+        }
+        Ok(())
+    }
+
+    fn take_inodes(&mut self) -> Result<(), Violation> {
+        self.shell.must(&format!(
+            "for _ in $(seq {INODES}); do mktemp -p one other.XXXXXX || break; done &> /dev/null"
+        ))?;
+        if !self.is_served {
+            // A broker's second run keeps one more producer snapshot of its metadata log, and would have no inode to end clean.
+            self.shell
+                .must("test -e one/data/.klamm_cleanshutdown || rm -f $(ls one/other.* | head -n 1)")?;
         }
         Ok(())
     }
