@@ -25,6 +25,12 @@ pub fn lacks_inodes(dir: &Path) -> bool {
     Location::to_read(dir).open(OFlags::PATH).is_ok_and(is_exhausted)
 }
 
+/// `None` without a limit, and for 0, which a FUSE file system may report although it has some.
+pub(super) fn usable_in(dir: &Path) -> Option<u64> {
+    let found = fstatvfs(Location::to_read(dir).open(OFlags::PATH).ok()?).ok()?;
+    free_inodes(&found).filter(|free| *free > 0).map(|free| free.saturating_sub(FREE_MIN))
+}
+
 fn is_exhausted(dir: impl AsFd) -> bool {
     fstatvfs(&dir).is_ok_and(|found| are_too_few(&dir, &found))
 }
@@ -42,7 +48,7 @@ fn free_inodes(found: &Statvfs) -> Option<u64> {
     (found.files() > 0).then_some(found.files_available() as _)
 }
 
-fn unnamed_file(dir: impl AsFd) -> Result<OwnedFd, Errno> {
+pub(super) fn unnamed_file(dir: impl AsFd) -> Result<OwnedFd, Errno> {
     openat(dir, ".", OFlags::TMPFILE | OFlags::WRONLY | OFlags::CLOEXEC, Mode::empty())
 }
 

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use rustix::fs::OFlags;
 use thiserror::Error;
 
+use super::btrfs_slack::BtrfsSlack;
 use super::failures;
 use super::inodes::ReservedInodes;
 use super::location::{Location, OpenDirectory};
@@ -122,6 +123,7 @@ impl Locks {
                     companion: OnceLock::new(),
                     kept,
                     inodes: ReservedInodes::default(),
+                    slack: BtrfsSlack::default(),
                 }))
             }
             Err(nix::Error::EAGAIN | nix::Error::EACCES) => {
@@ -172,6 +174,7 @@ struct RealLock {
     /// The holder must write only the directory that it has locked.
     kept: Arc<OpenDirectory>,
     inodes: ReservedInodes,
+    slack: BtrfsSlack,
 }
 
 impl fmt::Debug for RealLock {
@@ -202,8 +205,10 @@ impl DiskLock for RealLock {
 
     fn reserve_space(&self, bytes: u64) -> io::Result<()> {
         if bytes == 0 {
+            self.slack.release();
             return self.file.set_len(self.file.metadata()?.len());
         }
+        self.slack.hold(&*self.kept)?;
         let len = i64::try_from(bytes.min(super::file_bytes_max())).map_err(io::Error::other)?;
         Ok(fallocate(&self.file, FallocateFlags::FALLOC_FL_KEEP_SIZE, 0, len)?)
     }

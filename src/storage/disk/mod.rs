@@ -10,6 +10,7 @@
 
 #![allow(unsafe_code, reason = "some system calls have no safe wrapper")]
 
+mod btrfs_slack;
 mod durable;
 mod failures;
 mod file_size;
@@ -18,6 +19,7 @@ mod job_control;
 mod links;
 mod location;
 mod lock;
+mod mapped;
 mod open_files;
 mod overlay;
 mod owner;
@@ -56,6 +58,7 @@ use location::Location;
 pub use location::OpenDirectory;
 use lock::Locks;
 pub use lock::{DiskLock, LockError, LockFile, LockState, OnClaim, Reservation, RunningWriter};
+pub use mapped::Mapped;
 use nix::libc;
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SaFlags, SigAction, SigHandler, SigSet, Signal, sigaction};
@@ -199,6 +202,10 @@ pub trait Disk: Send + Sync + fmt::Debug {
     fn shortage(&self, _dir: &Path) -> Shortage {
         Shortage::Bytes
     }
+    /// How many files can be created before the disk counts as full. `None` if it shows no limit.
+    fn usable_inodes(&self, _dir: &Path) -> Option<u64> {
+        None
+    }
     /// Whether `bytes` of records may be written. Some space is reserved for the node's own files. With the time,
     /// a recent check of the free space may be reused.
     fn has_space(&self, _bytes: u64, _now_ms: Option<i64>) -> bool {
@@ -299,32 +306,6 @@ pub trait DiskFile: ReadFile {
     fn map(&self, len: usize) -> io::Result<Mapped>;
     /// A range of the file that stays readable after the file is renamed, removed or closed here.
     fn region(&self, position: u64, len: usize) -> io::Result<Region>;
-}
-
-/// A read-only view of a file: memory-mapped by [`RealDisk`], copied by other disks.
-pub enum Mapped {
-    Map(memmap2::Mmap),
-    Bytes(Vec<u8>),
-}
-
-impl Mapped {
-    /// `None` if the bytes cannot be loaded, or if the kernel is older than 5.14. A plain read then has them, or the error.
-    pub fn get(&self, range: Range<usize>) -> Option<&[u8]> {
-        match self {
-            Self::Map(map) => {
-                // Touching a page that the disk cannot read, or that a truncation has taken, ends the process with SIGBUS.
-                map.advise_range(memmap2::Advice::PopulateRead, range.start, range.len()).ok()?;
-                map.get(range)
-            }
-            Self::Bytes(bytes) => bytes.get(range),
-        }
-    }
-}
-
-impl fmt::Debug for Mapped {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Mapped")
-    }
 }
 
 /// What has the owner and the mode of a file.
@@ -500,6 +481,10 @@ impl Disk for RealDisk {
 
     fn shortage(&self, dir: &Path) -> Shortage {
         if lacks_inodes(dir) { Shortage::Inodes } else { Shortage::Bytes }
+    }
+
+    fn usable_inodes(&self, dir: &Path) -> Option<u64> {
+        inodes::usable_in(dir)
     }
 
     fn stats(&self) -> &DiskStats {

@@ -324,6 +324,10 @@ impl Disk for GuardedDisk {
         if is_over_quota { Shortage::Quota } else { self.inner.shortage(dir) }
     }
 
+    fn usable_inodes(&self, dir: &Path) -> Option<u64> {
+        self.inner.usable_inodes(dir)
+    }
+
     fn has_space(&self, bytes: u64, now_ms: Option<i64>) -> bool {
         self.health.budget.has(bytes, now_ms, || self.space(&self.health.directory).ok())
     }
