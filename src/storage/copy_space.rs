@@ -17,9 +17,12 @@ pub(crate) const PREALLOCATED_BYTES_MAX: u64 = 8 << 20;
 const OVERHEAD_BYTES: u64 = 1 << 20;
 /// What a folder and its small files take.
 pub(crate) const NEW_LOG_BYTES: u64 = 32 << 10;
+/// The leader epochs and the producer snapshots that a log creates once it has records.
+pub(crate) const LATER_FILES_PER_LOG: usize = 4;
 /// Half of the free inodes may go to the reserve, so messages ask for twice what is used.
 const INODES_PER_NODE: u64 = 50;
-const INODES_PER_LOG: u64 = 12;
+const INODES_PER_OTHER_LOG: u64 = 2 * LATER_FILES_PER_LOG as u64;
+const INODES_PER_LOG: u64 = 10 + INODES_PER_OTHER_LOG;
 
 /// How much of the disk's [reserve](crate::reserved_space) a writer may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,7 +111,14 @@ impl Demand {
         let needed_bytes = self.total_bytes_max.max(bytes);
         let kept_bytes = self.reserve.kept_bytes(space, needed_bytes);
         let is_exact = needed_bytes == bytes;
-        Err(NoSpace { needed_bytes, is_exact, kept_bytes, free_bytes, shortage: Shortage::Bytes })
+        Err(NoSpace {
+            needed_bytes,
+            is_exact,
+            kept_bytes,
+            free_bytes,
+            shortage: Shortage::Bytes,
+            other_logs: 0,
+        })
     }
 }
 
@@ -123,11 +133,20 @@ pub struct NoSpace {
     /// Once the partial copy is removed. 0 if it is unknown.
     pub free_bytes: u64,
     shortage: Shortage,
+    /// The logs that a new one must leave inodes for.
+    other_logs: u64,
 }
 
 impl NoSpace {
     pub(crate) fn refused(shortage: Shortage) -> Self {
-        Self { needed_bytes: 0, is_exact: false, kept_bytes: OVERHEAD_BYTES, free_bytes: 0, shortage }
+        Self {
+            needed_bytes: 0,
+            is_exact: false,
+            kept_bytes: OVERHEAD_BYTES,
+            free_bytes: 0,
+            shortage,
+            other_logs: 0,
+        }
     }
 
     /// What an error means on a file that is only a copy. `None` if it has nothing to do with space.
@@ -160,6 +179,12 @@ impl NoSpace {
         Self { needed_bytes: bytes_max, kept_bytes: OVERHEAD_BYTES + bytes_max / 16, ..self }
     }
 
+    /// For a new log in a directory that has `count` others.
+    #[must_use]
+    pub fn beside_logs(self, count: usize) -> Self {
+        Self { other_logs: count as u64, ..self }
+    }
+
     /// Whether only another attempt shows that there is room again.
     pub fn is_refusal(&self) -> bool {
         matches!(self.shortage, Shortage::Refused | Shortage::RefusedFile | Shortage::FileSize)
@@ -186,7 +211,7 @@ impl NoSpace {
 
     /// The cause, and what lets `count` new logs be created and written.
     pub fn for_new_logs(&self, count: usize) -> String {
-        let inodes = INODES_PER_NODE + INODES_PER_LOG * count as u64;
+        let inodes = INODES_PER_NODE + INODES_PER_LOG * count as u64 + INODES_PER_OTHER_LOG * self.other_logs;
         let own_bytes = NEW_LOG_BYTES * count as u64 + OVERHEAD_BYTES;
         let under_quota = ByteSize(own_bytes + PREALLOCATED_BYTES_MAX);
         let remedy = match self.shortage {

@@ -16,7 +16,8 @@ use klamm_config::{BrokerConfig, TopicConfig};
 use klamm_metadata::{ConfigResource, Image, PartitionRegistration, ReplicaDirectory, Topic as TopicImage};
 use klamm_protocol::Str;
 use klamm_storage::{
-    Log, LogCheckpoint, LogDirectories, LogDirectory, LogOptions, PlannedLog, Recovered, StorageError,
+    Headroom, HeadroomFor, Log, LogCheckpoint, LogDirectories, LogDirectory, LogOptions, PlannedLog,
+    Recovered, StorageError,
 };
 use klamm_types::{BrokerId, Clock, Offset, TopicName, TopicPartition, Uuid, random};
 use klamm_workers::for_each_parallel;
@@ -127,13 +128,15 @@ impl Partitions {
         let found = partitions.open_all(&image, &config, &settings, planned, threads)?;
         // Creating a log removes its entries from the checkpoints.
         let mut missing = BTreeSet::new();
+        let mut headroom = Headroom::new(HeadroomFor::AllLogs);
         for topic in image.topics().iter() {
             let ids = topic.partitions.keys().map(|index| TopicPartition::new(topic.name.clone(), *index));
             missing.extend(
                 ids.filter(|id| !found.contains_key(id) && !was_never_created(&partitions.directories, id)),
             );
-            partitions.put(partitions.load_topic(&config, &settings, topic, &found));
+            partitions.put(partitions.load_topic(&config, &settings, topic, &found, &mut headroom));
         }
+        drop(headroom);
         let online = partitions.all().into_iter().map(|partition| partition.id().clone());
         log_created(&image, online.filter(|id| missing.contains(id)));
         moving.into_iter().for_each(|planned| partitions.resume_move(&config, planned));
@@ -308,10 +311,12 @@ impl Partitions {
         let all_settings_changed = !Arc::ptr_eq(&before.config, &config);
         let shares_settings = image.shares_configs_with(&before.image);
         let waiting = std::mem::take(&mut *self.waiting.lock());
+        let mut headroom =
+            Headroom::new(if waiting.is_empty() { HeadroomFor::NewLogs } else { HeadroomFor::AllLogs });
         for topic in image.topics().iter() {
             let known = before.image.topic_by_id(topic.id).filter(|_| !topic.is_newer_than(&before.image));
             if known.is_none_or(|known| !Arc::ptr_eq(known, topic)) || waiting.contains(&topic.id) {
-                self.follow(&image, &config, known.map(Arc::as_ref), topic, removal);
+                self.follow(&image, &config, known.map(Arc::as_ref), topic, removal, &mut headroom);
             }
             let own_changed = !shares_settings && settings_differ(&before.image, &image, &topic.name);
             if known.is_none() || own_changed {
@@ -322,6 +327,7 @@ impl Partitions {
                 self.set_config(&image, &config, topic);
             }
         }
+        drop(headroom);
         if !std::ptr::eq(image.topics(), before.image.topics())
             || !std::ptr::eq(image.brokers(), before.image.brokers())
         {
@@ -503,9 +509,10 @@ impl Partitions {
         settings: &Settings,
         topic: &TopicImage,
         found: &BTreeMap<TopicPartition, Slot>,
+        headroom: &mut Headroom,
     ) -> Topic {
         let settings = settings.get(&topic.id).cloned().unwrap_or_default();
-        let mut new_logs = NewLogs::of(self, topic, &settings, config);
+        let mut new_logs = NewLogs::of(self, topic, &settings, config, headroom);
         let loaded = self.build(topic, |index, registration| {
             let id = TopicPartition::new(topic.name.clone(), index);
             match found.get(&id) {
@@ -526,6 +533,7 @@ impl Partitions {
         before: Option<&TopicImage>,
         topic: &TopicImage,
         removal: Removal,
+        headroom: &mut Headroom,
     ) {
         let current = self.topic_by_id(topic.id);
         let settings = Arc::new(self.settings_of(image, config, &topic.name));
@@ -533,7 +541,7 @@ impl Partitions {
         let new = topic.partitions.keys().filter(|index| !is_here(**index));
         let new: Vec<_> = new.map(|index| TopicPartition::new(topic.name.clone(), *index)).collect();
         self.directories.forget(&new);
-        let mut new_logs = NewLogs::of(self, topic, &settings, config);
+        let mut new_logs = NewLogs::of(self, topic, &settings, config, headroom);
         let next = self.build(topic, |index, registration| {
             let slot = current.as_ref().and_then(|topic| topic.slot(index)).cloned();
             match slot {

@@ -16,9 +16,9 @@ pub(super) struct NewLogs<'a> {
     topic: &'a TopicImage,
     settings: &'a Arc<TopicConfig>,
     config: &'a BrokerConfig,
-    headroom: Headroom,
-    /// The directory that has last refused a log, and is not asked again.
-    refusal: Option<(Arc<LogDirectory>, NoSpace)>,
+    headroom: &'a mut Headroom,
+    /// The directories that have refused a log, and are not asked again.
+    refusals: Vec<(Arc<LogDirectory>, NoSpace)>,
 }
 
 impl<'a> NewLogs<'a> {
@@ -27,21 +27,20 @@ impl<'a> NewLogs<'a> {
         topic: &'a TopicImage,
         settings: &'a Arc<TopicConfig>,
         config: &'a BrokerConfig,
+        headroom: &'a mut Headroom,
     ) -> Self {
-        Self { partitions, topic, settings, config, headroom: Headroom::default(), refusal: None }
+        Self { partitions, topic, settings, config, headroom, refusals: Vec::new() }
     }
 
     pub(super) fn create(&mut self, index: i32, registration: &PartitionRegistration) -> Slot {
         let (partitions, topic) = (self.partitions, self.topic);
         let id = TopicPartition::new(topic.name.clone(), index);
-        let Some(directory) = partitions.directory_for(&id, registration) else {
+        let Some(directory) = self.directory_for(&id, registration) else {
             error!(partition = %id, "cannot create the log: no log directory is online");
             return Slot::Offline;
         };
-        if let Some((full, lack)) = &self.refusal
-            && Arc::ptr_eq(full, &directory)
-        {
-            return Slot::NoSpace(*lack);
+        if let Some(lack) = self.refusal_of(&directory) {
+            return Slot::NoSpace(lack);
         }
         let options =
             LogOptions::new(self.settings, registration.assignment(), self.config.producer_id_expiration_ms);
@@ -57,8 +56,10 @@ impl<'a> NewLogs<'a> {
                 ))
             }
             Err(error) if let Some(lack) = error.no_space() => {
-                self.refusal = Some((directory, lack));
-                Slot::NoSpace(lack)
+                let lack = lack.beside_logs(directory.partition_count());
+                self.refusals.push((directory, lack));
+                // Another directory may have room.
+                self.create(index, registration)
             }
             Err(error) => {
                 error!(partition = %id, "cannot create the log: {error}");
@@ -67,7 +68,27 @@ impl<'a> NewLogs<'a> {
         }
     }
 
-    /// Frees the headroom, and says which partitions have begun or ceased to wait.
+    fn refusal_of(&self, directory: &Arc<LogDirectory>) -> Option<NoSpace> {
+        self.refusals.iter().find(|(full, _)| Arc::ptr_eq(full, directory)).map(|(_, lack)| *lack)
+    }
+
+    fn directory_for(
+        &self,
+        id: &TopicPartition,
+        registration: &PartitionRegistration,
+    ) -> Option<Arc<LogDirectory>> {
+        let Partitions { directories, preferred, node, .. } = self.partitions;
+        let is_usable =
+            |it: &Arc<LogDirectory>| it.health().failure().is_none() && !directories.is_cordoned(it);
+        if let Some(directory) = preferred.lock().remove(id).filter(is_usable) {
+            return Some(directory);
+        }
+        let assigned = registration.directory_of(node.0);
+        let named = directories.log_dirs().find(|known| known.id() == Some(assigned));
+        named.or_else(|| directories.for_new_log_avoiding(|it| self.refusal_of(it).is_some())).cloned()
+    }
+
+    /// Says which partitions have begun or ceased to wait.
     pub(super) fn finish(self, before: Option<&Topic>, after: &Topic) {
         let name_of = |index: &i32| TopicPartition::new(after.name.clone(), *index);
         let waited = before.map(waiting_in).unwrap_or_default();
@@ -76,9 +97,11 @@ impl<'a> NewLogs<'a> {
         if !created.is_empty() {
             info!("there is space again: created the log of {}", abbreviated_list(created.iter()));
         }
-        let Some((directory, lack)) = &self.refusal else { return };
-        self.partitions.waiting.lock().insert(after.id);
+        let Some((directory, lack)) = self.refusals.last() else { return };
         let waiting = waiting_in(after);
+        if !waiting.is_empty() {
+            self.partitions.waiting.lock().insert(after.id);
+        }
         if waiting.iter().any(|index| waited.binary_search(index).is_err()) {
             warn!(
                 directory = %directory.path().display(),
@@ -105,20 +128,5 @@ impl Partitions {
         let ids = self.waiting.lock().clone();
         let topics = ids.into_iter().filter_map(|id| self.topic_by_id(id));
         topics.flat_map(|topic| waiting_in(&topic).into_iter().map(move |index| (topic.id, index))).collect()
-    }
-
-    fn directory_for(
-        &self,
-        id: &TopicPartition,
-        registration: &PartitionRegistration,
-    ) -> Option<Arc<LogDirectory>> {
-        let assigned = registration.directory_of(self.node.0);
-        let is_usable =
-            |it: &Arc<LogDirectory>| it.health().failure().is_none() && !self.directories.is_cordoned(it);
-        let preferred = self.preferred.lock().remove(id).filter(is_usable);
-        preferred.or_else(|| {
-            let named = self.directories.log_dirs().find(|known| known.id() == Some(assigned));
-            named.or_else(|| self.directories.for_new_log()).cloned()
-        })
     }
 }

@@ -371,11 +371,20 @@ impl LogDirectories {
     /// The online directory with the fewest partitions. A cordoned one is chosen only if there is no other: the
     /// controller may have placed the replica before it learned of the cordon. A full one comes last among the rest.
     pub fn for_new_log(&self) -> Option<&Arc<LogDirectory>> {
+        self.for_new_log_avoiding(|_| false)
+    }
+
+    /// Like [`Self::for_new_log`]. A directory that `has_refused` a log is fuller than any other.
+    pub fn for_new_log_avoiding(
+        &self,
+        has_refused: impl Fn(&Arc<LogDirectory>) -> bool,
+    ) -> Option<&Arc<LogDirectory>> {
         // By free space alone, all partitions of a new topic would get the same disk.
         let is_full = |directory: &LogDirectory| {
             self.directories.len() > 1 && directory.space().is_ok_and(|space| space.is_nearly_full(1))
         };
-        self.working_log_dirs().min_by_key(|it| (self.is_cordoned(it), is_full(it), it.partition_count()))
+        self.working_log_dirs()
+            .min_by_key(|it| (self.is_cordoned(it), has_refused(it), is_full(it), it.partition_count()))
     }
 
     /// Creates a log in the directory that [`LogDirectories::for_new_log`] chooses.

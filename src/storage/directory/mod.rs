@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use klamm_types::{METADATA_TOPIC, TopicPartition, Uuid};
-pub use new_logs::Headroom;
+pub use new_logs::{Headroom, HeadroomFor};
 use parking_lot::Mutex;
 use thiserror::Error;
 

@@ -114,6 +114,10 @@ QUOTA_CASES = {
         stop; serve -d big -d s/d; fails_with 'quota' klamm log-dirs move t:0=$PWD/s/d $at
         klamm log-dirs move u:0=$PWD/s/d $at; await eval 'ls -d s/d/*-0* | equals s/d/u-0'; stop
     """,
+    "a broker that is killed at the quota leaves topics deletable": """
+        quota s 30; serve -d s/d; fails_with 'disk is full' eval "lines 40 5 | klamm produce t --timeout 2s $at"
+        kill -9 $broker; wait $broker || true; klamm topics delete t --execute -d s/d
+    """,
     "records use up the quota, and each later command leaves the reserve": """
         quota s 20; fails_with 'disk is full' eval 'lines 30 5 | klamm produce t --timeout 2s -d s/d'; lines 2 5 > input
         for _ in $(seq 10); do klamm produce t -d s/d < input 2> said || grep 'disk is full' said; done
@@ -127,6 +131,13 @@ INODES = """
     klamm topics alter kept --partitions 3 $at; timeout 1 klamm consume kept -e -g group $at || true
     grep '__consumer_offsets.*waits for space.*inodes' log; klamm topics delete old --execute $at
     rm s/other*; await test -d s/d/kept-2; klamm consume kept -e -g group $at | equals 1 2 3 4 5; stop; klamm verify s/d
+"""
+
+MANY_PARTITIONS = """
+    mkdir s; mount -t tmpfs -o size=50m,nr_inodes=300 s s; seq 5 | klamm produce old -d s/d
+    klamm topics create t --partitions 100 -d s/d 2> said; grep 'waits for space.*inodes' said
+    for _ in 1 2 3; do seq 1000 | sed 's/$/:x/' | klamm produce t -K : --timeout 2s -d s/d 2> said || grep inodes said; done
+    klamm topics delete old --execute -d s/d; klamm topics delete t --execute -d s/d; echo a | klamm produce u -d s/d
 """
 
 XFS_DEFAULTS = """
@@ -238,6 +249,7 @@ def cases(world: World, book: Book) -> None:
             for title, script in CASES.items():
                 book.case(f"{system}: {title}", run_case, folder, DISKS[system] + PRELUDE + script)
         book.case("a broker without inodes creates new logs when there are some", run_case, folder, PRELUDE + INODES)
+        book.case("more partitions than inodes leave topics deletable", run_case, folder, PRELUDE + MANY_PARTITIONS)
         if len(systems) > 1:
             for title, script in QUOTA_CASES.items():
                 book.case(f"Btrfs quota: {title}", run_case, folder, QUOTA + PRELUDE + script)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use klamm_record::{Codec, ProducerState};
 use klamm_storage::cleaner::CleanError;
-use klamm_storage::{AppendOrigin, Disk, Headroom, Log, LogDirectory};
+use klamm_storage::{AppendOrigin, Disk, Headroom, HeadroomFor, Log, LogDirectory};
 use klamm_test_support::faulty_disk::{FaultyDisk, Quota};
 use klamm_types::{Offset, TopicPartition, Uuid};
 
@@ -72,12 +72,12 @@ fn an_append_takes_the_room_of_a_copy_which_then_cannot_take_effect() {
 
 #[test]
 fn new_logs_leave_inodes_for_the_node_and_no_half_of_a_folder() {
-    for room in 0..25 {
+    for room in 0..45 {
         let disk = FaultyDisk::new();
         let directory = directory_on(&disk);
         let before = disk.used_inodes();
         disk.set_quota(Quota { inodes: Some(before + room), ..Quota::default() });
-        let mut headroom = Headroom::default();
+        let mut headroom = Headroom::new(HeadroomFor::NewLogs);
         let mut created = 0;
         let error = loop {
             let partition = TopicPartition::new(id().topic, created);
@@ -89,7 +89,7 @@ fn new_logs_leave_inodes_for_the_node_and_no_half_of_a_folder() {
         drop(headroom);
         assert!(error.no_space().is_some() && error.to_string().contains("inodes"), "{error}");
         assert_eq!(directory.health().failure(), None);
-        // A log has a folder and four files.
-        assert_eq!(disk.used_inodes() - before, room.saturating_sub(9) / 5 * 5, "{room}");
+        // A log has a folder and four files, and leaves room for four more.
+        assert_eq!(disk.used_inodes() - before, room.saturating_sub(5) / 9 * 5, "{room}");
     }
 }
