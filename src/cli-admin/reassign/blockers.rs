@@ -135,15 +135,26 @@ pub(super) fn blockers(
     blockers
 }
 
-/// What to do about stalled moves: a line for each broker whose disk is the cause, and one for the first copy that has no
-/// visible cause. The caller leaves out the blockers that a throttle explains.
+/// What to do about stalled moves: a line for each broker whose disk is the cause, one for the first partition without a leader,
+/// and one for the first copy that has no visible cause. The caller leaves out the blockers that a throttle explains.
 pub(super) fn advice(snapshot: &Snapshot, stalled: &[(TopicPartition, Vec<Blocker>)]) -> Vec<String> {
     let all = stalled.iter().flat_map(|(_, blockers)| blockers);
     let of_disks = BTreeSet::from_iter(all.filter_map(|blocker| disk_advice(snapshot, blocker)));
     let is_copying = |blocker: &Blocker| matches!(blocker, Blocker::Copying { .. });
     let mut unexplained = stalled.iter().filter(|(_, blockers)| blockers.iter().any(is_copying));
     let of_leader = unexplained.find_map(|(partition, _)| corruption_advice(snapshot, partition));
-    of_disks.into_iter().chain(of_leader).collect()
+    let lacks_leader = |blocker: &Blocker| matches!(blocker, Blocker::NoLeader { .. });
+    let leaderless = stalled.iter().find(|(_, blockers)| blockers.iter().any(lacks_leader));
+    let of_election = leaderless.map(|(partition, _)| election_advice(partition));
+    of_disks.into_iter().chain(of_election).chain(of_leader).collect()
+}
+
+fn election_advice(partition: &TopicPartition) -> String {
+    format!(
+        "a move needs a leader: start the brokers that are down. If they cannot return, {} shows which replica would lead, and \
+         --execute elects it. That gives up the records that it lacks",
+        suggest!("cluster elect-leaders {}:{} --unclean", partition.topic, partition.partition)
+    )
 }
 
 fn disk_advice(snapshot: &Snapshot, blocker: &Blocker) -> Option<String> {

@@ -226,10 +226,12 @@ async fn a_move_from_a_silent_broker_ends_at_an_unclean_election_and_that_broker
     nodes.partitions(0, "t", "it has no leader", |it| it.leader_id == -1).await;
     let on_first = |line: &str| {
         let address = nodes.bootstrap().split(',').next().unwrap().to_owned();
-        run(crate::support::klamm().args(line.split(' ')).args(["-b", &address])).succeeded();
+        run(crate::support::klamm().args(line.split(' ')).args(["-b", &address]))
     };
-    on_first("reassign run t:0=1 --no-wait");
-    on_first("cluster elect-leaders --unclean --execute");
+    on_first("reassign run t:0=1 --no-wait").succeeded();
+    let advice = on_first("reassign status").err;
+    assert!(advice.contains("'klamm cluster elect-leaders t:0 --unclean"), "{advice}");
+    on_first("cluster elect-leaders t:0 --unclean --execute").succeeded();
     nodes.partitions(0, "t", "the move has ended", |it| it.replica_nodes == [1]).await;
     nodes.signal(silent, Signal::SIGCONT);
     nodes.until_logged(silent, "the partition has moved to other brokers: stray partition renamed to").await;
