@@ -73,7 +73,7 @@ impl fmt::Display for BrokerError {
         write!(f, "{} ({})", words.unwrap_or(self.code.message()), self.code.name())?;
         match (self.code, words) {
             (ErrorCode::KafkaStorageError, Some(words)) if words.contains(DISK_FULL) => {
-                write!(f, "; {}", retention_advice())
+                f.write_str(&retention_advice_after(words))
             }
             // JoinGroup and OffsetCommit have no message that could tell the two causes apart.
             (ErrorCode::CoordinatorLoadInProgress, None) if self.about.starts_with("group ") => write!(
@@ -93,6 +93,11 @@ pub fn retention_advice() -> String {
         "{} deletes the records that are older than seven days",
         suggest!("configs set broker log.retention.ms=7d --execute")
     )
+}
+
+/// What to append to the message `why` of a full disk. A retention frees next to no inodes.
+pub fn retention_advice_after(why: &str) -> String {
+    if why.contains("too few free inodes") { String::new() } else { format!("; {}", retention_advice()) }
 }
 
 impl BrokerError {

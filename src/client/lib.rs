@@ -66,7 +66,7 @@ pub use consumer::{
     TransactionWait, up_convert,
 };
 pub use empty_fetch::{EmptyFetch, EmptyFetches};
-pub use error::{BrokerError, ClientError, optional, retention_advice};
+pub use error::{BrokerError, ClientError, optional, retention_advice, retention_advice_after};
 pub use klamm_net::http::{HttpError, HttpRequest, HttpResponse, Url};
 pub use klamm_net::outgoing::{
     Address, ApiVersions, ConnectTo, Connection, ConnectionError, Dial, Dialed, Entered, Entry, Login,

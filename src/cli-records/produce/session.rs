@@ -13,7 +13,9 @@ use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::{Output, warn_directly};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::admin::LogDir;
-use klamm_client::{Bootstrap, ClientError, ClientOptions, Cluster, retention_advice};
+use klamm_client::{
+    Bootstrap, ClientError, ClientOptions, Cluster, retention_advice, retention_advice_after,
+};
 use klamm_protocol::ErrorCode;
 use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::disk::{Disk as _, DiskSpace, RealDisk, lacks_inodes};
@@ -45,8 +47,8 @@ impl<'a> Session<'a> {
     /// The error to report while the disk of a log directory is full.
     pub(super) fn lack_of_space(&self) -> Option<std::io::Error> {
         let Bootstrap::Dial(dial) = self.cluster.bootstrap() else { return None };
-        let error = dial.check_room().err()?;
-        Some(std::io::Error::other(format!("{error}; {}", retention_advice())))
+        let error = dial.check_room().err()?.to_string();
+        Some(std::io::Error::other(format!("{error}{}", retention_advice_after(&error))))
     }
 
     pub(super) fn is_disk_full(&self) -> bool {

@@ -257,6 +257,7 @@ fn explain_full_disk(error: CopyError, path: &Path) -> CopyError {
     let cause = match error.io_cause() {
         Some(cause) if let Some(lack) = NoSpace::in_error(cause) => lack.cause().to_owned(),
         Some(cause) if disk_full_hint(cause).is_empty() => return error,
+        Some(cause) if cause.kind() == std::io::ErrorKind::FileTooLarge => return error,
         Some(_) if path.ancestors().take(2).any(lacks_inodes) => {
             "the disk is full: it has too few free inodes ('df -i')".to_owned()
         }

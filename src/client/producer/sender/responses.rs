@@ -17,7 +17,7 @@ use super::halt::Halt;
 use super::{Sender, Topic};
 use crate::address::Bootstrap;
 use crate::config::Acks;
-use crate::error::{BrokerError, ClientError, retention_advice};
+use crate::error::{BrokerError, ClientError, retention_advice_after};
 
 /// How long a leader with a full disk has to hand over to another replica.
 const HANDOVER_WAIT: Duration = Duration::from_secs(10);
@@ -179,7 +179,7 @@ impl Sender {
         match message.map(str::to_owned) {
             // The broker has refused the batch before writing any of it.
             Some(why) if why.contains(DISK_FULL) => {
-                let why = format!("{why}; {}", retention_advice());
+                let why = format!("{why}{}", retention_advice_after(&why));
                 let cause = DeliveryCause::DiskFull(why.clone());
                 self.routes[queue].disk_full = Some(why.clone());
                 let may_move =
@@ -193,7 +193,8 @@ impl Sender {
             }
             // A failed write or sync has taken the directory offline.
             Some(why) if is_disk_full(code, &why) && !self.is_replicated(queue) => {
-                self.fail(queue, id, DeliveryCause::DiskFull(format!("{why}; {}", retention_advice())), true);
+                let why = format!("{why}{}", retention_advice_after(&why));
+                self.fail(queue, id, DeliveryCause::DiskFull(why), true);
             }
             // A log directory has no other replica to fail over to.
             message if matches!(self.cluster.bootstrap(), Bootstrap::Dial(dial) if dial.has_successors()) => {
