@@ -104,12 +104,10 @@ async fn run(
             let mut event = reader.next(is_committed_only);
             // A log directory looks damaged while `rm -r` is at work.
             if let Some(watch) = &mut watch
-                && event.as_ref().is_some_and(is_loss)
+                && (reader.has_lost_log() || event.as_ref().is_some_and(is_loss))
             {
                 watch.outlast_deletions(&mut unfinished).await;
-                if reader.is_replaced() {
-                    event = reader.next_after_replacement();
-                }
+                event = reader.reconsider(event);
             }
             let Some(event) = event else {
                 still.push(reader);

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use klamm_client::{Assignment, ConsumeError, ConsumerEvent, Fetched, Loss, TransactionWait, up_convert};
 use klamm_log_reader::{LogCursor, LogReader, LogTransactions, OtherTimes, TransactionOutcome};
 use klamm_record::{BatchHeader, batches};
+use klamm_storage::checkpoint::META_PROPERTIES_FILE;
 use klamm_storage::{Damage, DamageKind, StorageError};
 use klamm_types::{Clock as _, Offset, SystemClock, TopicName, TopicPartition, Uuid, suggest};
 
@@ -43,7 +44,7 @@ pub struct PartitionReader {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Stage {
     Opened,
-    /// The log that was opened belongs to another topic than the assignment.
+    /// The log is gone, or belongs to another topic than the assignment.
     Replaced,
     Reading,
     /// The reader has reached the log end once, and the end was checked for damage.
@@ -114,8 +115,16 @@ impl PartitionReader {
         next.unwrap_or_else(|error| Some(ConsumerEvent::Failed(self.partition(), error)))
     }
 
-    /// The next event of a reader whose log [is replaced](Self::is_replaced). It drops what it had found in that log.
-    pub(crate) fn next_after_replacement(&mut self) -> Option<ConsumerEvent> {
+    /// Whether the last call has found the log gone or replaced, and leaves it to the next one to find out why.
+    pub(crate) fn has_lost_log(&self) -> bool {
+        self.stage == Stage::Replaced
+    }
+
+    /// Returns the last `event`, unless it is about a log that has been removed since.
+    pub(crate) fn reconsider(&mut self, event: Option<ConsumerEvent>) -> Option<ConsumerEvent> {
+        if !self.has_lost_log() && !self.is_replaced() {
+            return event;
+        }
         self.notices.clear();
         self.note_deletion().unwrap_or_else(|error| Some(ConsumerEvent::Failed(self.partition(), error)))
     }
@@ -141,12 +150,15 @@ impl PartitionReader {
                 return Ok(Some(notice));
             }
             let follows = self.assignment.end.is_none();
+            let position = self.position;
             let read = self.read(is_committed_only);
             let is_complete =
                 matches!(read, Ok(None)) && self.assignment.end.is_some_and(|end| self.position >= end);
             // Checked after the read, because the data may already belong to a recreated topic.
             if !is_complete && self.is_replaced() {
-                return self.note_deletion();
+                self.position = position;
+                self.stage = Stage::Replaced;
+                return if follows { Ok(None) } else { self.note_deletion() };
             }
             match read? {
                 Some(event) => return Ok(Some(event)),
@@ -436,15 +448,29 @@ impl PartitionReader {
     }
 
     /// Whether the partition directory is gone or belongs to a recreated topic.
-    pub(crate) fn is_replaced(&mut self) -> bool {
+    fn is_replaced(&mut self) -> bool {
         let current = self.log.topic_id().ok().flatten();
         self.topic_id = self.topic_id.or(current);
         self.topic_id != current
             || (current.is_none() && !self.directory.location.at(self.log.dir()).exists())
     }
 
+    /// A directory that cannot be read is not gone.
+    fn is_directory_gone(&self) -> bool {
+        let location = &self.directory.location;
+        !location.is_bucket()
+            && matches!(location.disk().stat(&location.path().join(META_PROPERTIES_FILE)), Ok(None))
+            && check_log_directory(location).is_err()
+    }
+
     fn note_deletion(&mut self) -> Result<Option<ConsumerEvent>, ConsumeError> {
-        if self.assignment.end.is_none() && check_log_directory(&self.directory.location).is_err() {
+        let follows = self.assignment.end.is_none();
+        if follows && !self.is_replaced() {
+            // The directory was away only for a moment.
+            self.stage = Stage::DirectoryGone;
+            return self.reopen();
+        }
+        if follows && self.is_directory_gone() {
             self.stage = Stage::DirectoryGone;
             let dir = self.directory.location.path().display();
             let gone = format!("the log directory {dir} was removed or renamed; waiting for it");
@@ -455,7 +481,7 @@ impl PartitionReader {
         if topic.is_some_and(|topic| Some(topic.id) == self.topic_id) {
             return Err(unreadable(now.absence(&self.assignment.partition)));
         }
-        if self.assignment.end.is_some() {
+        if !follows {
             return Err(unreadable("the topic was deleted while it was being read"));
         }
         self.stage = Stage::Deleted;
