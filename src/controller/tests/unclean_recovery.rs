@@ -4,10 +4,12 @@ use klamm_metadata::{FULL_DIRECTORY, LeaderRecoveryState, ReplicaDirectory};
 use klamm_protocol::log_ends::{LogEnd, ReplicaLog};
 use klamm_protocol::messages::describe_log_ends_request::DescribeLogEndsRequest;
 use klamm_protocol::messages::elect_leaders_request::ElectLeadersRequest;
+use klamm_protocol::messages::partition_change_record::PartitionChangeRecord;
 
 use super::*;
 use crate::elect_leaders::{UNCLEAN, describe_log_ends, elect_leaders};
 use crate::log_dirs;
+use crate::partition_change::PartitionChange;
 use crate::unclean_recovery::{log_ends_request, report_log_ends};
 
 const MIN_TWO: &[(&str, &str)] = &[("min.insync.replicas", "2")];
@@ -117,26 +119,31 @@ fn the_highest_epoch_leads_and_then_the_longest_log() {
 #[test]
 fn an_unclean_election_does_not_complete_a_reassignment_that_removes_its_leader() {
     let mut cluster = Cluster::at_level(30, false);
-    cluster.runs_klamm = true;
-    cluster.quorum.voters = vec![4];
-    (1..=4).for_each(|broker| cluster.start(broker));
-    cluster.create("t", &[&[1, 2]], &[]);
+    (1..=2).for_each(|broker| cluster.start(broker));
+    cluster.create("t", &[&[2, 1]], &[]);
     cluster.kill(2);
-    reassignment::reassign(&mut cluster, &[2]);
-    cluster.kill(1);
-    cluster.restart(2, end(0, 5));
-    assert_eq!(cluster.elect_uncleanly(), 2);
-    cluster.start(1);
-    // Without ELR, broker 2 stays in the ISR.
-    cluster.kill(2);
-    cluster.report(1, end(0, 9));
-    assert_eq!(cluster.elect_uncleanly(), 1);
-    assert_eq!(cluster.partition("t", 0).replicas, [2, 1]);
-    cluster.start(2);
-    for isr in [&[1][..], &[1, 2]] {
-        cluster.set_isr("t", isr);
-    }
-    assert_eq!(cluster.partition("t", 0).replicas, [2]);
+    // Another controller has left the move open. Without ELR, its dead target stays in the ISR.
+    let stored = PartitionRegistration {
+        leader: -1,
+        isr: vec![2],
+        removing_replicas: vec![1],
+        ..cluster.partition("t", 0).clone()
+    };
+    let record = cluster.decide(|context| {
+        let mut change =
+            PartitionChange::new(context.cluster(), context.image().topic("t").unwrap(), 0, &stored);
+        change.unclean_leader = Some(1);
+        Decision { records: Vec::new(), response: change.build() }
+    });
+    let expected = PartitionChangeRecord {
+        topic_id: cluster.image.topic("t").unwrap().id,
+        partition_id: 0,
+        leader: 1,
+        isr: Some(vec![1]),
+        leader_recovery_state: 1,
+        ..Default::default()
+    };
+    assert_eq!(record, Some(expected.into()));
 }
 
 #[test]
