@@ -77,7 +77,7 @@ CASES = {
         bindfs real m; seq 3 | klamm produce t -d m/d
         klamm erase t --grep 1 --execute -d m/d &> said; sed -n /fuse_hidden/p said | equals
         exec 3< m/d/t-0/00000000000000000000.log
-        klamm erase t --grep 2 --execute -d m/d &> said; grep 'fuse_hidden.*until its readers have ended' said
+        fails_with 'fuse_hidden.*until its readers have ended' klamm erase t --grep 2 --execute -d m/d
     """,
     "a user who does not own the files compacts, erases, keeps a cursor and serves TLS": """
         bindfs --force-user=0 --perms=a+rwX real m
