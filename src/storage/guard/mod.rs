@@ -29,7 +29,7 @@ use segments::{WatchedSegment, WatchedSegments};
 
 use super::disk::{
     Access, DirectoryEntry, Disk, DiskFile, DiskLock, DiskSpace, DiskStats, FileStat, LockError, Mapped,
-    Permissions, ReadFile, Region, Shortage,
+    Permissions, Presence, ReadFile, Region, Shortage,
 };
 use super::error::DirectoryOffline;
 use super::reserved_space::SpaceBudget;
@@ -368,6 +368,10 @@ impl ReadFile for GuardedFile {
 }
 
 impl DiskFile for GuardedFile {
+    fn presence(&self) -> io::Result<Option<Presence>> {
+        self.health.read_op("stat", &self.path, || self.inner.presence())
+    }
+
     fn write_at(&self, pieces: &mut [IoSlice<'_>], position: u64) -> io::Result<()> {
         let end = position + pieces.iter().map(|piece| piece.len() as u64).sum::<u64>();
         self.change("write", |len| {

@@ -575,7 +575,10 @@ impl Segment {
         let path = location.file(self.base, Suffix::Log);
         // The truncation comes first: if another writer has extended the segment, it fails before any index is changed.
         let file = self.log_file(location)?;
-        let len = file.len().map_err(StorageError::io("stat", &path))?;
+        let len = match file.presence().map_err(StorageError::io("stat", &path))? {
+            Some(found) => found.len,
+            None => file.len().map_err(StorageError::io("stat", &path))?,
+        };
         if len > self.size {
             file.set_len(self.size).map_err(StorageError::io("truncate", &path))?;
         }
