@@ -140,6 +140,12 @@ MANY_PARTITIONS = """
     klamm topics delete old --execute -d s/d; klamm topics delete t --execute -d s/d; echo a | klamm produce u -d s/d
 """
 
+SECOND_DISK = """
+    mkdir s; mount -t tmpfs -o size=50m,nr_inodes=100 s s; serve -d big -d s/d
+    klamm topics create t --partitions 40 $at; seq 1000 | sed 's/$/:x/' | klamm produce t -K : --timeout 5s $at; stop
+    ls -d big/t-* s/d/t-* | wc -l | equals 40; [ $(ls -d s/d/t-* | wc -l) -lt 10 ]; klamm verify big s/d
+"""
+
 XFS_DEFAULTS = """
     compacted -d d; serve -d d --set log.cleaner.enable=false; lines 22 30000 | klamm produce t -K : $at; stop
     disk s 46; umount s; mount -o loop s.image s; cp -a d s/d; serve -d s/d --set log.cleaner.backoff.ms=50
@@ -250,6 +256,7 @@ def cases(world: World, book: Book) -> None:
                 book.case(f"{system}: {title}", run_case, folder, DISKS[system] + PRELUDE + script)
         book.case("a broker without inodes creates new logs when there are some", run_case, folder, PRELUDE + INODES)
         book.case("more partitions than inodes leave topics deletable", run_case, folder, PRELUDE + MANY_PARTITIONS)
+        book.case("a log that lacks inodes goes to another disk", run_case, folder, PRELUDE + SECOND_DISK)
         if len(systems) > 1:
             for title, script in QUOTA_CASES.items():
                 book.case(f"Btrfs quota: {title}", run_case, folder, QUOTA + PRELUDE + script)
