@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use klamm_net::outgoing::ConnectionError;
 use klamm_protocol::ErrorCode;
-use klamm_protocol::phrases::DISK_FULL;
+use klamm_protocol::phrases::{DISK_FULL, TOO_FEW_INODES};
 use klamm_types::{BrokerId, TopicPartition, print_duration, suggest};
 use thiserror::Error;
 
@@ -97,7 +97,7 @@ pub fn retention_advice() -> String {
 
 /// What to append to the message `why` of a full disk. A retention frees next to no inodes.
 pub fn retention_advice_after(why: &str) -> String {
-    if why.contains("too few free inodes") { String::new() } else { format!("; {}", retention_advice()) }
+    if why.contains(TOO_FEW_INODES) { String::new() } else { format!("; {}", retention_advice()) }
 }
 
 impl BrokerError {

@@ -1,6 +1,6 @@
 //! The parts of brokers' error messages that clients recognize, because no error code tells as much.
 //!
-//! They are part of the protocol: klamm has sent each since 0.4.0 or before, and its released clients look for them. The text
+//! They are part of the protocol: unless noted, klamm has sent each since 0.4.0 or before, and its released clients look for them. The text
 //! around them may change. `tests/it/protocol/phrases.rs` checks that brokers still send them.
 
 /// With POLICY_VIOLATION: the topic takes records once its restore, or its promotion, has finished.
@@ -9,6 +9,8 @@ pub const BEING_PROMOTED: &str = "is being promoted";
 
 /// With KAFKA_STORAGE_ERROR: the broker has written nothing of the batch.
 pub const DISK_FULL: &str = "disk is full";
+/// With [`DISK_FULL`], since 0.8.0: deleting records would not help.
+pub const TOO_FEW_INODES: &str = "too few free inodes";
 
 /// The reasons for an invalid record, from klamm and from Apache Kafka. A single word could be a topic's name in another message.
 pub const MISSING_KEY: [&str; 2] =

@@ -17,12 +17,14 @@ pub(crate) const PREALLOCATED_BYTES_MAX: u64 = 8 << 20;
 const OVERHEAD_BYTES: u64 = 1 << 20;
 /// What a folder and its small files take.
 pub(crate) const NEW_LOG_BYTES: u64 = 32 << 10;
+/// With its folder.
+pub(crate) const FILES_PER_NEW_LOG: usize = 5;
 /// The leader epochs and the producer snapshots that a log creates once it has records.
 pub(crate) const LATER_FILES_PER_LOG: usize = 4;
 /// Half of the free inodes may go to the reserve, so messages ask for twice what is used.
 const INODES_PER_NODE: u64 = 50;
 const INODES_PER_OTHER_LOG: u64 = 2 * LATER_FILES_PER_LOG as u64;
-const INODES_PER_LOG: u64 = 10 + INODES_PER_OTHER_LOG;
+const INODES_PER_LOG: u64 = 2 * FILES_PER_NEW_LOG as u64 + INODES_PER_OTHER_LOG;
 
 /// How much of the disk's [reserve](crate::reserved_space) a writer may use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -200,13 +202,7 @@ impl NoSpace {
 
     /// What is short, without sizes or a remedy.
     pub fn cause(&self) -> &'static str {
-        match self.shortage {
-            Shortage::Bytes => "the disk is full, except for its reserve",
-            Shortage::Inodes => "the disk is full: it has too few free inodes ('df -i')",
-            Shortage::Quota | Shortage::Refused => "the disk is full, or a quota is used up",
-            Shortage::RefusedFile => "the disk is full, or a quota of inodes or bytes is used up",
-            Shortage::FileSize => "a file has reached the limit of its size ('ulimit -f')",
-        }
+        self.shortage.cause()
     }
 
     /// The cause, and what lets `count` new logs be created and written.
@@ -227,6 +223,18 @@ impl NoSpace {
             Shortage::FileSize => "raise that limit".to_owned(),
         };
         format!("{}; {remedy}", self.cause())
+    }
+}
+
+impl Shortage {
+    pub fn cause(self) -> &'static str {
+        match self {
+            Self::Bytes => "the disk is full, except for its reserve",
+            Self::Inodes => "the disk is full: it has too few free inodes ('df -i')",
+            Self::Quota | Self::Refused => "the disk is full, or a quota is used up",
+            Self::RefusedFile => "the disk is full, or a quota of inodes or bytes is used up",
+            Self::FileSize => "a file has reached the limit of its size ('ulimit -f')",
+        }
     }
 }
 

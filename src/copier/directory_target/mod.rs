@@ -40,7 +40,7 @@ use groups::Groups;
 use klamm_bucket::BucketDirectory;
 use klamm_log_reader::backup::Catalog;
 use klamm_storage::backup::Marker;
-use klamm_storage::disk::lacks_inodes;
+use klamm_storage::disk::{Shortage, lacks_inodes};
 use klamm_storage::{Disk, LogDirectory, NoSpace, disk_full_hint};
 use klamm_types::{Boxed, TopicName, TopicPartition};
 use logs::Logs;
@@ -258,9 +258,7 @@ fn explain_full_disk(error: CopyError, path: &Path) -> CopyError {
         Some(cause) if let Some(lack) = NoSpace::in_error(cause) => lack.cause().to_owned(),
         Some(cause) if disk_full_hint(cause).is_empty() => return error,
         Some(cause) if cause.kind() == std::io::ErrorKind::FileTooLarge => return error,
-        Some(_) if path.ancestors().take(2).any(lacks_inodes) => {
-            "the disk is full: it has too few free inodes ('df -i')".to_owned()
-        }
+        Some(_) if path.ancestors().take(2).any(lacks_inodes) => Shortage::Inodes.cause().to_owned(),
         Some(cause) => cause.to_string(),
         None => return error,
     };

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use klamm_types::{TopicPartition, Uuid, random};
 
 use super::LogDirectory;
-use crate::copy_space::{Demand, LATER_FILES_PER_LOG, NEW_LOG_BYTES, NoSpace, Reserve};
+use crate::copy_space::{Demand, FILES_PER_NEW_LOG, LATER_FILES_PER_LOG, NEW_LOG_BYTES, NoSpace, Reserve};
 use crate::disk::{Access, Shortage};
 use crate::error::StorageError;
 use crate::log::{Log, LogDirContext};
@@ -15,8 +15,6 @@ use crate::options::LogOptions;
 
 /// For the files of the node.
 const HEADROOM_FILES: usize = 4;
-/// With its folder.
-const FILES_PER_NEW_LOG: usize = 5;
 static HEADROOM_BYTES: [u8; NEW_LOG_BYTES as usize] = [1; NEW_LOG_BYTES as usize];
 
 /// Holds some inodes and bytes while logs are created, and frees them when it is dropped. Under a quota, the last log that fits

@@ -3,9 +3,10 @@
 use klamm_protocol::mirror::MirrorState;
 use klamm_protocol::phrases::{
     BEING_PROMOTED, BEING_RESTORED, DISK_FULL, MISSING_KEY, TIMESTAMP_OUT_OF_RANGE, TIMESTAMP_TOO_EARLY,
-    TIMESTAMP_TOO_LATE, has_any,
+    TIMESTAMP_TOO_LATE, TOO_FEW_INODES, has_any,
 };
 use klamm_storage::AppendError;
+use klamm_storage::disk::Shortage;
 
 use crate::support::in_process::{TestBroker, batch, batch_at, now_ms};
 
@@ -31,6 +32,9 @@ fn a_read_only_topic_and_a_full_disk_are_named_as_clients_expect() {
     assert!(MirrorState::Stopping.remedy().contains(BEING_PROMOTED));
     assert!(!has_any(MirrorState::Mirror.remedy(), &[BEING_RESTORED, BEING_PROMOTED]));
     assert!(AppendError::DiskFull.to_string().contains(DISK_FULL));
+    assert!(
+        Shortage::Inodes.cause().contains(DISK_FULL) && Shortage::Inodes.cause().contains(TOO_FEW_INODES)
+    );
 }
 
 #[tokio::test]
