@@ -42,6 +42,12 @@ impl Topic {
         matches!(self.slot(index), Some(Slot::Offline))
     }
 
+    /// The partitions whose logs wait for space, in the order in which they are tried.
+    pub fn waiting_for_space(&self) -> Vec<i32> {
+        let waiting = (0..).zip(&self.slots).filter(|(_, slot)| matches!(slot, Slot::NoSpace(_)));
+        waiting.map(|(index, _)| index).collect()
+    }
+
     /// Why the partition has no log yet, if it waits for space.
     pub fn lack_of_space(&self, index: i32) -> Option<NoSpace> {
         match self.slot(index)? {

@@ -91,14 +91,14 @@ impl<'a> NewLogs<'a> {
     /// Says which partitions have begun or ceased to wait.
     pub(super) fn finish(self, before: Option<&Topic>, after: &Topic) {
         let name_of = |index: &i32| TopicPartition::new(after.name.clone(), *index);
-        let waited = before.map(waiting_in).unwrap_or_default();
+        let waited = before.map(Topic::waiting_for_space).unwrap_or_default();
         let created =
             Vec::from_iter(waited.iter().filter(|index| after.partition(**index).is_some()).map(name_of));
         if !created.is_empty() {
             info!("there is space again: created the log of {}", abbreviated_list(created.iter()));
         }
         let Some((directory, lack)) = self.refusals.last() else { return };
-        let waiting = waiting_in(after);
+        let waiting = after.waiting_for_space();
         if !waiting.is_empty() {
             self.partitions.waiting.lock().insert(after.id);
         }
@@ -113,20 +113,13 @@ impl<'a> NewLogs<'a> {
     }
 }
 
-/// Sorted.
-fn waiting_in(topic: &Topic) -> Vec<i32> {
-    (0..)
-        .zip(&topic.slots)
-        .filter(|(_, slot)| matches!(slot, Slot::NoSpace(_)))
-        .map(|(index, _)| index)
-        .collect()
-}
-
 impl Partitions {
     /// The topic id and the index of each replica whose log waits for space.
     pub fn waiting_for_space(&self) -> Vec<(Uuid, i32)> {
         let ids = self.waiting.lock().clone();
         let topics = ids.into_iter().filter_map(|id| self.topic_by_id(id));
-        topics.flat_map(|topic| waiting_in(&topic).into_iter().map(move |index| (topic.id, index))).collect()
+        topics
+            .flat_map(|topic| topic.waiting_for_space().into_iter().map(move |index| (topic.id, index)))
+            .collect()
     }
 }

@@ -140,6 +140,13 @@ MANY_PARTITIONS = """
     klamm topics delete old --execute -d s/d; klamm topics delete t --execute -d s/d; echo a | klamm produce u -d s/d
 """
 
+ADVISED_INODES = """
+    mkdir s; mount -t tmpfs -o size=50m,nr_inodes=300 s s; serve -d s/d; klamm topics create t --partitions 100 $at
+    echo a | fails_with inodes klamm produce t -p 99 --timeout 2s $at
+    mount -o remount,nr_inodes=$((300 + $(grep -oP -m 1 'free \\K[0-9]+(?= inodes)' said))) s
+    await test -d s/d/t-99; stop; echo a | klamm produce t -p 99 -d s/d
+"""
+
 SECOND_DISK = """
     mkdir s; mount -t tmpfs -o size=50m,nr_inodes=100 s s; serve -d big -d s/d
     klamm topics create t --partitions 40 $at; seq 1000 | sed 's/$/:x/' | klamm produce t -K : --timeout 5s $at; stop
@@ -256,6 +263,7 @@ def cases(world: World, book: Book) -> None:
                 book.case(f"{system}: {title}", run_case, folder, DISKS[system] + PRELUDE + script)
         book.case("a broker without inodes creates new logs when there are some", run_case, folder, PRELUDE + INODES)
         book.case("more partitions than inodes leave topics deletable", run_case, folder, PRELUDE + MANY_PARTITIONS)
+        book.case("the inodes that a producer asks for are enough", run_case, folder, PRELUDE + ADVISED_INODES)
         book.case("a log that lacks inodes goes to another disk", run_case, folder, PRELUDE + SECOND_DISK)
         if len(systems) > 1:
             for title, script in QUOTA_CASES.items():

@@ -198,7 +198,9 @@ impl Job {
             Absence::Expected => State::Expected(batch.clone()),
             Absence::Offline => State::Rejected(ErrorCode::KafkaStorageError.into()),
             Absence::NoSpace(lack) => {
-                let message = format!("the partition's log cannot be created: {}", lack.for_new_logs(1));
+                // The topic's other partitions may get the room first.
+                let count = topic.here.as_ref().map_or(1, |here| here.waiting_for_space().len());
+                let message = format!("the partition's log cannot be created: {}", lack.for_new_logs(count));
                 State::Rejected(ProduceError::new(ErrorCode::KafkaStorageError, message))
             }
             Absence::Elsewhere => State::Rejected(ErrorCode::NotLeaderOrFollower.into()),
