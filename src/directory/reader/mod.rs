@@ -376,7 +376,11 @@ impl Directory {
     /// See [`klamm_client::overtaking`]. Zero if the partition is not here.
     pub fn cleanable_end(&self, partition: &TopicPartition) -> anyhow::Result<Offset> {
         let Some(log) = self.log(partition)? else { return Ok(Offset::ZERO) };
-        let end = log.cleanable_end()?;
+        let mut end = log.cleanable_end()?;
+        // The cleaner stops at an open transaction. If damage hides those, it may have got further.
+        if let Ok(stable) = self.last_stable_offset(partition, log.log_end_offset()?) {
+            end = end.min(stable);
+        }
         // A running replica's cleaner goes by a high watermark that is ahead of its checkpoint.
         if log.is_in_use()? { Ok(end) } else { Ok(end.min(self.current_end_offset(partition, &log)?)) }
     }

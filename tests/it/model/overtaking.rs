@@ -12,8 +12,11 @@ use nix::unistd::Pid;
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::support::in_process::now_ms;
 use crate::support::random::{Random, is_whole};
-use crate::support::{Server, eventually_blocking, klamm, preload, run, run_with_input, send_signal};
+use crate::support::{
+    Process, Server, eventually_blocking, klamm, preload, run, run_with_input, send_signal,
+};
 
 /// Notes each operation in the file `operations`, and stops the process before the one that `STOP_AT` names.
 const STOPPER: &str = r#"
@@ -282,4 +285,35 @@ fn no_cleaner_makes_a_reader_of_a_broker_miss_a_key() {
     Walk::run(&[READERS, &[MIRROR]].concat(), &[Writer::Compacts], || {
         Scene::new(Some(&brokers), topics.next().unwrap())
     });
+}
+
+#[test]
+fn an_open_transaction_that_has_rolled_a_segment_overtakes_no_reader() {
+    let dir = tempfile::tempdir().unwrap();
+    let command = |line: &str| {
+        let mut command = klamm();
+        command.args(line.split(' ')).arg("-d").arg(dir.path());
+        command
+    };
+    let printed = |flags: &str| run(&mut command(&format!("consume t -e{flags}"))).out;
+    run(&mut command(&format!("topics create t {TOPIC}"))).succeeded();
+    for hours in [9, 8, 7] {
+        run_with_input(&mut command(&format!("produce t -k key --timestamp=-{hours}h")), "old\n").succeeded();
+    }
+    assert_eq!(printed(""), "old\nold\n", "the first record is compacted away");
+    let mut writer = Process::with_input(&mut command("produce t --json --transactional-id x"), "");
+    for (hours, expected) in [(3, 1), (1, 2)] {
+        let timestamp = now_ms() - hours * HOUR_MS;
+        writer.write(&format!(
+            "{}\n",
+            json!({"key": hours.to_string(), "value": "open", "timestamp": timestamp})
+        ));
+        eventually_blocking("it is written", || {
+            printed(" --uncommitted").matches("open").count() == expected
+        });
+    }
+    writer.stop_with(Signal::SIGKILL);
+    for reader in ["tail t -e", "consume t -r"] {
+        assert!(run(&mut command(reader)).succeeded().ends_with("old\n"), "{reader}");
+    }
 }
