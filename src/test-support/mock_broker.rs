@@ -2,9 +2,9 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,7 +15,7 @@ use klamm_protocol::messages::metadata_response::{
     MetadataResponse, MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use klamm_protocol::{ApiKey, Decoder, Message, Request};
-use klamm_types::{Boxed, Clock, SystemClock};
+use klamm_types::{Boxed, Clock, SystemClock, Uuid};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, UnixListener, UnixStream};
 
@@ -104,6 +104,57 @@ pub fn kafka_2_4(script: impl Fn(MockRequest) -> MockResponse + Send + Sync + 's
         }
         _ => script(request),
     })
+}
+
+/// Of topic `t` in [`two_brokers`].
+pub const TOPIC_ID: Uuid = Uuid([7; 16]);
+
+/// What broker 2 does after it has once agreed that broker 1 leads.
+#[derive(Clone, Copy)]
+pub enum SecondBroker {
+    Agrees,
+    /// Broker 1 never learns of it.
+    TakesOver,
+    Dies,
+}
+
+/// Brokers 1 and 2 in `directory`, and topic `t` with one partition. `script` gets a broker's ID, and every request but
+/// ApiVersions and Metadata. Returns the socket of broker 1.
+pub fn two_brokers(
+    directory: &Path,
+    second: SecondBroker,
+    script: fn(i32, MockRequest) -> MockResponse,
+) -> PathBuf {
+    let socket = |node_id: i32| directory.join(node_id.to_string());
+    let brokers = [1, 2].map(|node_id| MetadataResponseBroker {
+        node_id,
+        host: socket(node_id).to_str().unwrap().into(),
+        ..Default::default()
+    });
+    for node_id in [1, 2] {
+        let (brokers, has_agreed) = (brokers.clone(), AtomicBool::new(false));
+        listen(&socket(node_id), move |request| match request.key() {
+            ApiKey::ApiVersions => request.respond_api_versions(),
+            ApiKey::Metadata => {
+                let is_later = node_id == 2 && has_agreed.swap(true, Ordering::SeqCst);
+                let (leader_id, leader_epoch) = match second {
+                    SecondBroker::Dies if is_later => return MockResponse::Close,
+                    SecondBroker::TakesOver if is_later => (2, 1),
+                    _ => (1, 0),
+                };
+                let partition = MetadataResponsePartition { leader_id, leader_epoch, ..Default::default() };
+                let topics = vec![MetadataResponseTopic {
+                    name: Some("t".into()),
+                    topic_id: TOPIC_ID,
+                    partitions: vec![partition],
+                    ..Default::default()
+                }];
+                request.respond(&MetadataResponse { brokers: brokers.to_vec(), topics, ..Default::default() })
+            }
+            _ => script(node_id, request),
+        });
+    }
+    socket(1)
 }
 
 pub enum MockResponse {

@@ -68,7 +68,9 @@ class Convergence:
         try:
             wait_until(what, holds_with_all_running, PATIENCE)
         except Mismatch as error:
-            raise Mismatch("\n    ".join([str(error), *(f"{title}: {tail(self.folder / f'{title}.err')}" for title in self.running)])) from None
+            # The process that is awaited comes first, since CI shows only the beginning.
+            titles = sorted(self.running, key=lambda title: title not in what)
+            raise Mismatch("\n    ".join([str(error), *(f"{title}: {tail(self.folder / f'{title}.err')}" for title in titles)])) from None
 
     def until_gone(self, what: str, fields: list[str], *command: str) -> None:
         """Waits until each row that `command` prints now has been absent once."""

@@ -7,10 +7,11 @@ use std::time::Duration;
 use klamm_net::outgoing::Connection;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::metadata_response::MetadataResponse;
-use klamm_types::{BrokerId, random, task};
+use klamm_types::{BrokerId, TopicPartition, random, task};
 
 use super::{Channel, Cluster};
 use crate::address::Bootstrap;
+use crate::admin::concurrently;
 use crate::metadata::{ClusterMetadata, Topics};
 
 /// The time between comparisons, unless `metadata.max.age.ms` is shorter.
@@ -59,6 +60,34 @@ impl Cluster {
             self.disconnect_unlisted(&own);
         }
         Some(())
+    }
+
+    /// Whether `leader_epoch` is the partition's latest. A former leader lacks the newest records, so a log that seems to have
+    /// lost some proves nothing until a second broker, if there is one, has confirmed its epoch.
+    pub async fn confirms_leader(&self, partition: &TopicPartition, leader_epoch: i32) -> bool {
+        let brokers: Vec<BrokerId> = self.latest().brokers.keys().copied().collect();
+        if brokers.len() < 2 {
+            return true;
+        }
+        let asked = concurrently(brokers, |broker| self.clone().leader_epoch_at(broker, partition.clone()));
+        let known: Vec<i32> = asked.await.into_iter().flatten().collect();
+        if known.len() >= 2 && known.iter().all(|&known| known <= leader_epoch) {
+            return true;
+        }
+        // The next lookup is compared with another broker's.
+        *self.inner.compared_at.lock() = None;
+        self.forget_topic(partition.topic.as_str());
+        false
+    }
+
+    async fn leader_epoch_at(self, broker: BrokerId, partition: TopicPartition) -> Option<i32> {
+        let name = partition.topic.as_str();
+        let asking = async { ask(&self.connection(broker, Channel::Requests).await.ok()?, &[name]).await };
+        let metadata = tokio::select! {
+            metadata = asking => metadata?,
+            () = self.clock().wait(self.options().liveness_timeout) => return None,
+        };
+        Some(metadata.topics.get(name)?.partition(partition.partition)?.leader_epoch.0)
     }
 
     /// Compares the first response about topics with another broker's, and later ones now and then. Returns whether

@@ -51,8 +51,17 @@ impl ClusterSource {
             )),
             Err(error) => error.into(),
         };
-        let outcomes: Vec<Outcome> =
+        let mut outcomes: Vec<Outcome> =
             outcomes.into_iter().map(|one| one.unwrap_or_else(|| Err(error.clone()))).collect();
+        for (cursor, outcome) in cursors.iter().zip(&mut outcomes) {
+            if matches!(outcome, Ok(Read::Diverged(_) | Read::Recreated)) && !self.is_of_leader(cursor).await
+            {
+                let why = format!(
+                    "the source's broker {broker} lacks records of the copy, and no other broker confirms that it leads"
+                );
+                *outcome = Err(PartitionError::Transient(why));
+            }
+        }
         let failed = cursors
             .iter()
             .zip(&outcomes)
@@ -67,6 +76,13 @@ impl ClusterSource {
             self.remember(&metadata);
         }
         outcomes
+    }
+
+    /// Whether the last response came from the partition's leader, and not from a broker that only believes so.
+    async fn is_of_leader(&self, cursor: &Cursor) -> bool {
+        let epoch = self.sessions.lock().get(&cursor.partition).map(|session| session.leader_epoch);
+        let Some(epoch) = epoch else { return false };
+        self.cluster.confirms_leader(&cursor.partition, epoch).await
     }
 
     async fn fetch_into(
@@ -266,6 +282,53 @@ impl ClusterSource {
                 suggest!("verify").at(&self.cluster.options().target_flags)
             )),
             code => ClientError::of_read(code, "the source".to_owned()).into(),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use klamm_client::{Address, Bootstrap, ClientOptions, Cluster};
+    use klamm_protocol::messages::offset_for_leader_epoch_response::{
+        EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
+    };
+    use klamm_test_support::mock_broker::{self, SecondBroker};
+    use klamm_types::TopicName;
+
+    use super::*;
+    use crate::Selection;
+
+    /// The copy ends at offset 10, and the log of broker 1 at offset 3.
+    async fn read_shorter_log(second: SecondBroker) -> Outcome {
+        let directory = tempfile::tempdir().unwrap();
+        let first = mock_broker::two_brokers(directory.path(), second, |_, request| {
+            let partitions = vec![EpochEndOffset { leader_epoch: 0, end_offset: 3, ..Default::default() }];
+            let topic = OffsetForLeaderTopicResult { topic: "t".into(), partitions, ..Default::default() };
+            request.respond(&OffsetForLeaderEpochResponse { topics: vec![topic], ..Default::default() })
+        });
+        let bootstrap = Bootstrap::Addresses(vec![Address::Unix(first)]);
+        let cluster = Cluster::connect(bootstrap, ClientOptions::default()).await.unwrap();
+        let source = ClusterSource::new(cluster.clone(), Selection::default());
+        source.remember(&cluster.metadata(Topics::All).await.unwrap());
+        let cursor = Cursor {
+            partition: TopicPartition::new(TopicName::new("t").unwrap(), 0),
+            topic_id: Some(mock_broker::TOPIC_ID),
+            offset: 9,
+            until: None,
+            copied: Some(EpochEnd { epoch: 1, end: 10 }),
+            is_continued: false,
+        };
+        let limits = ReadLimits { bytes_max: 1_000, wait: Duration::ZERO };
+        source.fetch(BrokerId(1), &[cursor], limits).await.remove(0)
+    }
+
+    #[tokio::test]
+    async fn a_shorter_log_has_diverged_only_if_its_broker_still_leads() {
+        let diverged = Read::Diverged(EpochEnd { epoch: 0, end: 3 });
+        assert_eq!(read_shorter_log(SecondBroker::Agrees).await, Ok(diverged));
+        for second in [SecondBroker::TakesOver, SecondBroker::Dies] {
+            let outcome = read_shorter_log(second).await;
+            assert!(matches!(outcome, Err(PartitionError::Transient(_))), "{outcome:?}");
         }
     }
 }

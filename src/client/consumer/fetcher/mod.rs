@@ -346,6 +346,11 @@ async fn handle_error(
             reroute(context, state);
             Ok(Next::Removed)
         }
+        ErrorCode::OffsetOutOfRange if !is_surely_out_of_range(context, &state).await => {
+            let partition = state.assignment.partition.to_string();
+            retry_elsewhere(context, state, &ClientError::of_read(ErrorCode::NotLeaderOrFollower, partition));
+            Ok(Next::Removed)
+        }
         ErrorCode::OffsetOutOfRange => reset_offset(context, state).await,
         ErrorCode::CorruptMessage if state.preferred_replica.is_none() => {
             let error = corrupt(&state, "the broker cannot read it (CORRUPT_MESSAGE)");
@@ -418,6 +423,15 @@ fn take_batches(
         follows_failure: std::mem::take(&mut state.has_failed),
     };
     (Some(fetched), valid.damage)
+}
+
+/// A broker that is cut off from its cluster says so of the records that its successor has accepted.
+async fn is_surely_out_of_range(context: &FetchContext, state: &PartitionState) -> bool {
+    let (cluster, partition) = (&context.cluster, &state.assignment.partition);
+    if cluster.confirms_leader(partition, state.leader_epoch).await {
+        return true;
+    }
+    cluster.offset_at(partition, EARLIEST).await.is_ok_and(|start| state.position < start)
 }
 
 /// Resets an out-of-range position according to `auto.offset.reset`.

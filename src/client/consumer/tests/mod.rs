@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use klamm_net::outgoing::Address;
 use klamm_protocol::messages::fetch_request::FetchRequest;
 use klamm_protocol::messages::fetch_response::{FetchResponse, FetchableTopicResponse, PartitionData};
 use klamm_protocol::messages::list_offsets_request::ListOffsetsRequest;
@@ -17,6 +18,7 @@ use klamm_protocol::messages::metadata_response::{
 };
 use klamm_protocol::{ApiKey, Records};
 use klamm_record::{BatchBuilder, Compression};
+use klamm_test_support::mock_broker::{SecondBroker, TOPIC_ID, two_brokers};
 use klamm_types::{LeaderEpoch, Offset, TopicName, Uuid};
 use parking_lot::Mutex;
 
@@ -25,8 +27,6 @@ use crate::fake::{Fake, MockRequest, MockResponse};
 use crate::{Bootstrap, ClientOptions, Cluster, OffsetReset};
 
 mod faults;
-
-const TOPIC_ID: Uuid = Uuid([7; 16]);
 
 fn batch(offset: i64, values: &[&str]) -> Bytes {
     let mut builder = BatchBuilder::new(Compression::NONE).at(Offset(offset), LeaderEpoch(0));
@@ -444,5 +444,31 @@ async fn a_start_beyond_the_end_is_out_of_range_where_the_log_does_not_reach_the
         let options = ConsumerOptions::default();
         let (values, reported) = read_assigned(bootstrap, &options, &[(0, 10, Some(4))], 9).await;
         assert_eq!((values.len(), reported), (expected, events.into_iter().map(str::to_owned).collect()));
+    }
+}
+
+#[tokio::test]
+async fn a_former_leader_resets_no_position() {
+    for (second, first, events) in
+        [(SecondBroker::TakesOver, "10", vec!["ended"]), (SecondBroker::Agrees, "3", vec!["10->3"])]
+    {
+        let directory = tempfile::tempdir().unwrap();
+        let socket = two_brokers(directory.path(), second, |broker, mut requested| {
+            if requested.key() == ApiKey::ListOffsets {
+                return list_offsets(requested, 3, 3);
+            }
+            let request: FetchRequest = requested.read();
+            let mut partition = PartitionData { high_watermark: 11, ..Default::default() };
+            match request.topics[0].partitions[0].fetch_offset {
+                10 if broker == 1 => partition.error_code = ErrorCode::OffsetOutOfRange.code(),
+                at => partition.records = Some(Records::Inline(batch(at, &[&at.to_string()]))),
+            }
+            requested.respond(&one_partition(TOPIC_ID, partition))
+        });
+        let bootstrap = Bootstrap::Addresses(vec![Address::Unix(socket)]);
+        let (values, reported) =
+            read_assigned(bootstrap, &ConsumerOptions::default(), &[(0, 10, Some(11))], 2).await;
+        assert_eq!(values[0], first);
+        assert_eq!(reported, events);
     }
 }
