@@ -105,19 +105,21 @@ fn record<'a>(key: Option<&'a [u8]>, value: Option<&'a [u8]>) -> RecordView<'a> 
         timestamp_type: TimestampType::CreateTime,
         key,
         value,
-        is_decoded: (false, false),
-        schemas: [None; 2],
-        with_decimals: [None; 2],
         headers: Vec::new(),
         batch: BatchInfo { leader_epoch: 3, producer_id: -1, producer_epoch: -1, attributes: 0 },
         log: LogOffsets { log_start: 0, last_stable: 3, high_watermark: 3 },
+        ..RecordView::default()
     }
 }
 
 /// What stands behind options, in files of settings and in names.
 fn arguments(text: &str) {
     let _ = (text.parse::<Partitions>(), text.parse::<Partitioner>());
-    let _ = (text.parse::<ByteSize>(), text.parse::<Period>(), klamm_cli_base::times::parse_time(text, 1_700_000_000_000));
+    let _ = (
+        text.parse::<ByteSize>(),
+        text.parse::<Period>(),
+        klamm_cli_base::times::parse_time(text, 1_700_000_000_000),
+    );
     let _ = (text.parse::<Uuid>(), Bootstrap::parse(text), parse_property(text));
     let _ = (TopicPartition::from_dir_name(text), TopicName::new(text));
 }

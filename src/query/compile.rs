@@ -1,18 +1,17 @@
 //! Hands a query to jaq's parser and compiler, and words their errors.
 
+use jaq_core::compile::Undefined;
 use jaq_core::load::parse::Def;
 use jaq_core::load::{self, Arena, Error, Errors, File, Loader};
 use jaq_core::{Compiler, Filter};
 
 use crate::constants::Constants;
 use crate::syntax::Term;
+use crate::variables::{self, Variable};
 use crate::{Limited, functions, operators};
 
 /// The name under which the rewritten query is defined.
 const REWRITTEN: &str = "_query";
-
-/// The variables that give a query the rest of the record.
-const VARIABLES: [&str; 6] = ["$topic", "$partition", "$key", "$offset", "$timestamp", "$headers"];
 
 const INVALID: &str = "invalid jq query";
 
@@ -43,20 +42,24 @@ fn explained(errors: Errors<&str, ()>) -> String {
 pub(crate) struct Compiled {
     pub(crate) filter: Filter<Limited>,
     pub(crate) constants: Constants,
+    /// Those that the filter expects, in order.
+    pub(crate) variables: Vec<Variable>,
 }
 
 impl Compiled {
-    pub(crate) fn of(mut term: Term<'_>, has_variables: bool) -> Result<Self, String> {
+    /// `term` is all or a part of `text`.
+    pub(crate) fn of(mut term: Term<'_>, text: &str) -> Result<Self, String> {
         operators::replace(&mut term);
         let constants = Constants::of(&mut term);
-        Ok(Self { filter: filter(term, &constants, has_variables)?, constants })
+        let (names, variables) = variables::mentioned_in(text).into_iter().unzip();
+        Ok(Self { filter: filter(term, &constants, names)?, constants, variables })
     }
 }
 
 fn filter<'s>(
     mut term: Term<'s>,
     constants: &'s Constants,
-    has_variables: bool,
+    variables: Vec<&'static str>,
 ) -> Result<Filter<Limited>, String> {
     constants.replace(&mut term);
     // The loader takes a syntax tree only as a definition.
@@ -65,11 +68,15 @@ fn filter<'s>(
     let arena = Arena::default();
     let modules =
         Loader::new(definitions).load(&arena, File { code: REWRITTEN, path: () }).map_err(explained)?;
-    let variables = VARIABLES.into_iter().filter(|_| has_variables);
     let compiler = Compiler::default().with_funs(functions::natives()).with_global_vars(variables);
     compiler.compile(modules).map_err(|errors| {
         let undefined = errors.iter().flat_map(|(_, errors)| errors);
-        let names: Vec<String> = undefined.map(|(name, kind)| format!("{} {name}", kind.as_str())).collect();
-        format!("there is no {}", names.join(", "))
+        let names: Vec<String> =
+            undefined.clone().map(|(name, kind)| format!("{} {name}", kind.as_str())).collect();
+        let message = format!("there is no {}", names.join(", "));
+        if undefined.into_iter().any(|(_, kind)| matches!(kind, Undefined::Var)) {
+            return format!("{message}; the variables are {}", variables::names());
+        }
+        message
     })
 }

@@ -22,6 +22,7 @@ mod results;
 mod stages;
 mod syntax;
 pub mod times;
+mod variables;
 
 use std::cell::{Cell, RefCell};
 use std::fmt;
@@ -47,6 +48,8 @@ pub use print::{Printed, tsv_cell};
 pub use results::Input;
 use syntax::{Term, Within};
 use times::TimeContext;
+use variables::Variable;
+pub use variables::{Origin, is_variable};
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
 const SHORT_QUERY_BYTES: usize = 128;
@@ -223,7 +226,8 @@ pub struct Query {
     required_names: Vec<String>,
     /// See [`within_budget`].
     was_long: Arc<AtomicBool>,
-    has_variables: bool,
+    /// The variable that is the whole query.
+    only_variable: Option<Variable>,
     tests_assignment: bool,
     has_empty_search: bool,
     lines: Option<LineFormat>,
@@ -249,11 +253,37 @@ impl fmt::Debug for Query {
     }
 }
 
-fn variables(topic: &str, partition: i32, record: &RecordRef<'_>) -> [Val; 6] {
-    let RecordRef { offset, timestamp_ms, key, value, .. } = *record;
-    let headers = &record.headers.iter().collect::<Vec<_>>();
-    Input { topic, partition, offset: offset.0, timestamp_ms, key, value, with_numbers: None, headers }
-        .variables(false)
+/// A record that a condition is tested on. Unlike an [`Input`], it needs no list of the headers.
+#[derive(Debug, Clone, Copy)]
+pub struct Tested<'a> {
+    pub topic: &'a str,
+    pub partition: i32,
+    /// With its key and value as they are decoded.
+    pub record: &'a RecordRef<'a>,
+    pub origin: Origin<'a>,
+}
+
+impl Tested<'_> {
+    fn variable(&self, variable: Variable) -> Val {
+        let Self { topic, partition, record, origin } = *self;
+        let RecordRef { offset, timestamp_ms, key, value, .. } = *record;
+        let headers = &match variable {
+            Variable::Headers | Variable::Size => record.headers.iter().collect(),
+            _ => Vec::new(),
+        };
+        Input {
+            topic,
+            partition,
+            offset: offset.0,
+            timestamp_ms,
+            key,
+            value,
+            with_numbers: None,
+            headers,
+            origin,
+        }
+        .variable(variable, false)
+    }
 }
 
 impl Query {
@@ -293,16 +323,16 @@ impl Query {
         let mut term = stages::with_plain_paths(term);
         let fast_path = FastPath::of(&mut term, Within::OperatorsAndFunctions).map(Arc::new);
         let condition = condition.filter(|_| fast_path.is_none());
-        let has_variables = text.contains('$');
+        let only_variable = if let Term::Var(name) = term { Variable::named(name) } else { None };
         Ok(Self {
             text: text.to_owned(),
-            compiled: Arc::new(Compiled::of(term, has_variables)?),
+            compiled: Arc::new(Compiled::of(term, text)?),
             fast_path,
             program,
             selection: condition.map(|condition| Self::of_term(text, condition)).transpose()?.map(Arc::new),
             required_names: Vec::new(),
             was_long: Arc::default(),
-            has_variables,
+            only_variable,
             tests_assignment: false,
             has_empty_search: false,
             lines: None,
@@ -366,16 +396,16 @@ impl Query {
         &self,
         json: &[u8],
         scanned: Option<&(&FastPath, Members<'_>)>,
-        variables: impl Fn() -> [Val; 6],
+        variables: impl Fn(Variable) -> Val,
         finish: fn(Results<'_>) -> T,
     ) -> Result<(T, Mixing), QueryError> {
         within_budget(json.len(), &self.was_long, |budget| {
             let named = scanned.and_then(|(fast_path, members)| fast_path.parse(members));
             let value = named.map_or_else(|| read::value(json, budget), Ok)?;
             let mixing = Cell::default();
-            let Compiled { filter, constants } = &*self.compiled;
+            let Compiled { filter, constants, variables: used } = &*self.compiled;
             let evaluation = Evaluation { lut: &filter.lut, constants, budget, mixing: &mixing };
-            let variables = self.has_variables.then(&variables).into_iter().flatten();
+            let variables = used.iter().copied().map(&variables);
             let context = Ctx::<Limited>::new(evaluation, Vars::new(variables));
             let finished = finish(&mut filter.id.run((context, value)).map(unwrap_valr));
             Ok((finished, mixing.get()))
@@ -388,7 +418,7 @@ impl Query {
         &self,
         with_numbers: &[u8],
         printed: &[u8],
-        variables: impl Fn() -> [Val; 6],
+        variables: impl Fn(Variable) -> Val,
         finish: fn(Results<'_>) -> T,
         has_failed: fn(&T) -> bool,
     ) -> Result<(T, Mixing), QueryError> {
@@ -420,75 +450,97 @@ impl Query {
         self.has_empty_search
     }
 
-    /// Runs the query as a condition. A null value is never selected. Fails if the value is not JSON or a limit is
-    /// exceeded. `with_numbers` is as in [`Input`].
-    pub fn test(
-        &self,
-        topic: &str,
-        partition: i32,
-        record: &RecordRef<'_>,
-        with_numbers: Option<&[u8]>,
-    ) -> Result<Verdict, QueryError> {
-        let plain = |outcome| Ok(Verdict { outcome, misorder: None });
-        let Some(value) = record.value else { return plain(Outcome::Rejected) };
-        let variables = || variables(topic, partition, record);
+    /// Runs the query as a condition. A null value is never selected. Fails if a limit is exceeded, or if the value is not JSON
+    /// and the query uses more than variables. `with_numbers` is as in [`Input`].
+    pub fn test(&self, tested: &Tested<'_>, with_numbers: Option<&[u8]>) -> Result<Verdict, QueryError> {
+        let record = tested.record;
+        let Some(value) = record.value else {
+            return Ok(Verdict { outcome: Outcome::Rejected, misorder: None });
+        };
+        if self.reads_only_variables() {
+            return self.test_json(b"{}", tested);
+        }
+        let variables = |variable| tested.variable(variable);
         if let (Some(with_numbers), None) = (with_numbers, &self.lines) {
             let (outcome, mixing) =
                 self.run_either(with_numbers, value, variables, outcome, |it| *it == Outcome::Failed)?;
             return Ok(Verdict { outcome, misorder: mixing.misorder });
         }
-        self.on_json(value, record.timestamp_ms.into(), |json| {
-            let scanned = self.scan(json);
-            if let Some(result) =
-                scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, record.key))
-            {
-                return plain(if result.is_true() { Outcome::Selected } else { Outcome::Rejected });
-            }
-            let (outcome, mixing) = self.run(json, scanned.as_ref(), variables, outcome)?;
-            Ok(Verdict { outcome, misorder: mixing.misorder })
-        })
+        self.on_json(value, record.timestamp_ms.into(), |json| self.test_json(json, tested))
+    }
+
+    fn reads_only_variables(&self) -> bool {
+        !self.compiled.variables.is_empty() && !self.reads_value()
+    }
+
+    #[inline]
+    fn test_json(&self, json: &[u8], tested: &Tested<'_>) -> Result<Verdict, QueryError> {
+        let scanned = self.scan(json);
+        if let Some(result) =
+            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, tested.record.key))
+        {
+            let outcome = if result.is_true() { Outcome::Selected } else { Outcome::Rejected };
+            return Ok(Verdict { outcome, misorder: None });
+        }
+        let (outcome, mixing) = self.run(json, scanned.as_ref(), |it| tested.variable(it), outcome)?;
+        Ok(Verdict { outcome, misorder: mixing.misorder })
     }
 
     /// The error behind [`Outcome::Failed`]. It runs the query again, so that other failures need no formatting.
-    pub fn failure(&self, topic: &str, partition: i32, record: &RecordRef<'_>) -> Option<String> {
-        let run = |json: &[u8]| self.run(json, None, || variables(topic, partition, record), failure);
-        self.on_json(record.value?, record.timestamp_ms.into(), run).ok()?.0
+    pub fn failure(&self, tested: &Tested<'_>) -> Option<String> {
+        let run = |json: &[u8]| self.run(json, None, |it| tested.variable(it), failure);
+        if self.reads_only_variables() {
+            return run(b"{}").ok()?.0;
+        }
+        self.on_json(tested.record.value?, tested.record.timestamp_ms.into(), run).ok()?.0
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
     /// If the query raises an error instead, the inner result has its message, unless its field is missing or null.
-    /// A [`Misorder`] counts as an error.
+    /// A [`Misorder`] counts as an error. There is no record yet, so all variables are null.
     pub fn find(&self, value: Option<&[u8]>, context: impl Into<TimeContext>) -> Result<Found, QueryError> {
         let Some(value) = value else { return Ok(Ok(None)) };
-        self.on_json(value, context.into(), |json| match self.find_in(json) {
-            Ok(Err(_)) if self.begins_with_null(json) => Ok(Ok(None)),
-            found => found,
-        })
+        self.on_json(value, context.into(), |json| self.find_unless_null(json, None))
     }
 
-    /// Like [`Self::find`], for a decoded value with decimals. `with_numbers` is as in [`Input`].
-    pub fn find_with_numbers(&self, value: &[u8], with_numbers: &[u8]) -> Result<Found, QueryError> {
-        match self.run_either(with_numbers, value, no_variables, first_text, Result::is_err)? {
-            (Err(_), _) if self.begins_with_null(value) => Ok(Ok(None)),
+    /// Like [`Self::find`], in the value of `input`, whose record the variables describe.
+    pub fn find_in_record(&self, input: &Input<'_>) -> Result<Found, QueryError> {
+        let Some(value) = input.value else { return Ok(Ok(None)) };
+        let Some(with_numbers) = input.with_numbers else {
+            return self
+                .on_json(value, input.timestamp_ms.into(), |json| self.find_unless_null(json, Some(input)));
+        };
+        let variables = |variable| input.variable(variable, false);
+        match self.run_either(with_numbers, value, variables, first_text, Result::is_err)? {
+            (Err(_), _) if self.begins_with_null(value, Some(input)) => Ok(Ok(None)),
             ran => Ok(unless_misordered(ran)),
+        }
+    }
+
+    fn find_unless_null(&self, json: &[u8], input: Option<&Input<'_>>) -> Result<Found, QueryError> {
+        match self.find_in(json, input) {
+            Ok(Err(_)) if self.begins_with_null(json, input) => Ok(Ok(None)),
+            found => found,
         }
     }
 
     /// Whether the first stage of the query's pipeline finds nothing. Most functions fail on that.
     #[cold]
-    fn begins_with_null(&self, json: &[u8]) -> bool {
+    fn begins_with_null(&self, json: &[u8], input: Option<&Input<'_>>) -> bool {
         let stage = self.first_stage.get_or_init(|| Self::compile_part(&self.text, syntax::first_stage).ok());
-        stage.as_ref().is_some_and(|stage| stage.find_in(json) == Ok(Ok(None)))
+        stage.as_ref().is_some_and(|stage| stage.find_in(json, input) == Ok(Ok(None)))
     }
 
-    fn find_in(&self, json: &[u8]) -> Result<Found, QueryError> {
+    fn find_in(&self, json: &[u8], input: Option<&Input<'_>>) -> Result<Found, QueryError> {
+        let key = input.and_then(|input| input.key);
         let scanned = self.scan(json);
         if let Some(text) =
-            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, None)?.text())
+            scanned.as_ref().and_then(|(fast_path, members)| fast_path.evaluate(members, key)?.text())
         {
             return Ok(Ok(text.map(<[u8]>::to_vec)));
         }
-        match self.run(json, scanned.as_ref(), no_variables, first_text) {
+        let variables = |variable| input.map_or(Val::Null, |input| input.variable(variable, false));
+        match self.run(json, scanned.as_ref(), variables, first_text) {
             Err(QueryError::NotJson) => Ok(Ok(None)),
             ran => ran.map(unless_misordered),
         }
@@ -497,10 +549,6 @@ impl Query {
 
 /// The text of a query's first result, or the message of its error.
 type Found = Result<Option<Vec<u8>>, String>;
-
-fn no_variables() -> [Val; 6] {
-    [const { Val::Null }; 6]
-}
 
 fn first_text(results: Results<'_>) -> Found {
     match results.next() {

@@ -5,7 +5,7 @@ use klamm_record::HeaderRef;
 
 use crate::fast_path::{FastPath, Scalar};
 use crate::{
-    BUFFER, Misorder, Mixing, Outcome, Printed, Query, QueryError, Results, message, outcome, print,
+    BUFFER, Misorder, Mixing, Origin, Outcome, Printed, Query, QueryError, Results, message, outcome, print,
 };
 
 /// What a query sees of a record: its value, and the rest through variables.
@@ -20,29 +20,7 @@ pub struct Input<'a> {
     /// If a schema has decoded the value: the same with its decimals as numbers, unless it has none.
     pub with_numbers: Option<&'a [u8]>,
     pub headers: &'a [HeaderRef<'a>],
-}
-
-impl Input<'_> {
-    pub(crate) fn variables(&self, keeps_bytes: bool) -> [Val; 6] {
-        let text = |bytes: &[u8]| {
-            if keeps_bytes {
-                Val::utf8_str(bytes.to_vec())
-            } else {
-                String::from_utf8_lossy(bytes).into_owned().into()
-            }
-        };
-        let number = |number: i64| isize::try_from(number).map_or(Val::Null, Val::from);
-        let optional = |bytes: Option<&[u8]>| bytes.map_or(Val::Null, text);
-        let headers = self.headers.iter().map(|header| (text(header.key), optional(header.value)));
-        [
-            self.topic.to_owned().into(),
-            number(self.partition.into()),
-            optional(self.key),
-            number(self.offset),
-            number(self.timestamp_ms),
-            Val::obj(headers.collect()),
-        ]
-    }
+    pub origin: Origin<'a>,
 }
 
 /// The results of one evaluation, which may be repeated on another stack and so cannot pass them on as they come.
@@ -100,10 +78,14 @@ impl Query {
         input: &Input<'_>,
         mut each: impl FnMut(Printed<'_>),
     ) -> Result<Evaluated, QueryError> {
+        if let Some(number) = self.only_variable.and_then(|variable| input.number(variable)) {
+            each(Printed::Json(itoa::Buffer::new().format(number).as_bytes()));
+            return Ok(Ok(None));
+        }
         match input.value.filter(|_| self.reads_value()) {
             Some(line) if self.field_of(line, input.timestamp_ms, &mut each) => Ok(Ok(None)),
             Some(value) if let (Some(with_numbers), None) = (input.with_numbers, &self.lines) => {
-                let variables = || input.variables(self.keeps_bytes);
+                let variables = |variable| input.variable(variable, self.keeps_bytes);
                 let (collected, mixing) =
                     self.run_either(with_numbers, value, variables, self.collector(), |it| {
                         it.error.is_some()
@@ -151,7 +133,7 @@ impl Query {
             return Ok(Ok(None));
         }
         let (collected, mixing) =
-            self.run(json, scanned.as_ref(), || input.variables(self.keeps_bytes), self.collector())?;
+            self.run(json, scanned.as_ref(), |it| input.variable(it, self.keeps_bytes), self.collector())?;
         Ok(collected.pass_on(mixing, each))
     }
 
@@ -163,7 +145,7 @@ impl Query {
     /// a record for each true result and reports errors, so the whole query must run in any other case.
     fn rejects(&self, json: &[u8], input: &Input<'_>, keeps_bytes: bool) -> bool {
         let Some(scanned) = self.scan(json) else { return false };
-        let judged = self.run(json, Some(&scanned), || input.variables(keeps_bytes), outcome);
+        let judged = self.run(json, Some(&scanned), |it| input.variable(it, keeps_bytes), outcome);
         matches!(judged, Ok((Outcome::Rejected, Mixing { misorder: None, .. })))
     }
 }
@@ -183,6 +165,7 @@ mod tests {
             value,
             with_numbers: None,
             headers: &[],
+            origin: Origin { stored_bytes: 40, producer_id: None, value_type: Some("shop.Order") },
         };
         let mut lines = Vec::new();
         let each = |result: Printed<'_>| lines.push(String::from_utf8_lossy(result.bytes()).into_owned());
@@ -256,6 +239,9 @@ mod tests {
     #[test]
     fn a_query_of_variables_alone_takes_any_value() {
         assert_eq!(lines("$key, $partition + $offset", "plain text").as_deref(), Ok("k|10"));
+        assert_eq!(lines("$size", "").as_deref(), Ok("40"));
+        assert_eq!(lines("$producer", "").as_deref(), Ok("null"));
+        assert_eq!(lines("{$type, $size}", "{}").as_deref(), Ok(r#"{"type":"shop.Order","size":40}"#));
         assert_eq!(lines("$key, .a", "plain text"), Err("it is not JSON".to_owned()));
     }
 }

@@ -4,6 +4,11 @@ use klamm_record::{BatchBuilder, BatchRef, Compression, DecompressionLimits, Hea
 
 use super::*;
 
+pub(crate) fn tested<'a>(record: &'a RecordRef<'a>) -> Tested<'a> {
+    let origin = Origin { stored_bytes: 100, producer_id: Some(7), value_type: None };
+    Tested { topic: "orders", partition: 0, record, origin }
+}
+
 pub(crate) fn with_record<T>(value: &[u8], work: impl FnOnce(&RecordRef<'_>) -> T) -> T {
     let mut builder = BatchBuilder::new(Compression::NONE);
     let header = HeaderRef { key: b"source", value: Some(b"web") };
@@ -20,7 +25,7 @@ fn outcome(query: &str, value: &str) -> Result<Outcome, QueryError> {
 }
 
 fn verdict(query: &str, value: &str) -> Result<Verdict, QueryError> {
-    with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test("orders", 0, record, None))
+    with_record(value.as_bytes(), |record| Query::compile(query).unwrap().test(&tested(record), None))
 }
 
 #[test]
@@ -67,7 +72,7 @@ fn the_first_true_result_or_error_decides() {
 fn a_long_error_keeps_both_of_its_ends() {
     let value = format!(r#"{{"items":[{}1]}}"#, "\"ä\",".repeat(1_000));
     let query = Query::compile(".items.sku").unwrap();
-    let message = with_record(value.as_bytes(), |record| query.failure("t", 0, record)).unwrap();
+    let message = with_record(value.as_bytes(), |record| query.failure(&tested(record))).unwrap();
     assert!(message.starts_with("cannot index [") && message.ends_with(r#"with "sku""#), "{message}");
     assert!(message.chars().count() < 200, "{message}");
 }
@@ -151,6 +156,7 @@ fn conditions_see_the_value_and_the_record() {
         r#".amount > 100 and .country == "DE""#,
         r#".lines | any(.sku == "a")"#,
         r#"$key == "user-7" and $topic == "orders" and $headers.source == "web""#,
+        "$size == 109 and $producer == 7 and $type == null and .amount",
         ".country | test(\"^D\")",
     ] {
         assert_eq!(test(yes, value), Ok(true), "{yes}");
@@ -159,6 +165,8 @@ fn conditions_see_the_value_and_the_record() {
         assert_eq!(test(no, value), Ok(false), "{no}");
     }
     assert_eq!(test("true", "no JSON"), Err(QueryError::NotJson));
+    assert_eq!(test("$size > 100", "no JSON"), Ok(true));
+    assert_eq!(test("$size > 100 or .amount", "no JSON"), Err(QueryError::NotJson));
 }
 
 fn nested(depth: usize) -> String {

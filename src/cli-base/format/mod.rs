@@ -13,7 +13,7 @@ mod verbs;
 
 use std::borrow::Cow;
 
-use klamm_query::Input;
+use klamm_query::{Input, Origin};
 use klamm_record::{BatchHeader, HeaderRef, RecordRef, TimestampType};
 pub use record::RecordFormat;
 
@@ -49,15 +49,34 @@ pub struct RecordView<'a> {
     pub headers: Vec<HeaderRef<'a>>,
     pub batch: BatchInfo,
     pub log: LogOffsets,
+    pub origin: Origin<'a>,
 }
 
 impl<'a> RecordView<'a> {
     #[inline]
     pub fn input(&self) -> Input<'_> {
         let Self {
-            topic, partition, offset, timestamp_ms, key, value, with_decimals: [_, with_numbers], ..
+            topic,
+            partition,
+            offset,
+            timestamp_ms,
+            key,
+            value,
+            with_decimals: [_, with_numbers],
+            origin,
+            ..
         } = *self;
-        Input { topic, partition, offset, timestamp_ms, key, value, with_numbers, headers: &self.headers }
+        Input {
+            topic,
+            partition,
+            offset,
+            timestamp_ms,
+            key,
+            value,
+            with_numbers,
+            headers: &self.headers,
+            origin,
+        }
     }
 
     /// A record that is not decoded, in a log whose offsets are unknown.
@@ -82,7 +101,19 @@ impl<'a> RecordView<'a> {
                 attributes: batch.attributes,
             },
             log: LogOffsets::default(),
+            origin: origin(batch, record),
         }
+    }
+}
+
+/// `record` is as it is stored.
+#[inline]
+pub(crate) fn origin(batch: &BatchHeader, record: &RecordRef<'_>) -> Origin<'static> {
+    let length = |part: Option<&[u8]>| part.map_or(0, <[u8]>::len);
+    Origin {
+        stored_bytes: length(record.key) + length(record.value),
+        producer_id: Some(batch.producer_id.0).filter(|id| *id >= 0),
+        value_type: None,
     }
 }
 

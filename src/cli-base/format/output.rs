@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
-use klamm_query::{Query, QueryError};
+use klamm_query::{Input, Query, QueryError};
 use klamm_record::{HeaderRef, TimestampType};
 use klamm_types::MessageLimit;
 use parking_lot::Mutex;
@@ -253,11 +253,12 @@ impl OutputFormat {
 
     /// A query that raises an error gives null, and is reported.
     fn find(&self, field: &Field, record: &RecordView<'_>) -> Result<Option<Vec<u8>>, FormatError> {
-        let text = field.text.of(record);
-        let found = match (text, field.text.side().and_then(|side| record.with_decimals[side as usize])) {
-            (Some(text), Some(with_decimals)) => field.query.find_with_numbers(text, with_decimals)?,
-            _ => field.query.find(text, record.timestamp_ms)?,
-        };
+        let with_numbers = field.text.side().and_then(|side| record.with_decimals[side as usize]);
+        let found = field.query.find_in_record(&Input {
+            value: field.text.of(record),
+            with_numbers,
+            ..record.input()
+        })?;
         if self.is_speculative {
             return found.map_err(FormatError::Record);
         }
@@ -554,9 +555,6 @@ mod tests {
 
     fn record() -> RecordView<'static> {
         RecordView {
-            is_decoded: (false, false),
-            schemas: [None; 2],
-            with_decimals: [None; 2],
             topic: "orders",
             partition: 3,
             offset: 42,
@@ -571,6 +569,7 @@ mod tests {
             ],
             batch: BatchInfo { leader_epoch: 5, producer_id: 9, producer_epoch: 1, attributes: 0x14 },
             log: LogOffsets { log_start: 1, last_stable: 50, high_watermark: 60 },
+            ..RecordView::default()
         }
     }
 

@@ -27,6 +27,7 @@ fn view(record: &Owned) -> RecordView<'_> {
         headers: headers.iter().map(|(key, value)| HeaderRef { key, value: value.as_deref() }).collect(),
         batch: BatchInfo::default(),
         log: LogOffsets::default(),
+        origin: klamm_query::Origin::default(),
     }
 }
 

@@ -3,10 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use klamm_query::{Diagnosis, Explanation, LineFormat, Misorder, Outcome, Query, QueryError, Verdict};
+use klamm_query::{
+    Diagnosis, Explanation, LineFormat, Misorder, Outcome, Query, QueryError, Tested, Verdict, is_variable,
+};
 use klamm_record::RecordRef;
 use klamm_types::{MessageLimit, plural};
 
+use super::LogRecord;
 use crate::exit::usage;
 use crate::output::{Output, message_time};
 use crate::schemas::{Decoded, Queries};
@@ -79,7 +82,7 @@ fn tip_for_bare_word(text: &str, why: &str) -> Option<String> {
     let follows_operator =
         text.match_indices(word).any(|(at, _)| text[..at].trim_end().ends_with(['=', '(']));
     Some(match word {
-        "key" | "topic" | "partition" | "offset" | "timestamp" | "headers" => {
+        _ if is_variable(word) => {
             format!("; the record's own is '${word}', and {field}")
         }
         _ if follows_operator => format!("; a text needs quotes, as in \"{word}\", and {field}"),
@@ -120,18 +123,14 @@ impl Conditions {
 
     /// Whether all conditions match. A value that is not JSON, or on which a condition fails, does not match, and is
     /// counted.
-    pub(super) fn holds(
-        &mut self,
-        topic: &str,
-        partition: i32,
-        decoded: &Decoded,
-        record: &RecordRef<'_>,
-    ) -> Result<bool, QueryError> {
+    pub(super) fn holds(&mut self, in_log: LogRecord<'_>, decoded: &Decoded) -> Result<bool, QueryError> {
+        let LogRecord { topic, partition, record, .. } = in_log;
         let printed = decoded.over(record);
         let with_numbers =
             decoded.compared.as_deref().map(|value| RecordRef { value: Some(value), ..printed });
+        let tested = Tested { topic, partition, record: &printed, origin: in_log.origin(decoded) };
         for query in &self.queries {
-            let verdict = query.test(topic, partition, &printed, decoded.compared.as_deref());
+            let verdict = query.test(&tested, decoded.compared.as_deref());
             if let Ok(Verdict { misorder: Some(misorder), .. }) = verdict {
                 self.skipped.add_misorder("--where", misorder, || place(topic, partition, record.offset.0));
             }
@@ -140,10 +139,8 @@ impl Conditions {
                 Ok(Outcome::Rejected) => {}
                 Ok(Outcome::Failed) => {
                     self.skipped.failed += 1;
-                    let tested = with_numbers.as_ref().unwrap_or(&printed);
-                    self.skipped
-                        .first_failure
-                        .get_or_insert_with(|| failure(query, topic, partition, tested));
+                    let tested = Tested { record: with_numbers.as_ref().unwrap_or(&printed), ..tested };
+                    self.skipped.first_failure.get_or_insert_with(|| failure(query, &tested));
                 }
                 Err(QueryError::NotJson) => self.skipped.not_json += 1,
                 Err(QueryError::Misfit) => self.skipped.add_misfit(topic, partition, record.offset.0),
@@ -257,12 +254,9 @@ fn similar_name(name: &str, known: &[&str]) -> Option<String> {
 }
 
 #[cold]
-fn failure(query: &Query, topic: &str, partition: i32, record: &RecordRef<'_>) -> String {
-    format!(
-        "{}: {}",
-        place(topic, partition, record.offset.0),
-        query.failure(topic, partition, record).unwrap_or_default()
-    )
+fn failure(query: &Query, tested: &Tested<'_>) -> String {
+    let place = place(tested.topic, tested.partition, tested.record.offset.0);
+    format!("{place}: {}", query.failure(tested).unwrap_or_default())
 }
 
 /// A file outside a partition directory has no partition.

@@ -1,9 +1,10 @@
 //! One record, with what a format can print of its batch and its log.
 
 use klamm_client::Fetched;
+use klamm_query::Origin;
 use klamm_record::{BatchHeader, RecordRef};
 
-use crate::format::{LogOffsets, RecordView};
+use crate::format::{LogOffsets, RecordView, origin};
 use crate::schemas::Decoded;
 
 #[derive(Clone, Copy)]
@@ -34,6 +35,11 @@ impl<'a> LogRecord<'a> {
         (self.record.offset.0 + 1, self.batch.leader_epoch.0)
     }
 
+    #[inline]
+    pub fn origin(self, decoded: &'a Decoded) -> Origin<'a> {
+        Origin { value_type: decoded.value_type.as_deref(), ..origin(self.batch, self.record) }
+    }
+
     /// The record with the parts of `decoded` in place of its own.
     #[inline]
     pub fn view(self, decoded: &'a Decoded) -> RecordView<'a> {
@@ -42,6 +48,7 @@ impl<'a> LogRecord<'a> {
             schemas: decoded.schemas.each_ref().map(Option::as_ref),
             with_decimals: decoded.with_decimals(),
             log: self.log,
+            origin: self.origin(decoded),
             ..RecordView::new(self.topic, self.partition, self.batch, &decoded.over(self.record))
         }
     }

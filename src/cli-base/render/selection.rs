@@ -74,26 +74,24 @@ impl Selection {
     }
 
     /// Whether all filters and conditions hold.
-    pub fn has_content(
-        &mut self,
-        LogRecord { topic, partition, record, .. }: LogRecord<'_>,
-        decoded: &Decoded,
-    ) -> Result<bool, QueryError> {
+    pub fn has_content(&mut self, in_log: LogRecord<'_>, decoded: &Decoded) -> Result<bool, QueryError> {
+        let LogRecord { topic, record, .. } = in_log;
         Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
-            && self.conditions.holds(topic, partition, decoded, record)?)
+            && self.conditions.holds(in_log, decoded)?)
     }
 
     /// Like [`Self::has_content`], but a pattern may also match the bytes as they are stored, which a schema escapes or encodes.
     pub fn has_stored_content(
         &mut self,
-        LogRecord { topic, partition, record, .. }: LogRecord<'_>,
+        in_log: LogRecord<'_>,
         decoded: &Decoded,
     ) -> Result<bool, QueryError> {
+        let LogRecord { topic, record, .. } = in_log;
         let holds = |filter: &Filter| {
             let is_sought = matches!(filter, Filter::Matches { is_negated: false, .. });
             filter.holds(topic, &decoded.over(record)) || (is_sought && filter.holds(topic, record))
         };
-        Ok(self.filters.iter().all(holds) && self.conditions.holds(topic, partition, decoded, record)?)
+        Ok(self.filters.iter().all(holds) && self.conditions.holds(in_log, decoded)?)
     }
 }
 

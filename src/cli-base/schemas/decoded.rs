@@ -19,6 +19,10 @@ pub struct Decoded {
     pub value: Option<Vec<u8>>,
     /// The schemas of the key and the value.
     pub schemas: [Option<DecodedBy>; 2],
+    /// The full name of the value's Protobuf message or Avro type, for `$type`.
+    pub value_type: Option<Arc<str>>,
+    /// Whether the key has a schema ID, does not fit that schema, and is kept as bytes.
+    pub has_misfit_key: bool,
     /// Whether it has fields or an `Any` that its schema does not define.
     pub is_incomplete: bool,
     /// The value for conditions: decimals are numbers, and unions name no branch. `None` if that makes no difference.
@@ -48,6 +52,8 @@ impl Decoded {
         key: None,
         value: None,
         schemas: [None, None],
+        value_type: None,
+        has_misfit_key: false,
         is_incomplete: false,
         compared: None,
         with_decimals: [None, None],

@@ -3,9 +3,9 @@
 use std::borrow::Cow;
 use std::io::{self, Write as _};
 
-use klamm_cli_base::format::{RecordFormat, RecordView};
+use klamm_cli_base::format::{LogOffsets, RecordFormat, RecordView};
 use klamm_cli_base::output::Output;
-use klamm_cli_base::render::{Renderer, Selection};
+use klamm_cli_base::render::{LogRecord, Renderer, Selection};
 use klamm_cli_base::schemas::Decoded;
 use klamm_record::{LegacyMessage, RecordRef};
 use klamm_types::Offset;
@@ -79,9 +79,8 @@ impl Lines for FormatLines {
             return Ok(());
         }
         let (topic, partition) = target.topic_and_partition();
-        let schemas = decoded.schemas.each_ref().map(Option::as_ref);
-        let view = RecordView::new(topic, partition, header, &decoded.over(record));
-        self.print(out, target, RecordView { schemas, with_decimals: decoded.with_decimals(), ..view })
+        let in_log = LogRecord { topic, partition, log: LogOffsets::default(), batch: header, record };
+        self.print(out, target, RecordView { is_decoded: (false, false), ..in_log.view(decoded) })
     }
 
     fn legacy_record(
@@ -91,7 +90,7 @@ impl Lines for FormatLines {
         message: &LegacyMessage<'_>,
     ) -> io::Result<()> {
         let (topic, partition) = target.topic_and_partition();
-        let view = RecordView {
+        let mut view = RecordView {
             topic,
             partition,
             offset: message.offset.0,
@@ -101,6 +100,7 @@ impl Lines for FormatLines {
             value: message.value,
             ..RecordView::default()
         };
+        view.origin.stored_bytes = message.key.into_iter().chain(message.value).map(<[u8]>::len).sum();
         self.print(out, target, view)
     }
 }

@@ -15,7 +15,7 @@ use klamm_cli_base::render::{Conditions, CsvTable, Filter, PatternFlags, Rendere
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{self, DecodingArgs, Queries, RegistryArgs, SchemaFiles};
 use klamm_client::{ClientConfig, IsolationLevel};
-use klamm_query::{LineFormat, Query, is_empty_pattern};
+use klamm_query::{LineFormat, Query, is_empty_pattern, is_variable};
 
 use super::decoding::Decoder;
 use super::sink::Sink;
@@ -106,8 +106,9 @@ pub(crate) struct FilterFlags {
     pub(crate) grep: Vec<String>,
 
     /// Only records that satisfy a jq condition. An example is .amount > 100 and .country == "DE". Its input is the
-    /// value, which must be JSON, be decoded by --schema or --schemas, or be read with -R or --parse; $key, $topic, $partition, $offset, $timestamp and $headers are
-    /// also available. If repeated, all conditions must be true
+    /// value, which must be JSON, be decoded by --schema or --schemas, or be read with -R or --parse; $key, $topic, $partition,
+    /// $offset, $timestamp, $headers, $size (the bytes of key, value and headers), $producer (its ID) and $type (the decoded
+    /// message's name) are also available. If repeated, all conditions must be true
     #[arg(long = "where", value_name = "CONDITION", help_heading = SELECTION_HEADING)]
     pub(crate) conditions: Vec<String>,
 
@@ -119,7 +120,7 @@ pub(crate) struct FilterFlags {
 pub(crate) fn compile_query(flag: &str, text: &str, lines: Option<&LineFormat>) -> anyhow::Result<Query> {
     let is_made_of = |others: &str| text.chars().all(|c| c.is_alphanumeric() || others.contains(c));
     let hint = match text.strip_prefix('.').unwrap_or(text) {
-        "key" | "topic" | "partition" | "offset" | "timestamp" if !text.starts_with('.') => {
+        _ if is_variable(text) => {
             format!("; the record's own is '${text}', and a field begins with a dot: .{text}")
         }
         "-r" | "-c" | "-rc" | "-cr" | "--raw-output" if flag == "--jq" => {

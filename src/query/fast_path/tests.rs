@@ -5,8 +5,8 @@ use proptest::prelude::*;
 use proptest::sample::{Index, select};
 use proptest::test_runner::RngSeed;
 
-use crate::tests::with_record;
-use crate::{DEPTH_MAX, Input, Query, read};
+use crate::tests::{tested, with_record};
+use crate::{DEPTH_MAX, Input, Origin, Query, read};
 
 const SCALARS: &[&str] = &[
     "null",
@@ -206,6 +206,7 @@ fn printed(query: &Query, value: &[u8]) -> Option<Vec<String>> {
         value: Some(value),
         with_numbers: None,
         headers: &[],
+        origin: Origin::default(),
     };
     let mut printed = Vec::new();
     query.each(&input, |result| printed.push(format!("{result:?}"))).ok()?.ok().map(|_| printed)
@@ -252,7 +253,7 @@ proptest! {
         let plain = general(&text);
         for value in values {
             let run = |query: &Query| {
-                (with_record(&value, |record| query.test("t", 0, record, None)), query.find(Some(&value), 0))
+                (with_record(&value, |record| query.test(&tested(record), None)), query.find(Some(&value), 0))
             };
             prop_assert_eq!(run(&fast), run(&plain), "{} on {}", text, String::from_utf8_lossy(&value));
         }
@@ -270,7 +271,7 @@ proptest! {
         prop_assume!(fast.reads_value());
         let plain = general(&text);
         for value in values {
-            let input = Input { topic: "t", partition: 0, offset: 0, timestamp_ms: 0, key, value: Some(&value), with_numbers: None, headers: &[] };
+            let input = Input { topic: "t", partition: 0, offset: 0, timestamp_ms: 0, key, value: Some(&value), with_numbers: None, headers: &[], origin: Origin::default() };
             let run = |query: &Query| {
                 let mut printed = Vec::new();
                 (query.each(&input, |result| printed.push(format!("{result:?}"))), printed)

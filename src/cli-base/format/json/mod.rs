@@ -430,6 +430,7 @@ mod tests {
             headers: Vec::new(),
             batch: BatchInfo::default(),
             log: LogOffsets::default(),
+            origin: klamm_query::Origin::default(),
         }
     }
 

@@ -1,0 +1,110 @@
+//! The variables that give a query the rest of the record.
+
+use jaq_json::Val;
+
+use crate::Input;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Variable {
+    Key,
+    Topic,
+    Partition,
+    Offset,
+    Timestamp,
+    Headers,
+    Size,
+    Producer,
+    Type,
+}
+
+const VARIABLES: [(&str, Variable); 9] = [
+    ("$key", Variable::Key),
+    ("$topic", Variable::Topic),
+    ("$partition", Variable::Partition),
+    ("$offset", Variable::Offset),
+    ("$timestamp", Variable::Timestamp),
+    ("$headers", Variable::Headers),
+    ("$size", Variable::Size),
+    ("$producer", Variable::Producer),
+    ("$type", Variable::Type),
+];
+
+/// What a record's decoded key and value do not tell.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Origin<'a> {
+    /// The bytes of the key and the value before they were decoded.
+    pub stored_bytes: usize,
+    /// `None` if the producer is not idempotent.
+    pub producer_id: Option<i64>,
+    /// The full name of the Protobuf message or Avro type that the value was decoded as.
+    pub value_type: Option<&'a str>,
+}
+
+/// Whether there is a variable of this name, which is given without its `$`.
+pub fn is_variable(word: &str) -> bool {
+    VARIABLES.iter().any(|(name, _)| name[1..] == *word)
+}
+
+/// All names, for a message.
+pub(crate) fn names() -> String {
+    VARIABLES.map(|(name, _)| name).join(", ")
+}
+
+/// Those that a query may use. Only they are computed for each record.
+pub(crate) fn mentioned_in(text: &str) -> Vec<(&'static str, Variable)> {
+    VARIABLES.into_iter().filter(|(name, _)| text.contains(name)).collect()
+}
+
+impl Variable {
+    pub(crate) fn named(wanted: &str) -> Option<Self> {
+        VARIABLES.into_iter().find(|(name, _)| *name == wanted).map(|(_, variable)| variable)
+    }
+}
+
+impl Input<'_> {
+    /// `None` if the variable is no number.
+    #[inline]
+    pub(crate) fn number(&self, variable: Variable) -> Option<i64> {
+        match variable {
+            Variable::Partition => Some(self.partition.into()),
+            Variable::Offset => Some(self.offset),
+            Variable::Timestamp => Some(self.timestamp_ms),
+            Variable::Size => i64::try_from(self.size_bytes()).ok(),
+            Variable::Producer => self.origin.producer_id,
+            Variable::Key | Variable::Topic | Variable::Headers | Variable::Type => None,
+        }
+    }
+
+    fn size_bytes(&self) -> usize {
+        let headers =
+            self.headers.iter().map(|header| header.key.len() + header.value.map_or(0, <[u8]>::len));
+        self.origin.stored_bytes + headers.sum::<usize>()
+    }
+
+    pub(crate) fn variable(&self, variable: Variable, keeps_bytes: bool) -> Val {
+        let text = |bytes: &[u8]| {
+            if keeps_bytes {
+                Val::utf8_str(bytes.to_vec())
+            } else {
+                String::from_utf8_lossy(bytes).into_owned().into()
+            }
+        };
+        let optional = |bytes: Option<&[u8]>| bytes.map_or(Val::Null, text);
+        match variable {
+            Variable::Key => optional(self.key),
+            Variable::Topic => self.topic.to_owned().into(),
+            Variable::Type => optional(self.origin.value_type.map(str::as_bytes)),
+            Variable::Headers => Val::obj(
+                self.headers.iter().map(|header| (text(header.key), optional(header.value))).collect(),
+            ),
+            Variable::Partition
+            | Variable::Offset
+            | Variable::Timestamp
+            | Variable::Size
+            | Variable::Producer => {
+                let number = self.number(variable).and_then(|number| isize::try_from(number).ok());
+                number.map_or(Val::Null, Val::from)
+            }
+        }
+    }
+}
