@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
+from convergence import TOPIC as SHIPPED
 from convergence import Convergence
 from harness import Mismatch, expect, klamm, wait_until
 from nodes import CLIENTS, PATIENCE, Cluster
@@ -88,6 +89,20 @@ class LongFaults:
         code, out, _ = self.cluster.run("check")
         expect(f"check, which said {out.decode()}", (code, b"disagree" in out), (4, True))
         self.convergence.await_clients()
+
+    def former_leader(self) -> None:
+        """copies go on after the death of a leader has sent them to its isolated predecessor"""
+        cluster = self.cluster
+        self.once("reassign", "run", "--execute", *(f"{SHIPPED}:{partition}=2,1,3" for partition in range(3)))
+        wait_until("node 2 leads", lambda: cluster.run("cluster", "elect-leaders") and cluster.leader(SHIPPED, 0) == 2, PATIENCE)
+        self.cut(2, 1)
+        self.cut(2, 3)
+        wait_until("node 1 leads", lambda: cluster.leader(SHIPPED, 0) == 1, PATIENCE)
+        for _ in range(3):
+            self.convergence.await_clients()
+        cluster.nodes[1].kill()
+        time.sleep(STALE_SECONDS)
+        cluster.nodes[1].start()
 
     def cut_from_controller(self) -> None:
         """only the node that has lost its link to the active controller fails /in-sync"""
@@ -199,7 +214,7 @@ class LongFaults:
 
 FAULTS = [LongFaults.lost_majority, LongFaults.broken_link, LongFaults.isolated_bootstrap, LongFaults.full_disk, LongFaults.full_follower,
           LongFaults.full_disks, LongFaults.slow_shipper, LongFaults.slow_reader, LongFaults.slow_replica, LongFaults.stale_name,
-          LongFaults.exchanged_addresses, LongFaults.cut_from_controller]
+          LongFaults.exchanged_addresses, LongFaults.cut_from_controller, LongFaults.former_leader]
 
 
 def run(folder: Path, fault: Callable[[LongFaults], None], seed: int) -> None:
