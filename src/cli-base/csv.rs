@@ -12,6 +12,8 @@ use std::borrow::Cow;
 
 use klamm_observe::acts;
 
+use crate::format::terminal::is_printable_ascii;
+
 /// Characters that start a spreadsheet formula.
 const FORMULA_STARTS: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
 /// The standard separator, and those that spreadsheets use.
@@ -63,7 +65,8 @@ pub fn cell(text: &str) -> Cow<'_, str> {
 pub fn cell_between(text: &str, separator: char) -> Cow<'_, str> {
     let apostrophe = if needs_apostrophe(text) { "'" } else { "" };
     let needs_quotes = !apostrophe.is_empty()
-        || text.contains(|character| character == separator || character == '"' || acts(character))
+        || text.contains([separator, '"'])
+        || (!is_printable_ascii(text.as_bytes()) && text.contains(acts))
         // Readers trim whitespace, drop a byte-order mark, and treat a brace as the start of JSON.
         || text.trim() != text
         || text.starts_with(['\u{feff}', '{'])

@@ -7,12 +7,12 @@ use klamm_record::HeaderRef;
 use klamm_types::Order as _;
 use regex::bytes::Regex;
 
-use super::terminal::escape_text;
+use super::terminal::{escape_text, is_printable_ascii};
 
 /// Reverse video is legible on every background, and leaves the text's color as it is.
-const MATCH_START: &[u8] = b"\x1b[7m";
-const MATCH_END: &[u8] = b"\x1b[27m";
-const RESET: &[u8] = b"\x1b[0m";
+pub(crate) const MATCH_START: &[u8] = b"\x1b[7m";
+pub(crate) const MATCH_END: &[u8] = b"\x1b[27m";
+pub(crate) const RESET: &[u8] = b"\x1b[0m";
 const COLOR_BYTES_MAX: usize = 64;
 
 #[derive(Debug, Clone, Default)]
@@ -50,7 +50,16 @@ impl Highlighter {
         Matches::find(&self.key_patterns, key).write(0..key.len(), escape_text, out);
     }
 
+    #[inline]
     pub fn write_value(&self, value: &[u8], out: &mut Vec<u8>) {
+        if self.value_patterns.is_empty() && is_printable_ascii(value) {
+            out.extend_from_slice(value);
+        } else {
+            self.write_escaped_value(value, out);
+        }
+    }
+
+    fn write_escaped_value(&self, value: &[u8], out: &mut Vec<u8>) {
         let matches = Matches::find(&self.value_patterns, value);
         let mut written = 0;
         for start in memchr::memchr_iter(0x1b, value).filter(|_| self.keeps_colors) {
@@ -71,6 +80,9 @@ impl<'a> Matches<'a> {
         let found =
             patterns.into_iter().flat_map(|pattern| pattern.find_iter(text)).map(|found| found.range());
         let mut ranges = Vec::from_iter(found.filter(|range| !range.is_empty()));
+        if ranges.is_empty() {
+            return Self { text, ranges };
+        }
         ranges.order_by_key(|range| range.start);
         ranges.dedup_by(|later, earlier| {
             let touches = later.start <= earlier.end;

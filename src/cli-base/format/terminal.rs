@@ -8,18 +8,31 @@
 use std::borrow::Cow;
 use std::io::Write as _;
 
+use klamm_observe::acts;
+
 /// Writes a carriage return as `\r` and other unsafe bytes as `\xNN`, the escapes that delimiters and format strings
 /// accept.
 pub fn escape_text(bytes: &[u8]) -> Cow<'_, [u8]> {
-    escape(bytes, |control, out| match control {
+    escape(bytes, is_escaped, write_control)
+}
+
+/// Like [`escape_text`], and writes a line break as `\n` and a tab as `\t`.
+pub fn escape_line(bytes: &[u8]) -> Cow<'_, [u8]> {
+    escape(bytes, acts, write_control)
+}
+
+fn write_control(control: char, out: &mut Vec<u8>) {
+    match control {
+        '\n' => out.extend_from_slice(b"\\n"),
         '\r' => out.extend_from_slice(b"\\r"),
+        '\t' => out.extend_from_slice(b"\\t"),
         _ => write_hex(control.encode_utf8(&mut [0; 4]).as_bytes(), out),
-    })
+    }
 }
 
 /// Escapes compact JSON without changing its value. JSON allows most of them in strings; they become `\uNNNN`.
 pub fn escape_json(json: &[u8]) -> Cow<'_, [u8]> {
-    escape(json, |control, out| {
+    escape(json, is_escaped, |control, out| {
         // Writing to memory cannot fail.
         let _ = write!(out, "\\u{:04x}", u32::from(control));
     })
@@ -46,11 +59,22 @@ pub fn is_binary(bytes: &[u8]) -> bool {
 }
 
 fn is_escaped(character: char) -> bool {
-    klamm_observe::acts(character) && !matches!(character, '\t' | '\n')
+    acts(character) && !matches!(character, '\t' | '\n')
 }
 
-fn escape(bytes: &[u8], write_control: fn(char, &mut Vec<u8>)) -> Cow<'_, [u8]> {
-    if std::str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_escaped)) {
+/// Without an early return, the compiler tests many bytes at once.
+#[inline]
+pub fn is_printable_ascii(bytes: &[u8]) -> bool {
+    bytes.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'))
+}
+
+fn escape(
+    bytes: &[u8],
+    is_escaped: fn(char) -> bool,
+    write_control: fn(char, &mut Vec<u8>),
+) -> Cow<'_, [u8]> {
+    let is_escaped = |character| !matches!(character, ' '..='~') && is_escaped(character);
+    if is_printable_ascii(bytes) || str::from_utf8(bytes).is_ok_and(|text| !text.contains(is_escaped)) {
         return Cow::Borrowed(bytes);
     }
     let mut out = Vec::with_capacity(bytes.len() + 16);
