@@ -22,7 +22,7 @@ pub use binary_advice::BinaryAdvice;
 pub use conditions::{Conditions, NOT_JSON_REMEDY, Skipped};
 pub use counts::{Counter, Counts, Failures, Group, Measure, Periods, Problems};
 pub use groups::{CONTEXT_MARGIN, Role};
-use klamm_query::{Query, QueryError};
+use klamm_query::{LineFormat, Query, QueryError};
 pub use record::LogRecord;
 pub use rows::TableStyle;
 pub use selection::{Filter, PatternFlags, Selection};
@@ -44,6 +44,8 @@ pub struct Renderer {
     pub selection: Selection,
     /// Whether a person reads the output, and is shown which records are context.
     pub shows_groups: bool,
+    /// `--parse`, for the view. The queries have their own.
+    pub lines: Option<LineFormat>,
     layout: Layout,
     highlighter: Highlighter,
 }
@@ -53,11 +55,13 @@ enum Layout {
     /// The value and this delimiter: the usual format, which needs no `RecordView`.
     Value(Vec<u8>),
     Format(RecordFormat),
-    View(View),
+    View(Box<View>),
     /// `--jq`.
     Program {
         program: Query,
         is_for_terminal: bool,
+        /// Tells which record each result is of.
+        view: Option<Box<View>>,
     },
     Csv {
         table: CsvTable,
@@ -85,12 +89,12 @@ impl Renderer {
     }
 
     fn of(layout: Layout, selection: Selection) -> Self {
-        Self { selection, shows_groups: false, layout, highlighter: Highlighter::default() }
+        Self { selection, shows_groups: false, lines: None, layout, highlighter: Highlighter::default() }
     }
 
     /// Prints each result of `program` on a line.
     pub fn of_program(program: Query, is_for_terminal: bool, selection: Selection) -> Self {
-        Self::of(Layout::Program { program, is_for_terminal }, selection)
+        Self::of(Layout::Program { program, is_for_terminal, view: None }, selection)
     }
 
     pub fn of_table(table: CsvTable, is_for_terminal: bool, selection: Selection) -> Self {
@@ -193,9 +197,17 @@ impl Renderer {
         })
     }
 
-    /// Replaces the format that the flags select.
+    /// Whether it prints the results of `--jq` for a person, who needs a view to tell several topics apart.
+    pub fn shows_results(&self) -> bool {
+        matches!(self.layout, Layout::Program { is_for_terminal: true, .. })
+    }
+
+    /// Replaces the format that the flags select. The results of `--jq` stay, in place of the view's values.
     pub fn set_view(&mut self, view: View) {
-        self.layout = Layout::View(view);
+        match &mut self.layout {
+            Layout::Program { view: of_results, .. } => *of_results = Some(Box::new(view)),
+            layout => *layout = Layout::View(Box::new(view)),
+        }
     }
 
     /// It applies to text that is escaped for a terminal.
@@ -220,7 +232,8 @@ impl Renderer {
         match &self.layout {
             Layout::Format(RecordFormat::Format(format)) => !format.counts_records(),
             Layout::Value(_) | Layout::Format(RecordFormat::Json { .. }) => true,
-            Layout::Program { .. } | Layout::Counter(_) | Layout::Nothing => true,
+            Layout::Program { view, .. } => view.is_none(),
+            Layout::Counter(_) | Layout::Nothing => true,
             Layout::View(_) | Layout::Csv { .. } => false,
         }
     }
@@ -291,12 +304,14 @@ impl Renderer {
                 out.extend_from_slice(delimiter);
             }
             Layout::Format(format) => format.write(record, iteration, out)?,
-            Layout::View(view) => view.write(record, &self.highlighter, out),
+            Layout::View(view) => view.write(record, self.lines.as_ref(), &self.highlighter, out),
             // As for `--where`, a tombstone is no input.
             Layout::Program { program, .. } if record.value.is_none() && program.reads_value() => {}
-            Layout::Program { program, is_for_terminal } => {
+            Layout::Program { program, is_for_terminal, view } => {
                 let evaluated = program.each(&record.input(), |result| {
-                    if *is_for_terminal {
+                    if let Some(view) = view {
+                        view.write_result(record, result, &self.highlighter, out);
+                    } else if *is_for_terminal {
                         self.highlighter.write_value(result.bytes(), out);
                     } else {
                         out.extend_from_slice(result.bytes());

@@ -8,7 +8,7 @@ use klamm_client::{Assignment, ClientConfig};
 use klamm_directory::Directory;
 use klamm_types::{Clock as _, SystemClock, TopicPartition, Uuid};
 
-use super::{Args, ReadOptions, has_view, read_options};
+use super::{Args, ReadOptions, read_options, set_view};
 use crate::read::cursor_file::{CursorFile, SAVE_INTERVAL};
 use crate::read::discovery::Discovery;
 use crate::read::held::Order;
@@ -61,13 +61,7 @@ fn consume(args: &Args, options: ReadOptions, reader: &mut Reader<'_>) -> anyhow
     } else {
         reader.spans(partitions, &options.range)?
     };
-    if has_view(args, reader.output.is_terminal()) {
-        reader.sink.renderer.set_view(args.search.view(
-            options.requested.may_have_several_topics(),
-            &spans,
-            reader.output,
-        ));
-    }
+    set_view(args, options.requested.may_have_several_topics(), &spans, reader.sink, reader.output);
     if args.search.reverse {
         spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
         return reverse::print(reader, &spans, options.tail);

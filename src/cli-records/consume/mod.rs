@@ -37,6 +37,7 @@ use crate::read::flags::{FilterFlags, FormatFlags, OUTPUT_HEADING, SELECTION_HEA
 use crate::read::range::Range;
 use crate::read::search_flags::{SearchFlags, UNRESUMABLE};
 use crate::read::sink::Sink;
+use crate::read::source::Span;
 use crate::read::times::TimeFlags;
 use crate::read::topics;
 
@@ -251,11 +252,9 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         let outcome = match group {
             Some(group) => {
-                if has_view(args, output.is_terminal()) {
-                    let shows_topic = args.topics.len() > 1
-                        || args.topics.iter().any(|topic| TopicPattern::is_pattern(topic));
-                    sink.renderer.set_view(args.search.view(shows_topic, &[], output));
-                }
+                let shows_topic =
+                    args.topics.len() > 1 || args.topics.iter().any(|topic| TopicPattern::is_pattern(topic));
+                set_view(args, shows_topic, &[], sink, output);
                 group::run(args, group, config, sink, output)
             }
             None => assigned::run(args, input.directory(output)?, config, sink, output),
@@ -360,6 +359,13 @@ fn last(text: &str) -> Result<usize, String> {
 
 fn has_view(args: &Args, is_terminal: bool) -> bool {
     args.search.has_view(&args.format, is_terminal && args.search.color.is_some())
+}
+
+fn set_view(args: &Args, shows_topic: bool, spans: &[Span], sink: &mut Sink, output: &Output) {
+    let has_prefix = shows_topic && args.search.color.is_some() && sink.renderer.shows_results();
+    if has_prefix || has_view(args, output.is_terminal()) {
+        sink.renderer.set_view(args.search.view(shows_topic, spans, output));
+    }
 }
 
 fn setup(args: &Args, is_terminal: bool) -> Setup<'_> {

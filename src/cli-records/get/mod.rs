@@ -176,9 +176,11 @@ fn get(
 ) -> anyhow::Result<Option<String>> {
     let (partitions, hint) = partitions(search, topic, reader)?;
     let spans = reader.stable_spans(partitions, &Range::default())?;
-    if is_for_people && (args.all || args.table) {
+    let shows_topic = search.topics.named().is_none();
+    let has_prefix = shows_topic && reader.sink.renderer.shows_results();
+    if (is_for_people || has_prefix) && (args.all || args.table) {
         let ends = spans.iter().map(|span| (&span.partition, span.latest));
-        reader.sink.renderer.set_view(View::new(ends, search.topics.named().is_none(), ColorChoice::Auto));
+        reader.sink.renderer.set_view(View::new(ends, shows_topic, ColorChoice::Auto));
     }
     let Some(key) = args.key.as_ref().map(|key| key.display()) else {
         return table::print(&spans, reader).map(|()| None);

@@ -11,7 +11,9 @@ use klamm_cli_base::format::escape::unescape;
 use klamm_cli_base::format::output::OutputFormat;
 use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::{Output, WhenClosed, warn_directly};
-use klamm_cli_base::render::{Conditions, CsvTable, Filter, PatternFlags, Renderer, Selection, TableStyle};
+use klamm_cli_base::render::{
+    Conditions, CsvTable, Filter, PatternFlags, Renderer, Selection, TableStyle, View,
+};
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{self, DecodingArgs, Queries, RegistryArgs, SchemaFiles};
 use klamm_client::{ClientConfig, IsolationLevel};
@@ -242,7 +244,11 @@ impl FilterFlags {
         outside_strings.flat_map(|code| code.split(|c| !is_in_name(c))).any(|name| name == "now")
     }
 
-    fn compile(&self, patterns: PatternFlags, lines: Option<&LineFormat>) -> anyhow::Result<Selection> {
+    pub(crate) fn compile(
+        &self,
+        patterns: PatternFlags,
+        lines: Option<&LineFormat>,
+    ) -> anyhow::Result<Selection> {
         let filters =
             self.grep.iter().map(|text| Filter::parse_with(text, patterns)).collect::<Result<_, _>>();
         let filters = filters.map_err(|error| usage(format!("'--grep': {error}")))?;
@@ -273,16 +279,20 @@ impl Setup<'_> {
     /// Compiles the format and the filters and loads the schema files, which needs no cluster.
     pub(crate) fn sink(&self, is_terminal: bool) -> anyhow::Result<Sink> {
         let lines = self.filters.lines.format()?;
-        if let Some(lines) = lines.as_ref().filter(|_| !self.runs_query()) {
+        if let Some(lines) = &lines
+            && !self.runs_query()
+            && !(self.is_for_people && View::may_use(lines))
+        {
             warn_directly(format_args!(
                 "'{lines}' has no effect without a flag that reads fields, such as '--where' or '--jq'"
             ));
         }
-        let renderer = self.format.renderer(
+        let mut renderer = self.format.renderer(
             is_terminal,
             lines.as_ref(),
             self.filters.compile(self.patterns, lines.as_ref())?,
         )?;
+        renderer.lines = lines;
         let mut sink = Sink::new(renderer, self.count.unwrap_or(u64::MAX));
         sink.is_lenient = self.is_for_people;
         sink.files = self.format.decoding.load_files()?;

@@ -41,7 +41,7 @@ pub(crate) struct SearchFlags {
     #[arg(long, help_heading = OUTPUT_HEADING)]
     cut: bool,
 
-    /// Indent JSON values, with one field on each line. On a terminal, each header gets a line too
+    /// Indent JSON values, with one field on each line. The lines of a log stay JSON. On a terminal, each header gets a line too
     #[arg(long, alias = "pretty", conflicts_with = "cut", help_heading = OUTPUT_HEADING)]
     indent: bool,
 

@@ -35,7 +35,9 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// topic is recreated or a broker restarts. It exits when its standard output is closed.
 ///
 /// On a terminal, each record is shown with its local time, PARTITION@OFFSET, key and headers, and is decoded if there
-/// is a schema registry or a --schema file. Long binary values are shortened. Pipes and files receive the values, as from 'klamm consume'.
+/// is a schema registry or a --schema file. A value with a level and a message, in JSON or by --parse, is shown as a line
+/// of a log: LEVEL MESSAGE NAME=VALUE. --indent shows it as it is stored. Long binary values are shortened. Pipes and files
+/// receive the values, as from 'klamm consume'.
 #[derive(Debug, clap::Args)]
 #[command(mut_args(|arg| match arg.get_id().as_str() {
     "context" => arg.short('C'),
@@ -57,7 +59,8 @@ Examples:
   klamm tail orders:0 returns -n 50
   klamm tail '^orders-' --since 15m
   klamm tail logs --since 'yesterday 18:00' --until today --where '.level == \"error\"'
-  klamm tail logs --cut
+  klamm tail api web --cut
+  klamm tail logs --parse logfmt
   klamm tail orders --schema order.proto
   klamm tail logs --grep timeout -n 3      # the last three records that match
   klamm tail orders -n 0 -f '%k %s{.amount}\\n' -d /var/lib/klamm")]
@@ -220,8 +223,9 @@ fn tail(
     if matches!(history.start, Start::Offset(_)) {
         spans.iter_mut().try_for_each(|span| span.check_start(reader.output))?;
     }
-    if is_for_people {
-        let mut view = args.search.view(requested.may_have_several_topics(), &spans, reader.output);
+    let shows_topic = requested.may_have_several_topics();
+    if is_for_people || (shows_topic && reader.sink.renderer.shows_results()) {
+        let mut view = args.search.view(shows_topic, &spans, reader.output);
         if reader.output.is_terminal() && !args.format.decoding.no_schemas {
             view.binary_advice = BinaryAdvice::Waiting;
         }

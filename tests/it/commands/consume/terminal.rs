@@ -1,4 +1,4 @@
-//! Control characters in records and names reach pipes, and no terminal.
+//! What a terminal shows of records. Control characters in them and in names reach pipes, and no terminal.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -106,6 +106,63 @@ fn tail_shortens_long_binary_values_but_no_text() {
 
     target.produce(&["latin"], b"Gr\xfc\xdfe \x1b[1m!".repeat(20));
     assert_eq!(tailed(&target, "latin", &[]), r"Gr\xfc\xdfe \x1b[1m!".repeat(20));
+}
+
+const EVENT: &str =
+    r#"{"time":"2026-01-01T09:30:00.123456Z","level":"error","caller":"db.go:7","msg":"no route"}"#;
+
+/// The lines that a terminal in UTC gets, without colors and dates.
+fn lines_in_utc(target: &Target, line: &str) -> Vec<String> {
+    let mut command = target.command(&Vec::from_iter(line.split(' ')));
+    command.env("TZ", "UTC").env("NO_COLOR", "1");
+    let shown = String::from_utf8(shown_by(command)).unwrap();
+    shown.lines().map(|line| line.replacen("2026-01-01 ", "", 1)).collect()
+}
+
+fn produce_logs(target: &Target) {
+    let flags = ["-k", "k", "--timestamp", "2026-01-01T09:30:00.123Z"];
+    target.produce(&[&["log-api"], &flags[..]].concat(), format!("{EVENT}\n"));
+    target.produce(&[&["log-web"], &flags[..]].concat(), "level=warn msg=slow ms=12\npanic: nil map\n");
+}
+
+#[test]
+fn every_command_with_the_view_shows_the_lines_of_logs() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    produce_logs(&target);
+    let expected = [
+        "09:30:00.123 log-api:0@0 k ERROR no route caller=db.go:7",
+        "09:30:00.123 log-web:0@0 k WARN  slow ms=12",
+        "09:30:00.123 log-web:0@1 k panic: nil map",
+    ];
+    for command in
+        ["tail ^log -e", "consume ^log -e --color=never", "consume ^log -e -g g --cut", "get ^log k --all"]
+    {
+        let mut lines = lines_in_utc(&target, &format!("{command} --parse logfmt"));
+        lines.sort();
+        assert_eq!(lines, expected, "{command}");
+    }
+    assert_eq!(lines_in_utc(&target, "consume log-api -e"), [EVENT]);
+    assert_eq!(target.run(&["tail", "log-api", "-e"]).succeeded(), format!("{EVENT}\n"));
+    let parsed = target.command(&["tail", "log-web", "-e", "--cut", "--parse", "logfmt"]).output().unwrap();
+    assert_eq!(String::from_utf8(parsed.stderr).unwrap(), "");
+}
+
+#[test]
+fn results_of_jq_keep_the_prefix_if_a_terminal_shows_several_topics() {
+    let dir = tempfile::tempdir().unwrap();
+    let target = Target::dir(dir.path());
+    produce_logs(&target);
+    let program = r#"--jq .msg+"\n\u001b",{level}"#;
+    let expected =
+        ["09:30:00.123 log-api:0@0 k no route", "  \\x1b", r#"09:30:00.123 log-api:0@0 k {"level":"error"}"#];
+    for command in ["tail ^log-a -e", "consume ^log-a -e --color=never", "get ^log-a k --all"] {
+        assert_eq!(lines_in_utc(&target, &format!("{command} {program}")), expected, "{command}");
+    }
+    for command in ["tail log-api -e", "tail ^log-a -e --raw", "consume ^log-a -e"] {
+        assert_eq!(lines_in_utc(&target, &format!("{command} --jq .msg")), ["no route"], "{command}");
+    }
+    assert_eq!(target.run(&["tail", "^log-a", "-e", "--color", "--jq", ".msg"]).succeeded(), "no route\n");
 }
 
 #[test]
