@@ -11,6 +11,7 @@ pub mod difference;
 pub mod exact;
 mod field_types;
 pub mod json;
+pub mod number;
 pub mod parsed;
 pub mod prefix;
 pub mod protobuf;

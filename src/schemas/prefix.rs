@@ -7,6 +7,11 @@
 //! indexes            Protobuf only: which message of the file; a count and the indexes as zigzag varints, 00 for the first
 //! type name          Apicurio's, in place of the indexes: a length-delimited message whose first field is the name
 //! single object      C3 01 | fingerprint of an Avro schema, little-endian int64 | data
+//! Apicurio 2         00 | id int64                      | [type name] | data
+//! AWS Glue           03 00 | UUID 16 bytes              | [rank] | data
+//! rank               Protobuf only: a varint, the message's place among all of its file in the order of their full names
+//! KafkaJS            00 | id int32                      | Protobuf data
+//! leading length     the length of the data as a varint | Protobuf data
 //! ```
 
 use klamm_types::Uuid;
@@ -20,6 +25,9 @@ pub const VALUE_HEADER: &str = "__value_schema_id";
 const BY_ID: u8 = 0;
 const BY_GUID: u8 = 1;
 const SINGLE_OBJECT_MARKER: [u8; 2] = [0xc3, 0x01];
+const GLUE_MARKER: [u8; 2] = [3, 0];
+const GLUE_ZLIB_MARKER: [u8; 2] = [3, 5];
+const CONTAINER_MARKER: &[u8] = b"Obj\x01";
 /// The maximum nesting of Protobuf messages.
 const INDEXES_MAX: i64 = 64;
 
@@ -37,6 +45,135 @@ impl std::fmt::Display for SchemaId {
             Self::Guid(guid) => f.write_str(&guid_text(*guid)),
         }
     }
+}
+
+/// What a prefix says about the type of the data after it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
+pub enum Claim {
+    #[default]
+    Nothing,
+    /// That of a Protobuf message, with or without its package.
+    Name(String),
+    Position(Position),
+    AvroId(SchemaId),
+    Fingerprint(u64),
+}
+
+/// Where a Protobuf message is in the writer's file.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Position {
+    Indexes(Vec<usize>),
+    /// Among all messages, in the order of their full names.
+    Rank(usize),
+}
+
+impl std::fmt::Display for Position {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::Indexes(indexes) => write!(f, "the message indexes {indexes:?}"),
+            Self::Rank(rank) => write!(f, "AWS Glue's message index {rank}"),
+        }
+    }
+}
+
+/// The data before which a prefix can stand.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Before {
+    /// Plain data can begin like any prefix, so each of them is only a guess.
+    Avro,
+    /// No message begins like one of these prefixes, because no field has the number 0.
+    Protobuf,
+    /// Other readings can have the same bytes, so the data must fit exactly.
+    ExactProtobuf,
+}
+
+/// One way to divide a key or value into a prefix and data.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Reading<'a> {
+    /// The prefix, for messages. `None` if all is data.
+    pub prefix: Option<&'static str>,
+    pub claim: Claim,
+    pub data: &'a [u8],
+}
+
+impl<'a> Reading<'a> {
+    pub fn whole(data: &'a [u8]) -> Self {
+        Self { prefix: None, claim: Claim::Nothing, data }
+    }
+}
+
+type Split = fn(&[u8]) -> Option<(Claim, &[u8])>;
+
+/// Every prefix, in the order in which they are tried. Apicurio 2's also passes for the ID 0, which no registry gives out.
+const PREFIXES: [(Before, &str, Split); 11] = [
+    (Before::Avro, "a fingerprint", |bytes| {
+        let (fingerprint, data) = bytes.strip_prefix(&SINGLE_OBJECT_MARKER)?.split_first_chunk()?;
+        Some((Claim::Fingerprint(u64::from_le_bytes(*fingerprint)), data))
+    }),
+    (Before::Avro, "Apicurio 2's schema ID", |bytes| avro_id(split_long_id(bytes))),
+    (Before::Avro, "a schema ID", |bytes| avro_id(split(bytes))),
+    (Before::Avro, "AWS Glue's schema ID", |bytes| avro_id(split_glue_id(bytes))),
+    (Before::Protobuf, "Apicurio 2's schema ID", |bytes| type_name(split_long_id(bytes)?.1)),
+    (Before::Protobuf, "a schema ID", |bytes| type_name(split(bytes)?.1)),
+    (Before::Protobuf, "a schema ID", |bytes| {
+        let (indexes, data) = split_indexes(split(bytes)?.1)?;
+        Some((Claim::Position(Position::Indexes(indexes)), data))
+    }),
+    (Before::Protobuf, "AWS Glue's schema ID", |bytes| {
+        let (rank, data) = split_unsigned(split_glue_id(bytes)?.1)?;
+        Some((Claim::Position(Position::Rank(rank)), data))
+    }),
+    (Before::ExactProtobuf, "Apicurio 2's schema ID", |bytes| {
+        Some((Claim::Nothing, split_long_id(bytes)?.1))
+    }),
+    (Before::ExactProtobuf, "a schema ID without indexes", |bytes| Some((Claim::Nothing, split(bytes)?.1))),
+    (Before::ExactProtobuf, "a length", |bytes| {
+        let (length, data) = split_unsigned(bytes)?;
+        (length == data.len()).then_some((Claim::Nothing, data))
+    }),
+];
+
+/// The readings of `bytes` that have a prefix, the most probable first.
+pub fn readings(before: Before, bytes: &[u8]) -> impl Iterator<Item = Reading<'_>> {
+    PREFIXES.iter().filter(move |(own, ..)| *own == before).filter_map(move |(_, prefix, split)| {
+        let (claim, data) = split(bytes)?;
+        Some(Reading { prefix: Some(prefix), claim, data })
+    })
+}
+
+/// What `bytes` are, if they begin like a format that is not decoded.
+pub fn unsupported_format(bytes: &[u8]) -> Option<&'static str> {
+    if bytes.starts_with(CONTAINER_MARKER) {
+        return Some("an Avro container file");
+    }
+    let is_compressed =
+        bytes.strip_prefix(&GLUE_ZLIB_MARKER).is_some_and(|rest| rest.len() > size_of::<Uuid>());
+    is_compressed.then_some("compressed with zlib by AWS Glue's serializer")
+}
+
+fn avro_id(split: Option<(SchemaId, &[u8])>) -> Option<(Claim, &[u8])> {
+    split.map(|(id, data)| (Claim::AvroId(id), data))
+}
+
+fn type_name(bytes: &[u8]) -> Option<(Claim, &[u8])> {
+    split_type_name(bytes).map(|(name, data)| (Claim::Name(name), data))
+}
+
+/// Apicurio 2's ID, and the rest. With a larger ID, any record with an ID of four bytes would pass for such a one.
+pub fn split_long_id(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
+    let (id, rest) = bytes.strip_prefix(&[BY_ID])?.split_first_chunk()?;
+    let id = i32::try_from(i64::from_be_bytes(*id)).ok()?;
+    (id > 0).then_some((SchemaId::Id(id), rest))
+}
+
+fn split_glue_id(bytes: &[u8]) -> Option<(SchemaId, &[u8])> {
+    let (uuid, rest) = bytes.strip_prefix(&GLUE_MARKER)?.split_first_chunk()?;
+    Some((SchemaId::Guid(Uuid(*uuid)), rest))
+}
+
+fn split_unsigned(mut bytes: &[u8]) -> Option<(usize, &[u8])> {
+    let number = unsigned_varint(&mut bytes)?;
+    Some((number.try_into().ok()?, bytes))
 }
 
 /// A GUID as registries write it.
@@ -87,16 +224,10 @@ pub fn split_indexes(bytes: &[u8]) -> Option<(Vec<usize>, &[u8])> {
 }
 
 /// The name of a Protobuf message that follows Apicurio's schema id, and the rest.
-pub fn split_type_name(mut bytes: &[u8]) -> Option<(String, &[u8])> {
+pub(crate) fn split_type_name(mut bytes: &[u8]) -> Option<(String, &[u8])> {
     let name = String::decode_length_delimited(&mut bytes).ok()?;
     let is_in_name = |byte: u8| byte.is_ascii_alphanumeric() || b"_.".contains(&byte);
     (!name.is_empty() && name.bytes().all(is_in_name)).then_some((name, bytes))
-}
-
-/// The fingerprint in Avro's single-object encoding, and the rest.
-pub fn split_fingerprint(bytes: &[u8]) -> Option<(u64, &[u8])> {
-    let (fingerprint, rest) = bytes.strip_prefix(&SINGLE_OBJECT_MARKER)?.split_first_chunk()?;
-    Some((u64::from_le_bytes(*fingerprint), rest))
 }
 
 /// The bytes that name a message of a Protobuf file.
@@ -117,13 +248,18 @@ pub fn of_indexes(indexes: &[usize]) -> Vec<u8> {
 }
 
 fn varint(bytes: &mut &[u8]) -> Option<i64> {
+    let value = unsigned_varint(bytes)?;
+    Some((value >> 1).cast_signed() ^ -(value & 1).cast_signed())
+}
+
+fn unsigned_varint(bytes: &mut &[u8]) -> Option<u64> {
     let mut value = 0_u64;
     for shift in (0..63).step_by(7) {
         let (byte, rest) = bytes.split_first()?;
         *bytes = rest;
         value |= u64::from(byte & 0x7f) << shift;
         if byte & 0x80 == 0 {
-            return Some((value >> 1).cast_signed() ^ -(value & 1).cast_signed());
+            return Some(value);
         }
     }
     None

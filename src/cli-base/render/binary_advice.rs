@@ -4,8 +4,7 @@ use crate::format::RecordView;
 use crate::output::{Output, note_directly};
 use crate::schemas::Side;
 
-const FOR_PLAIN: &str =
-    "values are binary; '--schema FILE' decodes Protobuf and Avro, '-f %v{hex}' shows the bytes";
+const FOR_PLAIN: &str = "values are binary; '--schema FILE' decodes Protobuf and Avro, '--schema long' Kafka's numbers, '-f %v{hex}' shows the bytes";
 const FOR_IDS: &str = "values are binary, and seem to have a schema ID; '--schemas URL' decodes them, '-f %v{hex}' shows the bytes";
 
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +21,8 @@ impl BinaryAdvice {
         if !matches!(self, Self::Waiting) || record.is_decoded.1 || record.value.is_none_or(is_text) {
             return;
         }
-        let has_id = Side::Value.may_have_id(record.value, record.headers.iter().map(|header| header.key));
+        let headers = record.headers.iter().map(|header| header.key);
+        let has_id = Side::Value.probably_has_id(record.value.unwrap_or_default(), headers);
         *self = Self::Due(if has_id { FOR_IDS } else { FOR_PLAIN });
     }
 

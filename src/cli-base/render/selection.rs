@@ -73,6 +73,19 @@ impl Selection {
         })
     }
 
+    /// Whether a filter on the topic, the time or the headers rejects the record. Those need no decoding.
+    pub fn rejects_metadata(&self, LogRecord { topic, record, .. }: LogRecord<'_>) -> bool {
+        let reads_content =
+            |filter: &Filter| matches!(filter, Filter::Matches { what: Field::Key | Field::Value, .. });
+        self.filters.iter().any(|filter| !reads_content(filter) && !filter.holds(topic, record))
+    }
+
+    /// Whether a filter on the key rejects the record.
+    pub fn rejects_key(&self, LogRecord { topic, record, .. }: LogRecord<'_>, decoded: &Decoded) -> bool {
+        let reads_key = |filter: &Filter| matches!(filter, Filter::Matches { what: Field::Key, .. });
+        self.filters.iter().any(|filter| reads_key(filter) && !filter.holds(topic, &decoded.over(record)))
+    }
+
     /// Whether all filters and conditions hold.
     pub fn has_content(&mut self, in_log: LogRecord<'_>, decoded: &Decoded) -> Result<bool, QueryError> {
         let LogRecord { topic, record, .. } = in_log;

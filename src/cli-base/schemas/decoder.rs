@@ -4,7 +4,6 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 use std::rc::Rc;
-use std::sync::Arc;
 
 use klamm_record::RecordRef;
 use klamm_schemas::Parsed;
@@ -16,21 +15,21 @@ use super::decoded::{Decoded, DecodedBy};
 use super::decoding_args::{DecodingArgs, SchemaFiles};
 use super::directory::SchemasElsewhere;
 use super::fetch::is_unknown_id;
-use super::files::SchemaFile;
+use super::file_decoder::{FileDecoder, place_of};
 use super::payload::{Known, Part, Payload, PayloadDecoder};
-use super::prefixes::{Prefix, Prefixes};
 use super::queries::Queries;
 use super::side::{Side, may_have_schema};
+use super::type_names::TypeNames;
+use super::undecodable::{Cause, Undecodable};
 use crate::exit::in_one_line;
 use crate::output::{error_directly, warn_directly};
 
 /// Decodes records to JSON. A key or value without a file and without a schema id is left unchanged.
 pub struct Decoder {
     files: SchemaFiles,
-    /// For each side, whether the warning about what a file lacks has been given.
-    has_warned: [bool; 2],
-    /// For each topic and side, what the records that a file has decoded say about their types.
-    prefixes: HashMap<String, [Prefixes; 2]>,
+    /// For each side that has a file.
+    by_file: [Option<FileDecoder>; 2],
+    has_warned_of_key: bool,
     registry: Option<Registry>,
     /// Why the registry was given up, until a record has needed it.
     lacking_schemas: Option<SchemasElsewhere>,
@@ -48,49 +47,33 @@ pub struct Decoder {
 /// `None` for an id that the registry does not have, and that is taken for plain bytes.
 type TopicSchemas = HashMap<(Side, SchemaId), Option<Rc<Known>>>;
 
-#[derive(Debug, thiserror::Error)]
-#[error("{why}")]
-pub struct Undecodable {
-    why: String,
-    pub cause: Cause,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Cause {
-    /// The record does not fit the user's file.
-    File,
-    /// It does not fit the schema that it names, or there is no such schema.
-    Record,
-    /// Later records would fail too.
-    Registry,
-    /// A query does not fit the schema that the record names, and so it would not fit later records either.
-    Query,
-}
-
 /// Marks the errors of the registry, as opposed to those of a record.
 #[derive(Debug, thiserror::Error)]
 #[error("schema {0}")]
 struct Unavailable(SchemaId);
 
-/// What a record has and the file of `type_name` lacks, with the remedy. Most bytes are a valid message of some other type.
-fn lack_of(part: &Part, type_name: &str, side: Side) -> Option<String> {
-    if part.has_unknown_fields {
-        let flag = side.message_flag();
-        return Some(format!("fields that {type_name} does not declare; check '{flag}', or update the file"));
+/// Marks data that does not fit the schema of its ID.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", in_one_line(.0))]
+struct Misfit(anyhow::Error);
+
+fn undecodable(error: &anyhow::Error, side: Side, bytes: &[u8]) -> Undecodable {
+    let (name, remedy) = (side.name(), other_meaning(side, bytes));
+    Undecodable {
+        why: format!("the {name}: {} ({remedy}'--no-schemas' turns decoding off)", in_one_line(error)),
+        cause: if error.is::<Unavailable>() { Cause::Registry } else { Cause::Record },
     }
-    let url = part.unknown_type.as_ref()?;
-    Some(format!(
-        "an Any of the undefined type {url:?}; give '{}' a folder that has its file too",
-        side.schema_flag()
-    ))
 }
 
-fn prefix_in_header(record: &RecordRef<'_>, side: Side, file: &SchemaFile) -> Option<Prefix> {
-    let header = record.headers.iter().find(|it| it.key == side.header())?;
-    let (id, rest) = prefix::split(header.value?)?;
-    match file.parsed {
-        Parsed::Protobuf(_) => prefix::split_indexes(rest).map(|(indexes, _)| Prefix::Indexes(indexes)),
-        _ => Some(Prefix::AvroId(id)),
+/// What else `bytes` may be, whose schema ID cannot be used.
+fn other_meaning(side: Side, bytes: &[u8]) -> String {
+    let flag = side.schema_flag();
+    if bytes.len() == size_of::<i64>() && matches!(prefix::split(bytes), Some((SchemaId::Id(0), _))) {
+        format!("'{flag} long' reads Kafka's numbers, and ")
+    } else if prefix::split_long_id(bytes).is_some() {
+        format!("'{flag} FILE' reads records with Apicurio 2's IDs of 8 bytes, and ")
+    } else {
+        String::new()
     }
 }
 
@@ -98,9 +81,9 @@ impl Decoder {
     /// Registry requests run on `runtime`. `has_conditions` says whether records will be tested with `--where`.
     pub fn new(files: SchemaFiles, runtime: Handle, options: &DecodingArgs, has_conditions: bool) -> Self {
         Self {
+            by_file: Side::BOTH.map(|side| files.of(side).map(|file| FileDecoder::new(file.clone(), side))),
             files,
-            has_warned: [false; 2],
-            prefixes: HashMap::new(),
+            has_warned_of_key: false,
             registry: None,
             lacking_schemas: None,
             runtime,
@@ -127,6 +110,10 @@ impl Decoder {
         self.uses_ids.clear();
     }
 
+    pub(super) fn registry(&self) -> Option<&Registry> {
+        self.registry.as_ref()
+    }
+
     pub fn files(&self) -> &SchemaFiles {
         &self.files
     }
@@ -148,21 +135,24 @@ impl Decoder {
         !self.files.is_empty() || (reads_ids && may_have_schema(record))
     }
 
-    /// Fails if a schema cannot be fetched or the data does not match it.
+    /// Fails if a schema cannot be fetched or the data does not match it. A key that does not match its ID is left unchanged.
     pub fn decode(&mut self, topic: &str, record: &RecordRef<'_>) -> Result<Decoded, Undecodable> {
         let mut decoded = Decoded::default();
         for side in Side::BOTH {
             let Some(bytes) = side.of(record) else { continue };
-            let found = match self.by_file(topic, record, side, bytes)? {
-                Some(found) => Some(found),
-                None => self.by_id(topic, record, side, bytes).map_err(|error| Undecodable {
-                    why: format!(
-                        "the {}: {} ('--no-schemas' turns decoding off)",
-                        side.name(),
-                        in_one_line(&error)
-                    ),
-                    cause: if error.is::<Unavailable>() { Cause::Registry } else { Cause::Record },
-                })?,
+            let found = if let Some(file) = &mut self.by_file[side as usize] {
+                let part = file.decode(&self.payloads, topic, record, bytes)?;
+                Some((DecodedBy::File(part.type_name.clone().unwrap_or_default()), part))
+            } else {
+                match self.by_id(topic, record, side, bytes) {
+                    Ok(found) => found,
+                    Err(error) if side == Side::Key && error.is::<Misfit>() => {
+                        self.warn_of_key(topic, record);
+                        decoded.has_misfit_key = true;
+                        continue;
+                    }
+                    Err(error) => return Err(undecodable(&error, side, bytes)),
+                }
             };
             let Some((by, part)) = found else {
                 if let Some(why) = self.lacking_schemas.take_if(|_| side.probably_has_id_in(record)) {
@@ -178,45 +168,25 @@ impl Decoder {
             decoded.schemas[side as usize] = Some(by);
             match side {
                 Side::Key => decoded.key = Some(part.json),
-                Side::Value => (decoded.value, decoded.compared) = (Some(part.json), part.compared),
+                Side::Value => {
+                    decoded.value = Some(part.json);
+                    decoded.compared = part.compared;
+                    decoded.value_type = part.type_name;
+                }
             }
         }
         Ok(decoded)
     }
 
-    /// `None` if this side has no file.
-    fn by_file(
-        &mut self,
-        topic: &str,
-        record: &RecordRef<'_>,
-        side: Side,
-        bytes: &[u8],
-    ) -> Result<Option<(DecodedBy, Part)>, Undecodable> {
-        let Some(file) = self.files.of(side) else { return Ok(None) };
-        let misfit = |why: String| Undecodable {
-            why: format!("the {}: {why}; check '{}'", side.name(), side.schema_flag()),
-            cause: Cause::File,
-        };
-        let place = || {
-            let of_topic = if topic.is_empty() { String::new() } else { format!("{topic}: ") };
-            format!("{of_topic}offset {}", record.offset)
-        };
-        let mut part =
-            self.payloads.by_file(file, side, bytes).map_err(|error| misfit(in_one_line(&error)))?;
-        if let Some(prefix) = part.prefix.take().or_else(|| prefix_in_header(record, side, file)) {
-            let known = match self.prefixes.get_mut(topic) {
-                Some(known) => known,
-                None => self.prefixes.entry(topic.to_owned()).or_default(),
-            };
-            known[side as usize].check(prefix, file, side, place).map_err(misfit)?;
+    /// The cause is left out, since it may quote the key.
+    fn warn_of_key(&mut self, topic: &str, record: &RecordRef<'_>) {
+        if !std::mem::replace(&mut self.has_warned_of_key, true) {
+            warn_directly(format_args!(
+                "{} has a key that does not fit the schema of its ID, like the windowed keys of Kafka Streams; such keys are \
+                 taken as bytes",
+                place_of(topic, record)
+            ));
         }
-        if !self.has_warned[side as usize]
-            && let Some(lack) = lack_of(&part, &file.name, side)
-        {
-            self.has_warned[side as usize] = true;
-            warn_directly(format_args!("{} has {lack}", place()));
-        }
-        Ok(Some((DecodedBy::File(Arc::clone(&file.name)), part)))
     }
 
     /// `None` if `bytes` are plain.
@@ -252,9 +222,10 @@ impl Decoder {
             Err(_) if may_be_plain && bytes.len() == size_of::<i64>() => return Ok(None),
             Err(_) if self.may_be_other_data(topic, side) => return Ok(None),
             Err(error) if matches!(schema.parsed, Parsed::Protobuf(_)) => {
-                self.payloads.registered(&schema, payload.leniently()).map_err(|_| error)?
+                let lenient = self.payloads.registered(&schema, payload.leniently()).ok();
+                lenient.or_else(|| self.payloads.without_indexes(&schema, payload)).ok_or(Misfit(error))?
             }
-            outcome => outcome?,
+            outcome => outcome.map_err(Misfit)?,
         };
         if side == Side::Value && self.uses_ids.get(topic) != Some(&true) {
             self.uses_ids.insert(topic.to_owned(), true);
@@ -314,6 +285,7 @@ impl Decoder {
                 name: format!("schema {id} of {subject}"),
                 is_legacy: response["legacy"] == true,
                 has_warned: Cell::new(false),
+                type_names: TypeNames::default(),
             })),
             Err(error) if is_unknown_id(&error) && (may_be_plain || self.may_be_other_data(topic, side)) => {
                 None

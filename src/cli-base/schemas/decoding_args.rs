@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use klamm_schemas::Parsed;
 use klamm_schemas::exact::Json;
 
 use super::encoder::Encoder;
 use super::files::SchemaFile;
+use super::from_file::{Attempt, Hints};
 use super::payload::PayloadDecoder;
 use super::queries::Queries;
 use super::side::Side;
@@ -16,11 +16,12 @@ use crate::exit::usage;
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct DecodingArgs {
     /// Decode values by a .proto or .avsc file. It can also be a folder of such files, or a Protobuf descriptor set. No
-    /// registry and no include paths are needed
+    /// registry and no include paths are needed. In place of a file, short, integer, long, float or double reads Kafka's numbers
     #[arg(long, value_name = "FILE", hide_short_help = true, help_heading = "Output")]
     schema: Option<PathBuf>,
 
-    /// With --schema, the name of the values' message or Avro type, if there are several
+    /// With --schema, the name of the values' message or Avro type, if there are several [default: the message that
+    /// each record's prefix names]
     #[arg(long, value_name = "NAME", requires = "schema", hide_short_help = true, help_heading = "Output")]
     message: Option<String>,
 
@@ -54,7 +55,7 @@ pub struct DecodingArgs {
 }
 
 /// The files of `--key-schema` and `--schema`.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct SchemaFiles {
     key: Option<SchemaFile>,
     value: Option<SchemaFile>,
@@ -72,6 +73,10 @@ impl DecodingArgs {
         self.has_key_file() || self.schema.is_some()
     }
 
+    pub fn has_file(&self, side: Side) -> bool {
+        if side == Side::Key { self.key_schema.is_some() } else { self.schema.is_some() }
+    }
+
     pub fn has_key_file(&self) -> bool {
         self.key_schema.is_some()
     }
@@ -80,16 +85,14 @@ impl DecodingArgs {
         let load = |side, path: &Option<PathBuf>, message: &Option<String>| {
             path.as_deref().map(|path| SchemaFile::load(side, path, message.as_deref())).transpose()
         };
-        Ok(SchemaFiles {
-            value: load(Side::Value, &self.schema, &self.message)?,
-            key: load(Side::Key, &self.key_schema, &self.key_message)?,
-        })
+        let value = load(Side::Value, &self.schema, &self.message)?;
+        Ok(SchemaFiles::new(load(Side::Key, &self.key_schema, &self.key_message)?, value))
     }
 
     /// `text` as a key of the file of `--key-schema`; `None` without that flag. A string needs no quotes.
     pub fn sought_key(&self, files: &SchemaFiles, text: &[u8]) -> anyhow::Result<Option<SoughtKey>> {
         let Some(file) = &files.key else { return Ok(None) };
-        let encoder = Encoder::of_file(file.clone(), false);
+        let encoder = Encoder::of_file(file, false)?;
         let quoted = || Some(Json::from(str::from_utf8(text).ok()?).to_string());
         let encoded = match encoder.encode(text) {
             Ok(encoded) => encoded,
@@ -100,7 +103,9 @@ impl DecodingArgs {
                 ))
             })?,
         };
-        let json = self.payload_decoder(false).by_file(file, Side::Key, &encoded)?.json;
+        let decoder = &self.payload_decoder(false);
+        let json =
+            Attempt { decoder, file, side: Side::Key, hints: Hints::default() }.decode(&encoded)?.part.json;
         Ok(Some(SoughtKey { encoded, json }))
     }
 
@@ -115,6 +120,10 @@ impl DecodingArgs {
 }
 
 impl SchemaFiles {
+    pub(super) fn new(key: Option<SchemaFile>, value: Option<SchemaFile>) -> Self {
+        Self { key, value }
+    }
+
     pub fn is_empty(&self) -> bool {
         self.key.is_none() && self.value.is_none()
     }
@@ -122,10 +131,8 @@ impl SchemaFiles {
     /// A usage error if a query calls one of their fields by a name that is not printed.
     pub fn check(&self, queries: &Queries) -> anyhow::Result<()> {
         for side in Side::BOTH {
-            if let Some(SchemaFile { parsed: Parsed::Protobuf(document), message, name }) = self.of(side)
-                && let Some(mistake) = document.message(message).and_then(|it| queries.mistake(it, side))
-            {
-                return Err(usage(format!("{name}: {mistake}")));
+            if let Some(file) = self.of(side) {
+                file.check(queries, side)?;
             }
         }
         Ok(())

@@ -3,13 +3,14 @@
 use anyhow::Context as _;
 use klamm_client::HttpError;
 use klamm_schemas::exact::Json;
+use klamm_schemas::number::Number;
 use klamm_schemas::prefix::{self, SchemaId};
 use klamm_schemas::registry::Subject;
 use klamm_schemas::{FieldTypes, Parsed, VALUE_DEPTH_MAX, avro, json, protobuf};
 use serde_json::Value;
 
 use super::client::{OtherResponse, Registry, RegistryError, percent_encode};
-use super::files::SchemaFile;
+use super::files::{Content, SchemaFile};
 use super::on_deep_stack;
 use crate::output::warn_directly;
 
@@ -25,7 +26,14 @@ pub struct EncodingOptions<'a> {
 }
 
 /// Encodes values with one schema.
-pub struct Encoder {
+pub struct Encoder(Encoding);
+
+enum Encoding {
+    Number(Number),
+    Schema(Box<SchemaEncoder>),
+}
+
+struct SchemaEncoder {
     schema: Parsed,
     /// The wire format prefix: the schema id and, for Protobuf, the message indexes. Empty for a file.
     prefix: Vec<u8>,
@@ -62,22 +70,55 @@ impl Encoder {
         }
         warn_of_doubts(&schema, subject, options.union_branches);
         let validator = on_deep_stack(|| schema.validator())??;
-        Ok(Self { schema, prefix, message: indexes, union_branches: options.union_branches, validator })
+        let union_branches = options.union_branches;
+        let encoder = SchemaEncoder { schema, prefix, message: indexes, union_branches, validator };
+        Ok(Self(Encoding::Schema(Box::new(encoder))))
     }
 
-    /// It writes the plain encoding, without a schema ID.
-    pub fn of_file(file: SchemaFile, union_branches: bool) -> Self {
-        Self {
-            schema: file.parsed,
-            prefix: Vec::new(),
-            message: file.message,
-            union_branches,
-            validator: None,
-        }
+    /// It writes the plain encoding, without a schema ID. Fails with a usage error if `file` has several messages.
+    pub fn of_file(file: &SchemaFile, union_branches: bool) -> anyhow::Result<Self> {
+        let (schema, message) = match &file.content {
+            Content::Number(number) => return Ok(Self(Encoding::Number(*number))),
+            Content::Avro(avro) => (Parsed::Avro(avro.document.clone()), Vec::new()),
+            Content::Message(chosen) => {
+                (Parsed::Protobuf(Box::new(chosen.document.clone())), chosen.indexes.clone())
+            }
+            Content::Messages(messages) => return Err(messages.refusal()),
+        };
+        let encoder = SchemaEncoder { schema, prefix: Vec::new(), message, union_branches, validator: None };
+        Ok(Self(Encoding::Schema(Box::new(encoder))))
     }
 
     /// Encodes the JSON value `text`.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
+        match &self.0 {
+            Encoding::Number(number) => number.encode(text).map_err(|error| error.to_string()),
+            Encoding::Schema(encoder) => encoder.encode(text),
+        }
+    }
+
+    /// The types of a field of the outermost record, if the schema has it.
+    pub fn field_types(&self, name: &str) -> Option<FieldTypes> {
+        let Encoding::Schema(encoder) = &self.0 else { return None };
+        match &encoder.schema {
+            Parsed::Avro(document) => document.field_types(name),
+            Parsed::Json(document) => document.field_types(name),
+            Parsed::Protobuf(document) => document.message(&encoder.message)?.field_types(name),
+        }
+    }
+
+    /// Warns if JSON does not determine the encoding of a record of `file`, which it was made of.
+    pub fn warn_of_doubts(&self, file: &SchemaFile) {
+        if let Encoding::Schema(encoder) = &self.0
+            && matches!(encoder.schema, Parsed::Avro(_))
+        {
+            warn_of_doubts(&encoder.schema, &file.name, encoder.union_branches);
+        }
+    }
+}
+
+impl SchemaEncoder {
+    fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         // The name of a branch adds a level.
         let depth_max = if self.union_branches { 2 * VALUE_DEPTH_MAX } else { VALUE_DEPTH_MAX };
         let parse = || Json::parse_unique(text, depth_max).map_err(|why| format!("not JSON: {why}"));
@@ -101,15 +142,6 @@ impl Encoder {
         } else {
             [self.prefix.as_slice(), &data].concat()
         })
-    }
-
-    /// The types of a field of the outermost record, if the schema has it.
-    pub fn field_types(&self, name: &str) -> Option<FieldTypes> {
-        match &self.schema {
-            Parsed::Avro(document) => document.field_types(name),
-            Parsed::Json(document) => document.field_types(name),
-            Parsed::Protobuf(document) => document.message(&self.message)?.field_types(name),
-        }
     }
 
     fn validate(&self, value: &Json) -> anyhow::Result<()> {
@@ -150,15 +182,6 @@ fn may_hide_subject(error: &anyhow::Error) -> bool {
     }
     let is_withheld = matches!(error.downcast_ref(), Some(OtherResponse { code: 401 | 403 | 500.., .. }));
     is_withheld || matches!(error.downcast_ref(), Some(HttpError::TimedOut(_)))
-}
-
-impl SchemaFile {
-    /// Warns if JSON does not determine a record's encoding.
-    pub fn warn_of_doubts(&self, union_branches: bool) {
-        if matches!(self.parsed, Parsed::Avro(_)) {
-            warn_of_doubts(&self.parsed, &self.name, union_branches);
-        }
-    }
 }
 
 /// Warns if JSON and the schema's text do not determine a record's encoding.

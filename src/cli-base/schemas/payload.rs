@@ -1,16 +1,16 @@
 //! Decodes one key or value whose schema is known.
 
-use std::cell::{Cell, OnceCell};
+use std::cell::Cell;
+use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, ensure};
 use klamm_schemas::avro::decode::{Form, Options};
 use klamm_schemas::exact::Json;
 use klamm_schemas::{Parsed, Unreadable, VALUE_DEPTH_MAX, avro, prefix, protobuf};
 
-use super::files::SchemaFile;
-use super::prefixes::Prefix;
 use super::queries::Queries;
 use super::side::Side;
+use super::type_names::TypeNames;
 use crate::output::warn_directly;
 
 #[derive(Debug, Default)]
@@ -20,8 +20,6 @@ pub(super) struct PayloadDecoder {
     /// Whether records will be tested with `--where`.
     pub(super) has_conditions: bool,
     pub(super) queries: Queries,
-    /// That of each side's Avro file, once a record has had one.
-    pub(super) fingerprints: [OnceCell<u64>; 2],
 }
 
 /// A registered schema, as one topic's keys or values use it.
@@ -32,6 +30,7 @@ pub(super) struct Known {
     /// Whether the registry says that an earlier version of klamm may have stored it.
     pub(super) is_legacy: bool,
     pub(super) has_warned: Cell<bool>,
+    pub(super) type_names: TypeNames,
 }
 
 /// A key or value after its schema id.
@@ -53,9 +52,9 @@ pub(super) struct Part {
     pub(super) compared: Option<Vec<u8>>,
     /// The text for other queries, if it has decimals.
     pub(super) with_decimals: Option<Vec<u8>>,
-    /// Set if a file has decoded it.
-    pub(super) prefix: Option<Prefix>,
-    /// Why the command's queries do not fit its registered schema.
+    /// The full name of its Protobuf message or Avro type.
+    pub(super) type_name: Option<Arc<str>>,
+    /// Why the command's queries do not fit the type that it names.
     pub(super) query_mistake: Option<String>,
     pub(super) has_unknown_fields: bool,
     /// The type URL of an `Any` that stays encoded.
@@ -72,73 +71,7 @@ impl<'a> Payload<'a> {
     }
 }
 
-/// Apicurio's serializers write a name with or without its package.
-fn is_name_of(name: &str, full_name: &str) -> bool {
-    let before = full_name.strip_suffix(name.trim_start_matches('.'));
-    before.is_some_and(|before| before.is_empty() || before.ends_with('.'))
-}
-
 impl PayloadDecoder {
-    /// Decodes a whole key or value. A schema ID is not looked up, but a prefix must not name another type.
-    pub(super) fn by_file(&self, file: &SchemaFile, side: Side, bytes: &[u8]) -> anyhow::Result<Part> {
-        let document = match &file.parsed {
-            Parsed::Protobuf(document) => document,
-            Parsed::Avro(document) => return self.plain_avro(file, document, side, bytes),
-            Parsed::Json(_) => anyhow::bail!("a JSON Schema cannot be read from a file"),
-        };
-        // No message begins like a prefix, because no field has the number 0.
-        let after_id = prefix::split(bytes).map(|(_, rest)| rest);
-        let (prefix, data) = if let Some((name, data)) = after_id.and_then(prefix::split_type_name) {
-            ensure!(is_name_of(&name, &file.name), "its prefix names the type {name}, and not {}", file.name);
-            (None, data)
-        } else if let Some((indexes, data)) = after_id.and_then(prefix::split_indexes) {
-            (Some(Prefix::Indexes(indexes)), data)
-        } else {
-            (None, bytes)
-        };
-        let payload = Payload::new(side, None, data);
-        let message = document.message(&file.message).context("the Protobuf schema has no message")?;
-        let part = self
-            .message(message, payload)
-            .or_else(|error| self.message(message, payload.leniently()).map_err(|_| error))?;
-        Ok(Part { prefix, ..part })
-    }
-
-    /// Plain data often begins like a schema ID, and may even fit without it, so the whole is tried before that.
-    fn plain_avro(
-        &self,
-        file: &SchemaFile,
-        document: &avro::Document,
-        side: Side,
-        bytes: &[u8],
-    ) -> anyhow::Result<Part> {
-        let invalid = |error| anyhow!("the data is not a valid {}: {error}", file.name);
-        let own = || *self.fingerprints[side as usize].get_or_init(|| avro::decode::fingerprint(document));
-        let single_object = prefix::split_fingerprint(bytes);
-        if let Some((fingerprint, data)) = single_object
-            && fingerprint == own()
-        {
-            return self.avro(document, data, side, true).map_err(invalid);
-        }
-        let error = match self.avro(document, bytes, side, true) {
-            Ok(part) => return Ok(part),
-            Err(error) => error,
-        };
-        if let Some((fingerprint, _)) = single_object {
-            anyhow::bail!(
-                "its prefix has the fingerprint {fingerprint:016x} of another schema or version; {} has {:016x}",
-                file.name,
-                own()
-            );
-        }
-        if let Some((id, data)) = prefix::split(bytes)
-            && let Ok(part) = self.avro(document, data, side, false)
-        {
-            return Ok(Part { prefix: Some(Prefix::AvroId(id)), ..part });
-        }
-        Err(invalid(error))
-    }
-
     pub(super) fn registered(&self, schema: &Known, payload: Payload<'_>) -> anyhow::Result<Part> {
         let Payload { data, side, .. } = payload;
         let json = match &schema.parsed {
@@ -146,7 +79,8 @@ impl PayloadDecoder {
                 let read =
                     |is_legacy| self.avro(document, data, side, is_legacy).map_err(anyhow::Error::from);
                 let has_two_readings = document.root.shape == avro::Shape::Bytes;
-                return if has_two_readings { self.either(schema, read) } else { read(false) };
+                let part = if has_two_readings { self.either(schema, read) } else { read(false) }?;
+                return Ok(Part { type_name: schema.type_names.of_avro(document, data), ..part });
             }
             Parsed::Json(_) => Json::parse(data, VALUE_DEPTH_MAX)
                 .map_err(|why| anyhow!("the data is not JSON: {why}"))?
@@ -184,7 +118,7 @@ impl PayloadDecoder {
         Ok(part)
     }
 
-    fn avro(
+    pub(super) fn avro(
         &self,
         document: &avro::Document,
         data: &[u8],
@@ -235,12 +169,56 @@ impl PayloadDecoder {
             });
             let message = message?;
             let part = self.message(message, Payload { data, is_lenient, ..payload })?;
-            Ok(Part { query_mistake: self.queries.mistake(message, payload.side), ..part })
+            Ok(self.of_registered(schema, message, payload.side, part))
         };
         if current == legacy { read(false) } else { self.either(schema, read) }
     }
 
-    fn message(
+    /// Reads Protobuf data that follows its schema ID without indexes. Its writers take the first message by default.
+    pub(super) fn without_indexes(&self, schema: &Known, payload: Payload<'_>) -> Option<Part> {
+        let (Parsed::Protobuf(document), None) = (&schema.parsed, payload.indexes) else { return None };
+        let message = document.message(&[0])?;
+        let part = self.exact_message(message, payload).ok()?;
+        if document.message(&[1]).is_some() && !schema.has_warned.replace(true) {
+            warn_directly(format_args!(
+                "records of {} do not say which message they are, and are read as the first one, {}; '{} FILE {} NAME' \
+                 chooses another",
+                schema.name,
+                message.full_name(),
+                payload.side.schema_flag(),
+                payload.side.message_flag()
+            ));
+        }
+        Some(self.of_registered(schema, message, payload.side, part))
+    }
+
+    fn of_registered(
+        &self,
+        schema: &Known,
+        message: protobuf::record::Message<'_>,
+        side: Side,
+        part: Part,
+    ) -> Part {
+        let type_name = Some(schema.type_names.of_message(message));
+        Part { query_mistake: self.queries.mistake(message, side), type_name, ..part }
+    }
+
+    /// Fails also for a field that `message` does not declare.
+    pub(super) fn exact_message(
+        &self,
+        message: protobuf::record::Message<'_>,
+        payload: Payload<'_>,
+    ) -> anyhow::Result<Part> {
+        let part = self.message(message, payload)?;
+        ensure!(
+            !part.has_unknown_fields,
+            "the data has fields that {} does not declare",
+            message.full_name()
+        );
+        Ok(part)
+    }
+
+    pub(super) fn message(
         &self,
         message: protobuf::record::Message<'_>,
         Payload { data, side, is_lenient, .. }: Payload<'_>,

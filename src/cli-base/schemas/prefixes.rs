@@ -1,43 +1,43 @@
 //! Compares the prefixes of a topic's records while a file decodes them.
 //!
-//! Only a registry knows what a schema ID or the indexes of a message stand for, since its file may be another version or have another
-//! order. But one type has only one list of indexes, so a topic with two has records of another type.
+//! Only a registry knows what a schema ID or the position of a message stands for, since its file may be another version or have
+//! another order. But one type has only one position, so a topic with two has records of another type.
 
-use klamm_schemas::prefix::SchemaId;
+use klamm_schemas::prefix::{Claim, Position, SchemaId};
 
-use super::files::SchemaFile;
+use super::files::{Content, MessageType, SchemaFile};
+use super::from_file::Choice;
 use super::side::Side;
 use crate::output::{error_directly, warn_directly};
-
-/// What a record says about its type, which a file can neither confirm nor refute.
-pub(super) enum Prefix {
-    Indexes(Vec<usize>),
-    AvroId(SchemaId),
-}
 
 /// Those of one topic's keys or values.
 #[derive(Default)]
 pub(super) struct Prefixes {
+    /// `None` until a record has been decoded as Protobuf.
+    pub(super) last_choice: Option<Choice>,
     first_id: Option<SchemaId>,
     has_second_id: bool,
-    /// The indexes of the records that fit: those of the first record, and the file's own once they have differed.
-    indexes: Option<Vec<usize>>,
+    /// The position of the records that fit: that of the first record, and the file's own once they have differed.
+    indexes: Option<Position>,
+    rank: Option<Position>,
 }
 
 impl Prefixes {
     /// Fails if the record at `place` has another type than `file`.
     pub(super) fn check(
         &mut self,
-        prefix: Prefix,
+        claim: &Claim,
         file: &SchemaFile,
         side: Side,
         place: impl Fn() -> String,
     ) -> Result<(), String> {
-        match prefix {
-            Prefix::Indexes(indexes) => return self.check_indexes(indexes, file, place),
-            Prefix::AvroId(id) => {
-                let first = *self.first_id.get_or_insert(id);
-                if id != first && !std::mem::replace(&mut self.has_second_id, true) {
+        match (claim, &file.content) {
+            (Claim::Position(position), Content::Message(chosen)) => {
+                return self.check_position(position, chosen, place);
+            }
+            (Claim::AvroId(id), _) => {
+                let first = *self.first_id.get_or_insert(*id);
+                if *id != first && !std::mem::replace(&mut self.has_second_id, true) {
                     warn_directly(format_args!(
                         "{} has the schema ID {id}, and earlier records have {first}; '{}' reads both as {}, which is \
                          right only if they have the same fields in the same order; '--schemas URL' uses each record's own schema",
@@ -47,41 +47,52 @@ impl Prefixes {
                     ));
                 }
             }
+            _ => {}
         }
         Ok(())
     }
 
-    fn check_indexes(
+    fn check_position(
         &mut self,
-        indexes: Vec<usize>,
-        SchemaFile { message: own, name, .. }: &SchemaFile,
+        position: &Position,
+        chosen: &MessageType,
         place: impl Fn() -> String,
     ) -> Result<(), String> {
-        let Some(earlier) = &mut self.indexes else {
-            if indexes != *own {
+        let (fitting, remedy) = match position {
+            Position::Indexes(_) => (&mut self.indexes, "'--schemas URL' uses each record's own type"),
+            Position::Rank(_) => (&mut self.rank, "give the registered file, and name no message"),
+        };
+        if fitting.as_ref() == Some(position) {
+            return Ok(());
+        }
+        let own = match (position, chosen.rank) {
+            (Position::Indexes(_), _) => Position::Indexes(chosen.indexes.clone()),
+            (Position::Rank(_), Some(rank)) => Position::Rank(rank),
+            (Position::Rank(_), None) => return Ok(()),
+        };
+        let name = &chosen.name;
+        let Some(earlier) = fitting else {
+            if *position != own {
                 warn_directly(format_args!(
-                    "{} has the message indexes {indexes:?}, but {name} has {own:?} in its file; it is read as {name}, \
-                     which is right only if the registered file has another order; '--schemas URL' uses each record's own type",
+                    "{} has {position}, but {name} has {own} in its file; it is read as {name}, which is right only if the \
+                     registered file has another order; {remedy}",
                     place()
                 ));
             }
-            self.indexes = Some(indexes);
+            *fitting = Some(position.clone());
             return Ok(());
         };
-        if indexes == *earlier {
-            return Ok(());
-        }
-        if earlier != own {
+        if *earlier != own {
             error_directly(format_args!(
-                "{} has the message indexes {indexes:?}, so the topic has several types, and the earlier records with \
-                 {earlier:?} were probably misread as {name}; '--schemas URL' uses each record's own type",
+                "{} has {position}, so the topic has several types, and the earlier records with {earlier} were probably \
+                 misread as {name}; {remedy}",
                 place()
             ));
             own.clone_into(earlier);
         }
-        if indexes == *own {
+        if *position == own {
             return Ok(());
         }
-        Err(format!("its prefix has the message indexes {indexes:?}, and {name} has {own:?}"))
+        Err(format!("its prefix has {position}, and {name} has {own}"))
     }
 }

@@ -41,27 +41,32 @@ impl Side {
         if self == Self::Key { record.key } else { record.value }
     }
 
-    /// Whether its `bytes`, or the names of the record's `headers`, look as if they had a schema ID.
-    #[inline]
-    pub(crate) fn may_have_id<'a>(
-        self,
-        bytes: Option<&[u8]>,
-        mut headers: impl Iterator<Item = &'a [u8]>,
-    ) -> bool {
-        bytes.is_some_and(|bytes| prefix::split(bytes).is_some() || headers.any(|name| name == self.header()))
-    }
-
+    /// Whether it looks as if it had a schema ID.
     #[inline]
     pub(super) fn may_have_id_in(self, record: &RecordRef<'_>) -> bool {
-        self.may_have_id(self.of(record), record.headers.iter().map(|header| header.key))
+        let has_header = || record.headers.iter().any(|header| header.key == self.header());
+        self.of(record).is_some_and(|bytes| prefix::split(bytes).is_some() || has_header())
     }
 
     /// A stricter test, which binary numbers, and nearly all UUIDs that begin with a zero, do not pass.
     pub fn probably_has_id_in(self, record: &RecordRef<'_>) -> bool {
-        let Some(bytes) = self.of(record) else { return false };
-        let has_usual_id = matches!(prefix::split(bytes), Some((SchemaId::Id(1..USUAL_ID_END), _)));
-        (has_usual_id && bytes.len() != 8) || record.headers.iter().any(|it| it.key == self.header())
+        self.of(record)
+            .is_some_and(|bytes| self.probably_has_id(bytes, record.headers.iter().map(|it| it.key)))
     }
+
+    /// `headers` are the names of the record's headers.
+    pub(crate) fn probably_has_id<'a>(
+        self,
+        bytes: &[u8],
+        mut headers: impl Iterator<Item = &'a [u8]>,
+    ) -> bool {
+        let has_usual_id = matches!(prefix::split(bytes), Some((id @ SchemaId::Id(_), _)) if is_usual_id(id));
+        (has_usual_id && bytes.len() != 8) || headers.any(|name| name == self.header())
+    }
+}
+
+pub(super) fn is_usual_id(id: SchemaId) -> bool {
+    matches!(id, SchemaId::Id(1..USUAL_ID_END) | SchemaId::Guid(_))
 }
 
 /// Whether the key or the value looks as if it had been written with a registered schema.

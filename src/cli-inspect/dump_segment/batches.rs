@@ -2,10 +2,11 @@
 
 use std::ops::Range;
 
+use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::LogOffsets;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::LogRecord;
-use klamm_cli_base::schemas::Decoded;
+use klamm_cli_base::schemas::{Cause, Decoded};
 use klamm_log_reader::inspect::{LogWalk, OffsetIndexFile, RawBatch, Step, Unreadable};
 use klamm_record::{BatchError, BatchHeader, BatchRef, LegacyMessage, MAGIC, RecordRef, Scratch};
 use klamm_storage::DamageKind;
@@ -312,6 +313,9 @@ impl Log<'_, '_> {
         let decoded =
             match dump.schemas.as_mut().map(|schemas| schemas.decode(topic, batch, record)).transpose() {
                 Ok(decoded) => decoded.unwrap_or_default(),
+                Err(why) if why.cause == Cause::Usage => {
+                    return Err(DumpError::Condition(usage(format!("{target}: offset {offset}: {why}"))));
+                }
                 // Show the record undecoded.
                 Err(why) => {
                     dump.failed(format_args!("{target}: offset {offset}: {why}"));

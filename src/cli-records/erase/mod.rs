@@ -175,6 +175,7 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     if let Some(key) = &selection.key {
         setup.select_key(&mut sink, key.clone(), matches!(args.key_encoding, KeyEncoding::Text))?;
     }
+    sink.has_key_condition = args.filters.conditions.iter().any(|condition| condition.contains("$key"));
     let doubts = schema_doubts(args, &connection, &sink);
     let outcome =
         setup.run(sink, output, |_, sink, output| erase(args, &selection, &dirs, doubts, sink, output));
@@ -204,12 +205,11 @@ fn schema_doubts(args: &Args, connection: &Connection, sink: &Sink) -> SchemaDou
     if args.decoding.no_schemas || args.registry.is_specified(connection) {
         return SchemaDoubts::default();
     }
-    let conditions = &args.filters.conditions;
     let has_text_key = args.key.is_some() && matches!(args.key_encoding, KeyEncoding::Text);
     let is_compared = |side: &Side| match side {
         _ if sink.renderer.selection.searches(*side) => true,
-        Side::Key => has_text_key || conditions.iter().any(|condition| condition.contains("$key")),
-        Side::Value => !conditions.is_empty(),
+        Side::Key => has_text_key || sink.has_key_condition,
+        Side::Value => !args.filters.conditions.is_empty(),
     };
     SchemaDoubts { warns: true, sides: Side::BOTH.into_iter().filter(is_compared).collect() }
 }

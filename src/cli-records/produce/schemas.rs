@@ -9,7 +9,7 @@ use klamm_cli_base::exit::in_one_line;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{
-    Encoder, EncodingOptions, Registry, RegistryError, SchemaFile, Side, has_source_extension,
+    Encoder, EncodingOptions, Registry, RegistryError, SchemaFile, Side, has_source_extension, is_number,
 };
 use klamm_client::ClientConfig;
 use klamm_types::{shell_word, suggest};
@@ -26,15 +26,15 @@ pub(super) struct Schemas<'a> {
 }
 
 enum Schema<'a> {
-    File(SchemaFile),
+    File(Encoder),
     Name(&'a str),
 }
 
 impl<'a> Schemas<'a> {
-    /// Loads the paths that cannot be subjects, which needs no cluster.
+    /// Loads the paths and numbers, which cannot be subjects. That needs no cluster.
     pub(super) fn load(args: &'a Args) -> anyhow::Result<Self> {
         let load = |side, name: &'a Option<String>| match name.as_deref() {
-            Some(name) if is_path(name) => load_file(args, side, name).map(Some),
+            Some(name) if is_path(name) || is_number(name) => load_file(args, side, name).map(Some),
             name => Ok(name.map(Schema::Name)),
         };
         let sides = [load(Side::Key, &args.key_schema)?, load(Side::Value, &args.schema)?];
@@ -77,10 +77,7 @@ impl<'a> Schemas<'a> {
         let Self { args, sides: [key, value], registry } = self.resolved(config, runtime, output)?;
         let union_branches = args.union_branches;
         let encoder = |side: Side, schema| match (schema, &registry) {
-            (Some(Schema::File(file)), _) => {
-                file.warn_of_doubts(union_branches);
-                Ok(Some(Encoder::of_file(file, union_branches)))
-            }
+            (Some(Schema::File(encoder)), _) => Ok(Some(encoder)),
             (Some(Schema::Name(subject)), Some(registry)) => {
                 let topic_subject = topic.map(|topic| side.subject(topic));
                 let options = EncodingOptions { message: message(args, side), union_branches, topic_subject };
@@ -102,7 +99,10 @@ fn message(args: &Args, side: Side) -> Option<&str> {
 }
 
 fn load_file<'a>(args: &Args, side: Side, name: &str) -> anyhow::Result<Schema<'a>> {
-    SchemaFile::load(side, Path::new(name), message(args, side)).map(Schema::File)
+    let file = SchemaFile::load(side, Path::new(name), message(args, side))?;
+    let encoder = Encoder::of_file(&file, args.union_branches)?;
+    encoder.warn_of_doubts(&file);
+    Ok(Schema::File(encoder))
 }
 
 /// Adds to the error about a subject that the user may have meant a file.

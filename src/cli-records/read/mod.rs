@@ -50,6 +50,7 @@ pub(crate) mod writer;
 
 use std::io;
 
+use klamm_cli_base::exit::usage;
 pub(crate) use klamm_cli_base::range;
 use klamm_query::QueryError;
 use klamm_record::BatchError;
@@ -69,6 +70,11 @@ pub(crate) enum PrintError {
         offset: i64,
         error: QueryError,
     },
+    /// The flags do not say how to decode the record.
+    Usage {
+        offset: i64,
+        why: String,
+    },
     Output(io::Error),
 }
 
@@ -76,6 +82,9 @@ impl PrintError {
     fn in_partition(self, topic: &str, partition: i32) -> anyhow::Error {
         let what = match self {
             Self::Output(error) => return error.into(),
+            Self::Usage { offset, why } => {
+                return usage(format!("{topic}-{partition}: offset {offset}: {why}"));
+            }
             Self::Damaged { offset, source } => format!("the batch at offset {offset} is corrupt: {source}"),
             Self::Format { offset, why } => {
                 format!("the record at offset {offset} does not fit the format: {why}")

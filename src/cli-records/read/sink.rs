@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::{Output, message_time};
-use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Skipped};
+use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Selection, Skipped};
 use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Side, Undecodable, may_have_schema};
 use klamm_client::{Fetched, Prefilter, ReadState, Required};
 use klamm_query::QueryError;
@@ -39,6 +39,8 @@ pub(crate) struct Sink {
     pub(super) files: SchemaFiles,
     /// What the selected key is compared with if a record's key has a schema.
     pub(super) key_json: Vec<u8>,
+    /// Whether a condition reads the key, for [`Self::test`].
+    pub(crate) has_key_condition: bool,
     /// Whether a record that cannot be decoded by its ID is taken as it is, with a warning.
     pub(super) is_lenient: bool,
     decoding_warnings: MessageLimit,
@@ -79,6 +81,7 @@ impl Sink {
             decoder: None,
             files: SchemaFiles::default(),
             key_json: Vec::new(),
+            has_key_condition: false,
             is_lenient: false,
             decoding_warnings: MessageLimit::default(),
             reading: ReadState::default(),
@@ -258,6 +261,9 @@ impl Sink {
         let skipped = selection.conditions.skipped.clone();
         let _ = fetched.read(reading, |batch, record| {
             let record = LogRecord::of(fetched, batch, record);
+            if is_rejected_early(decoder, selection, record) {
+                return Ok(ControlFlow::Continue(()));
+            }
             let decoded = decode(decoder, record)?;
             remaining -= u64::from(decoded.is_ok_and(|it| selection.has_content(record, &it) == Ok(true)));
             if remaining > 0 {
@@ -303,7 +309,7 @@ impl Sink {
             let in_log = LogRecord::of(fetched, batch, record);
             let mut own = None;
             let mut is_selected = false;
-            if let Some(decoded) = self.decode_into(&mut own, in_log, writer)? {
+            if let Some(decoded) = self.decode_candidate(&mut own, in_log, writer)? {
                 match self.renderer.render(in_log, decoded, 0, &mut lines.text) {
                     Ok(is_rendered) => is_selected = is_rendered,
                     Err(error) => self.skip(in_log, error, writer)?,
@@ -384,7 +390,7 @@ impl Sink {
             return self.append_with_context(record, writer);
         }
         let mut own = None;
-        let Some(decoded) = self.decode_into(&mut own, record, writer)? else { return Ok(()) };
+        let Some(decoded) = self.decode_candidate(&mut own, record, writer)? else { return Ok(()) };
         match self.renderer.render(record, decoded, self.printed, &mut self.buffer) {
             Ok(true) => Ok(self.count_printed(writer)?),
             Ok(false) => Ok(()),
@@ -443,30 +449,50 @@ impl Sink {
             return Ok(true);
         }
         let mut own = None;
-        let Some(decoded) = self.decode_into(&mut own, record, writer)? else { return Ok(false) };
+        let Some(decoded) = self.decode_candidate(&mut own, record, writer)? else { return Ok(false) };
         let is_selected = self.renderer.selection.has_content(record, decoded);
         is_selected.or_else(|error| self.skip(record, error.into(), writer).map(|()| false))
     }
 
-    /// Whether the record is selected. `None` if it cannot be decoded, if a condition cannot read it, or if it is not selected but
-    /// was decoded only in part or has a match in its stored bytes. The cause is not reported, since it may quote the record.
+    /// Whether the record is selected. `None` if a part that decides it cannot be decoded, if a condition cannot read it, or if it
+    /// is not selected but was decoded only in part or has a match in its stored bytes. The cause is not reported, since it may
+    /// quote the record.
     pub(crate) fn test(&mut self, record: LogRecord<'_>) -> anyhow::Result<Option<bool>> {
         let mut decode = |record: LogRecord<'_>| {
             decode(&mut self.decoder, record)
                 .map_err(|error| error.in_partition(record.topic, record.partition))
         };
         let selection = &mut self.renderer.selection;
+        if selection.rejects_metadata(record) {
+            return Ok(Some(false));
+        }
+        let only_key = LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record };
         if selection.key.as_deref().is_some_and(|key| record.record.key != Some(key)) {
-            match decode(LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record })? {
+            match decode(only_key)? {
                 Ok(decoded) if decoded.has_key(&self.key_json) => {}
-                Ok(decoded) if !decoded.is_incomplete => return Ok(Some(false)),
+                Ok(decoded) if !decoded.is_incomplete && !decoded.has_misfit_key => return Ok(Some(false)),
                 _ => return Ok(None),
+            }
+        }
+        if selection.searches(Side::Key) {
+            let Ok(decoded) = decode(only_key)? else { return Ok(None) };
+            if decoded.has_misfit_key {
+                return Ok(None);
+            }
+            if !decoded.is_incomplete
+                && selection.rejects_key(record, &decoded)
+                && selection.rejects_key(record, Decoded::NONE)
+            {
+                return Ok(Some(false));
             }
         }
         if !selection.tests_content() {
             return Ok(Some(true));
         }
         let Ok(decoded) = decode(record)? else { return Ok(None) };
+        if decoded.has_misfit_key && self.has_key_condition {
+            return Ok(None);
+        }
         let outcome = selection.has_content(record, &decoded);
         let has_stored_match = outcome == Ok(false)
             && Side::BOTH.into_iter().any(|side| decoded.has(side))
@@ -510,6 +536,20 @@ impl Sink {
         Ok(decoded.is_some_and(|decoded| decoded.has_key(&self.key_json)))
     }
 
+    /// Like [`Self::decode_into`], and also `None` if a filter rejects the record whatever its value is.
+    #[inline(always)]
+    fn decode_candidate<'d>(
+        &mut self,
+        own: &'d mut Option<Decoded>,
+        record: LogRecord<'_>,
+        writer: &mut ChunkedWriter<'_>,
+    ) -> Result<Option<&'d Decoded>, PrintError> {
+        if is_rejected_early(&mut self.decoder, &self.renderer.selection, record) {
+            return Ok(None);
+        }
+        self.decode_into(own, record, writer)
+    }
+
     /// Like [`Self::decode`]. For a record without a schema, nothing is built or dropped.
     #[inline(always)]
     fn decode_into<'d>(
@@ -534,7 +574,7 @@ impl Sink {
         let Some(decoder) = &mut self.decoder else { return Ok(Some(Decoded::default())) };
         let why = match decoder.decode(record) {
             Ok(decoded) => return Ok(Some(decoded)),
-            Err(error) if self.is_lenient && !matches!(error.cause, Cause::File | Cause::Query) => error,
+            Err(error) if self.is_lenient && matches!(error.cause, Cause::Record | Cause::Registry) => error,
             Err(error) => {
                 let error = only_of_record(error, record)?;
                 return self.report_skipped(record, &error.to_string(), writer).map(|()| None);
@@ -597,6 +637,25 @@ impl Sink {
     }
 }
 
+/// Whether a filter rejects the record before its value is decoded, which then can cause no error.
+#[inline(always)]
+fn is_rejected_early(decoder: &mut Option<Decoder>, selection: &Selection, record: LogRecord<'_>) -> bool {
+    let Some(decoder) = decoder else { return false };
+    if selection.filters.is_empty() || !decoder.applies_to(record.record) {
+        return false;
+    }
+    if selection.rejects_metadata(record) {
+        return true;
+    }
+    if !selection.searches(Side::Key) {
+        return false;
+    }
+    // If the key cannot be decoded, the decoding of the whole record reports that.
+    let only_key =
+        decoder.decode(LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record });
+    only_key.is_ok_and(|decoded| selection.rejects_key(record, &decoded))
+}
+
 /// Decodes a record with its schemas, if there is a decoder. The inner error concerns only this record.
 fn decode(
     decoder: &mut Option<Decoder>,
@@ -611,10 +670,12 @@ fn decode(
 
 /// Fails if `error` would recur with other records, which a group or a cursor must not pass.
 fn only_of_record(error: Undecodable, record: LogRecord<'_>) -> Result<Undecodable, PrintError> {
-    if matches!(error.cause, Cause::Registry | Cause::Query) {
-        return Err(PrintError::Format { offset: record.record.offset.0, why: error.to_string() });
+    let offset = record.record.offset.0;
+    match error.cause {
+        Cause::File | Cause::Record => Ok(error),
+        Cause::Registry | Cause::Query => Err(PrintError::Format { offset, why: error.to_string() }),
+        Cause::Usage => Err(PrintError::Usage { offset, why: error.to_string() }),
     }
-    Ok(error)
 }
 
 fn audit(tally: &mut Tally, LogRecord { topic, partition, record, .. }: LogRecord<'_>, now_ms: i64) {

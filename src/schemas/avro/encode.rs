@@ -42,19 +42,7 @@ enum Naming {
 /// the record does not fit without them, because a map can look the same. An error names the field that does not match.
 pub fn encode(document: &Document, value: &Json, has_branches: bool) -> Result<Vec<u8>, Unwritable> {
     let write = |naming| {
-        let mut writer = Writer {
-            document,
-            naming,
-            bytes: Vec::new(),
-            change: 0,
-            is_choosing: false,
-            is_default: false,
-            depth: 0,
-            budget: Budget::new(STEPS_MIN),
-            uncounted: Some(value),
-            beyond_limit: None,
-            choices: HashMap::new(),
-        };
+        let mut writer = Writer::new(document, naming, value);
         let root = &document.root;
         match root.shape {
             // Confluent's serializers write no length here.
@@ -69,6 +57,15 @@ pub fn encode(document: &Document, value: &Json, has_branches: bool) -> Result<V
     } else {
         write(Naming::Never).or_else(|_| write(Naming::Preferred))
     }
+}
+
+/// The encoding of the defaults of `fields`. `None` if one has no valid default.
+pub fn encode_defaults(document: &Document, fields: &[Field]) -> Option<Vec<u8>> {
+    let mut writer = Writer { is_default: true, ..Writer::new(document, Naming::Never, &Json::Null) };
+    for field in fields {
+        writer.value(&field.schema, field.default.as_ref()?, &ValuePath::Root).ok()?;
+    }
+    Some(writer.bytes)
 }
 
 /// Turns the result of [`encode`] for the schema `bytes` into Avro's own encoding.
@@ -129,7 +126,23 @@ struct Writer<'a> {
     choices: HashMap<(*const Schema, *const Json), Result<usize, Unwritable>>,
 }
 
-impl Writer<'_> {
+impl<'a> Writer<'a> {
+    fn new(document: &'a Document, naming: Naming, value: &'a Json) -> Self {
+        Self {
+            document,
+            naming,
+            bytes: Vec::new(),
+            change: 0,
+            is_choosing: false,
+            is_default: false,
+            depth: 0,
+            budget: Budget::new(STEPS_MIN),
+            uncounted: Some(value),
+            beyond_limit: None,
+            choices: HashMap::new(),
+        }
+    }
+
     /// A zigzag varint.
     fn long(&mut self, value: i64) {
         let mut left = ((value << 1) ^ (value >> 63)).cast_unsigned();

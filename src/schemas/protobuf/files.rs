@@ -8,9 +8,12 @@ use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
 
+use klamm_types::Order as _;
+
+use super::descriptor::entry_name;
 use super::record::delimited_fields;
 use super::symbols::{Id, Symbols};
-use super::tree::{Declarations, File, Syntax};
+use super::tree::{Declarations, File, Message, Syntax};
 use super::{Document, built_in, built_in_files, indexes, read_descriptor, source};
 
 /// The number of `FileDescriptorSet.file`, and of `FileDescriptorProto.name`.
@@ -90,6 +93,26 @@ impl ProtoFile {
         names
     }
 
+    /// The full name of the message with these indexes.
+    pub fn message_at(&self, indexes: &[usize]) -> Option<String> {
+        let (mut name, mut declared) = (self.file.package.clone(), &self.file.declared);
+        for index in indexes {
+            let message = declared.messages.get(*index)?;
+            (name, declared) = (qualified(&name, &message.name), &message.declared);
+        }
+        Some(name)
+    }
+
+    /// The full names of all messages of its descriptor, sorted. AWS Glue numbers them so.
+    pub fn ranked_messages(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        for message in &self.file.declared.messages {
+            add_compiled_messages(&self.file.package, message, &mut names);
+        }
+        names.order_by(Ord::cmp);
+        names
+    }
+
     /// The name, with the line of a byte of the source.
     fn place(&self, position: usize) -> String {
         match self.text.get(..position) {
@@ -118,6 +141,18 @@ fn add_messages(scope: &str, declared: &Declarations, names: &mut Vec<String>) {
         names.push(name.clone());
         add_messages(&name, &message.declared, names);
     }
+}
+
+/// With groups and the entries of maps.
+fn add_compiled_messages(scope: &str, message: &Message, names: &mut Vec<String>) {
+    let name = qualified(scope, &message.name);
+    for map in message.all_fields().filter(|field| field.key.is_some()) {
+        names.push(qualified(&name, &entry_name(map)));
+    }
+    for child in message.children() {
+        add_compiled_messages(&name, child, names);
+    }
+    names.push(name);
 }
 
 /// Whether the file that is imported by this name need not exist.

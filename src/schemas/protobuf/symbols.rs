@@ -28,7 +28,7 @@ pub(super) fn repeatable(name: &str) -> String {
 
 /// A package, a type or an extension.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(super) struct Id(usize);
+pub(super) struct Id(pub(super) usize);
 
 pub(super) const ROOT: Id = Id(0);
 

@@ -1,14 +1,30 @@
 //! Gathers Avro files: one with those beside it, or those of a folder.
 
 use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
-use klamm_schemas::Parsed;
+use klamm_schemas::avro::Document;
+use klamm_schemas::avro::decode::fingerprint;
 use klamm_schemas::avro::files::{AvroFile, Unusable, select};
 
-use super::SchemaFile;
 use super::choice::{Choices, Request};
 use super::sources::{self, AVRO, Depth, folder_of, has_extension};
+use super::{Content, SchemaFile};
 use crate::exit::bad_file;
+use crate::schemas::type_names::TypeNames;
+
+pub(in crate::schemas) struct AvroType {
+    pub(in crate::schemas) document: Document,
+    pub(in crate::schemas) names: TypeNames,
+    /// Computed once a record has had one.
+    fingerprint: OnceLock<u64>,
+}
+
+impl AvroType {
+    pub(in crate::schemas) fn fingerprint(&self) -> u64 {
+        *self.fingerprint.get_or_init(|| fingerprint(&self.document))
+    }
+}
 
 /// Without `--message`, the type is the file's whole schema, also if that is a union.
 pub(super) fn of_source(request: Request<'_>) -> anyhow::Result<SchemaFile> {
@@ -53,14 +69,12 @@ fn choices(files: &[AvroFile], is_complete: bool) -> Choices {
 }
 
 /// `remedy` is for a type that no file defines.
-fn schema_file(
-    selected: Result<klamm_schemas::avro::Document, Unusable>,
-    remedy: &str,
-) -> anyhow::Result<SchemaFile> {
+fn schema_file(selected: Result<Document, Unusable>, remedy: &str) -> anyhow::Result<SchemaFile> {
     let document = selected.map_err(|error| match error {
         Unusable::Undefined(text) => bad_file(format!("{text}; check the name, {remedy}")),
         Unusable::Invalid(text) => bad_file(text),
     })?;
     let name = document.type_name(&document.root).into();
-    Ok(SchemaFile { parsed: Parsed::Avro(document), message: Vec::new(), name })
+    let avro = AvroType { document, names: TypeNames::default(), fingerprint: OnceLock::new() };
+    Ok(SchemaFile { content: Content::Avro(Arc::new(avro)), name })
 }

@@ -1,5 +1,5 @@
-//! Loads the schema that `--schema` or `--key-schema` names by a path: a `.proto` or `.avsc` file, a folder of them, or a
-//! descriptor set. All that is wrong with it is found here, before any record is read or sent.
+//! Loads the schema that `--schema` or `--key-schema` names: a `.proto` or `.avsc` file, a folder of them, a descriptor set, or
+//! one of Kafka's numbers. All that is wrong with a type is found here, before a record is read or sent with it.
 
 mod avro;
 mod choice;
@@ -9,29 +9,42 @@ mod sources;
 use std::path::Path;
 use std::sync::Arc;
 
-use klamm_schemas::Parsed;
+use klamm_schemas::number::Number;
 
+pub(super) use self::avro::AvroType;
 use self::choice::Request;
+pub(super) use self::protobuf::{MessageType, Messages};
 use self::sources::{AVRO, Depth, PROTOBUF, has_extension};
 use super::on_deep_stack;
+use super::queries::Queries;
 use super::side::Side;
 use crate::exit::{bad_file, usage};
 use crate::output::warn_directly;
 
-/// One type from the user's files.
+/// The type of keys or values, as the user has given it.
 #[derive(Clone)]
 pub struct SchemaFile {
-    pub(super) parsed: Parsed,
-    /// The indexes of a Protobuf message.
-    pub(super) message: Vec<usize>,
-    /// The type's full name.
+    pub(super) content: Content,
+    /// The type's full name. For several messages, their path.
     pub(super) name: Arc<str>,
 }
 
+#[derive(Clone)]
+pub(super) enum Content {
+    Number(Number),
+    Avro(Arc<AvroType>),
+    Message(Arc<MessageType>),
+    /// Each record's prefix chooses one.
+    Messages(Arc<Messages>),
+}
+
 impl SchemaFile {
-    /// `message` is the name of the type, which may be omitted if there is only one.
+    /// `message` is the name of the type. It may be omitted if there is only one, and for reading Protobuf.
     pub fn load(side: Side, path: &Path, message: Option<&str>) -> anyhow::Result<Self> {
         let request = Request { side, path, message };
+        if let Some(number) = path.to_str().and_then(Number::named) {
+            return of_number(request, number);
+        }
         let metadata = path.metadata().map_err(|error| absence(request, &error))?;
         on_deep_stack(|| {
             if metadata.is_dir() {
@@ -45,6 +58,31 @@ impl SchemaFile {
             }
         })?
     }
+
+    /// A usage error if a query calls one of its fields by a name that is not printed.
+    pub fn check(&self, queries: &Queries, side: Side) -> anyhow::Result<()> {
+        if let Content::Message(chosen) = &self.content
+            && let Some(mistake) = queries.mistake(chosen.message()?, side)
+        {
+            return Err(usage(format!("{}: {mistake}", self.name)));
+        }
+        Ok(())
+    }
+}
+
+/// Whether `--schema` takes `name` for one of Kafka's numbers.
+pub fn is_number(name: &str) -> bool {
+    Number::named(name).is_some()
+}
+
+fn of_number(request: Request<'_>, number: Number) -> anyhow::Result<SchemaFile> {
+    if request.message.is_some() {
+        let (flag, path) = (request.side.message_flag(), request.path.display());
+        return Err(usage(format!(
+            "{request} is a number, and has no types; omit '{flag}', or write ./{path} for a file"
+        )));
+    }
+    Ok(SchemaFile { content: Content::Number(number), name: number.name().into() })
 }
 
 /// Whether `path` is named like a `.proto` or `.avsc` file.
@@ -77,7 +115,11 @@ fn absence(request: Request<'_>, error: &std::io::Error) -> anyhow::Error {
         return usage(format!("{request}: this flag takes a file; for a registry, try '--schemas {text}'"));
     }
     let may_be_subject = !text.contains('/') && !has_source_extension(request.path);
-    let remedy =
-        if may_be_subject { "; records with a schema ID need no subject, only '--schemas URL'" } else { "" };
-    usage(format!("{request}: {error}{remedy}"))
+    if !may_be_subject {
+        return usage(format!("{request}: {error}"));
+    }
+    usage(format!(
+        "{request}: {error}; records with a schema ID need no subject, only '--schemas URL', and Kafka's numbers are {}",
+        Number::ALL.map(Number::name).join(", ")
+    ))
 }

@@ -75,6 +75,30 @@ pub fn decode(document: &Document, bytes: &[u8], options: &Options) -> Result<De
     }
 }
 
+/// The last fields of the outermost record, if `bytes` end exactly before them and all have defaults. An earlier version of
+/// the schema writes that.
+pub fn lacking_fields<'a>(document: &'a Document, bytes: &[u8]) -> Option<&'a [Field]> {
+    let Shape::Named(at) = document.root.shape else { return None };
+    let Body::Record { fields, .. } = &document.types[at].body else { return None };
+    let last_needed = fields.iter().rposition(|field| field.default.is_none()).unwrap_or(0);
+    let mut reader = Reader::new(document, bytes, Form::Plain);
+    for (index, field) in fields.iter().enumerate() {
+        if index > last_needed && reader.rest.is_empty() {
+            return Some(&fields[index..]);
+        }
+        reader.value(&field.schema).ok()?;
+    }
+    None
+}
+
+/// The type of the value in `bytes`, with its index if it is the branch of a union.
+pub fn outermost_type<'a>(document: &'a Document, bytes: &[u8]) -> Option<(usize, &'a Schema)> {
+    let Shape::Union(branches) = &document.root.shape else { return Some((0, &document.root)) };
+    let mut reader = Reader { rest: bytes, length: bytes.len(), ..Reader::new(document, &[], Form::Plain) };
+    let index = usize::try_from(reader.long().ok()?).ok()?;
+    Some((index, branches.get(index)?))
+}
+
 pub(super) fn is_big_decimal_encoding(document: &Document, bytes: &[u8]) -> bool {
     Reader::new(document, &[], Form::Plain).big_decimal(bytes).is_some()
 }

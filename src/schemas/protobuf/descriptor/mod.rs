@@ -4,4 +4,4 @@ mod read;
 mod write;
 
 pub(super) use read::{keeps, read};
-pub(super) use write::{has_features, write};
+pub(super) use write::{entry_name, has_features, write};

@@ -64,7 +64,7 @@ fn named(name: &str) -> Writer {
     writer
 }
 
-fn entry_name(field: &Field) -> String {
+pub(in crate::protobuf) fn entry_name(field: &Field) -> String {
     capitalized(&camel_case(&field.name)) + "Entry"
 }
 

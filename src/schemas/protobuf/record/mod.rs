@@ -32,6 +32,15 @@ pub struct Message<'a> {
 }
 
 impl Message<'_> {
+    pub fn full_name(self) -> String {
+        self.symbols.full_name(self.id)
+    }
+
+    /// No other message of its schema has the same one.
+    pub fn number(self) -> usize {
+        self.id.0
+    }
+
     /// `None` if there is no such field. Null leaves a field unset.
     pub fn field_types(self, name: &str) -> Option<FieldTypes> {
         let layout = self.symbols.layout(self.id);

@@ -208,8 +208,7 @@ fn tail_tells_a_terminal_once_how_to_decode_binary_values() {
     project.store("t", &[Some(ANNA_PROTOBUF), Some(ANNA_PROTOBUF)]);
     project.store("ids", &[Some(b"\0\0\0\0\x01\x02")]);
     project.store("text", &[Some("\x1b[1mbold\x1b[0m\tünd\r".as_bytes()), None]);
-    let note =
-        "note: values are binary; '--schema FILE' decodes Protobuf and Avro, '-f %v{hex}' shows the bytes\n";
+    let note = "note: values are binary; '--schema FILE' decodes Protobuf and Avro, '--schema long' Kafka's numbers, '-f %v{hex}' shows the bytes\n";
     assert_eq!(on_terminal(&project, "tail t -e").1, note);
     assert!(on_terminal(&project, "tail ids -e").1.contains("'--schemas URL'"));
     for line in ["text", "t --json", "t --raw", "t -f %s", "t --no-schemas", "t --schema order.proto"] {

@@ -1,16 +1,19 @@
 //! Gathers Protobuf files: a source with its imports, the sources of a folder, or the files of a descriptor set.
 
+mod messages;
+
 use std::collections::{BTreeSet, HashSet};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use klamm_record::{Codec, DecompressionLimits, Scratch, decompress_to_vec};
-use klamm_schemas::Parsed;
 use klamm_schemas::protobuf::files::{ProtoFile, Unusable, is_built_in, is_built_in_message, select};
 use klamm_types::abbreviated_list;
 
-use super::SchemaFile;
+pub(in crate::schemas) use self::messages::{MessageType, Messages};
 use super::choice::{Choices, Request};
 use super::sources::{self, folder_of};
+use super::{Content, SchemaFile};
 use crate::exit::bad_file;
 use crate::text_file::{WHOLE_BYTES_MAX, read_bytes};
 
@@ -142,16 +145,34 @@ impl Gathered {
         }
     }
 
-    fn select(&self, request: Request<'_>) -> anyhow::Result<SchemaFile> {
+    fn select(self, request: Request<'_>) -> anyhow::Result<SchemaFile> {
         // A copy of a built-in file comes second, or `Timestamp` and `Option` would often be ambiguous.
         let (own, all) = (self.choices(|name| !is_built_in_message(name)), self.choices(|_| true));
         let name = match request.message {
-            Some(name) if is_built_in_message(name) => name.trim_start_matches('.'),
-            _ if own.top_level.is_empty() => all.choose(request)?,
-            _ => own.choose(request).or_else(|error| all.choose(request).map_err(|_| error))?,
+            Some(name) if is_built_in_message(name) => Ok(name.trim_start_matches('.')),
+            _ if own.top_level.is_empty() => all.choose(request),
+            _ => own.choose(request).or_else(|error| all.choose(request).map_err(|_| error)),
         };
-        let (document, message) = select(&self.files, name).map_err(|error| bad_file(self.explain(error)))?;
-        Ok(SchemaFile { parsed: Parsed::Protobuf(Box::new(document)), message, name: name.into() })
+        match name {
+            Ok(name) => {
+                Ok(SchemaFile { content: Content::Message(Arc::new(self.link(name)?)), name: name.into() })
+            }
+            Err(refusal) if request.message.is_none() && !own.top_level.is_empty() => {
+                let messages = Messages::new(self, own, refusal.to_string());
+                Ok(SchemaFile {
+                    content: Content::Messages(Arc::new(messages)),
+                    name: request.path.to_string_lossy().into(),
+                })
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// The message with this full name. It needs a deep stack.
+    fn link(&self, name: &str) -> anyhow::Result<MessageType> {
+        let (document, indexes) = select(&self.files, name).map_err(|error| bad_file(self.explain(error)))?;
+        let rank_in = |file: &ProtoFile| file.ranked_messages().iter().position(|own| own == name);
+        Ok(MessageType { document, indexes, rank: self.files.iter().find_map(rank_in), name: name.into() })
     }
 
     fn explain(&self, error: Unusable) -> String {

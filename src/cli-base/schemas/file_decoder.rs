@@ -1,0 +1,163 @@
+//! Decodes the keys or the values of records by the user's file, and says once what is doubtful about them.
+
+use std::collections::{HashMap, HashSet};
+
+use klamm_record::RecordRef;
+use klamm_schemas::prefix::{self, Claim, Position};
+
+use super::files::{Content, SchemaFile};
+use super::from_file::{Attempt, FromFile, Hints, Unsupported};
+use super::payload::{Part, PayloadDecoder};
+use super::prefixes::Prefixes;
+use super::side::Side;
+use super::undecodable::{Cause, Undecodable};
+use crate::exit::{BadFile, Usage, in_one_line};
+use crate::output::{note_directly, warn_directly};
+
+pub(super) struct FileDecoder {
+    file: SchemaFile,
+    side: Side,
+    has_warned_of_lack: bool,
+    has_warned_of_defaults: bool,
+    /// The prefixes whose choice of a message has been reported.
+    reported: HashSet<Claim>,
+    /// By topic.
+    prefixes: HashMap<String, Prefixes>,
+}
+
+impl FileDecoder {
+    pub(super) fn new(file: SchemaFile, side: Side) -> Self {
+        Self {
+            file,
+            side,
+            has_warned_of_lack: false,
+            has_warned_of_defaults: false,
+            reported: HashSet::new(),
+            prefixes: HashMap::new(),
+        }
+    }
+
+    /// `bytes` are its side of `record`.
+    pub(super) fn decode(
+        &mut self,
+        decoder: &PayloadDecoder,
+        topic: &str,
+        record: &RecordRef<'_>,
+        bytes: &[u8],
+    ) -> Result<Part, Undecodable> {
+        let (file, side) = (&self.file, self.side);
+        let header = self.claim_in_header(record);
+        let prefixes = match self.prefixes.get_mut(topic) {
+            Some(known) => known,
+            None => self.prefixes.entry(topic.to_owned()).or_default(),
+        };
+        let hints = Hints { header, last_choice: prefixes.last_choice };
+        let read = match (Attempt { decoder, file, side, hints }).decode(bytes) {
+            Ok(read) => read,
+            Err(error) => return Err(undecodable(&error, side, prefixes)),
+        };
+        let place = || place_of(topic, record);
+        prefixes.check(&read.claim, file, side, place).map_err(|why| misfit(&why, side))?;
+        prefixes.last_choice = read.choice;
+        self.report_choice(&read, place);
+        self.warn_of_differences(&read, place);
+        Ok(read.part)
+    }
+
+    fn claim_in_header(&self, record: &RecordRef<'_>) -> Claim {
+        let header = record.headers.iter().find(|it| it.key == self.side.header());
+        let Some((id, rest)) = header.and_then(|header| prefix::split(header.value?)) else {
+            return Claim::Nothing;
+        };
+        if matches!(self.file.content, Content::Avro(_)) {
+            return Claim::AvroId(id);
+        }
+        prefix::split_indexes(rest)
+            .map_or(Claim::Nothing, |(indexes, _)| Claim::Position(Position::Indexes(indexes)))
+    }
+
+    fn report_choice(&mut self, read: &FromFile, place: impl Fn() -> String) {
+        if !matches!(self.file.content, Content::Messages(_)) || self.reported.contains(&read.claim) {
+            return;
+        }
+        let is_first = self.reported.is_empty();
+        self.reported.insert(read.claim.clone());
+        let (side, name) = (self.side.name(), read.part.type_name.as_deref().unwrap_or_default());
+        match &read.claim {
+            Claim::Position(position) => {
+                let doubt = if is_first {
+                    "; that is right if the registered file has the same messages in the same order"
+                } else {
+                    ""
+                };
+                note_directly(format_args!(
+                    "{side}s with {position} are read as {name}, from {} on{doubt}",
+                    place()
+                ));
+            }
+            _ => note_directly(format_args!(
+                "{side}s whose prefix names it are read as {name}, from {} on",
+                place()
+            )),
+        }
+    }
+
+    /// Most bytes are a valid message of some other type.
+    fn warn_of_differences(
+        &mut self,
+        FromFile { part, first_lacking, .. }: &FromFile,
+        place: impl Fn() -> String,
+    ) {
+        let name = part.type_name.as_deref().unwrap_or_default();
+        if let Some(field) = first_lacking
+            && !std::mem::replace(&mut self.has_warned_of_defaults, true)
+        {
+            warn_directly(format_args!(
+                "{} ends before the field {field} of {name}; such records get the defaults of the fields that they lack, which \
+                 is right if the schema has only grown at its end",
+                place()
+            ));
+        }
+        if self.has_warned_of_lack {
+            return;
+        }
+        let lack = if part.has_unknown_fields {
+            format!(
+                "fields that {name} does not declare; check '{}', or update the file",
+                self.side.message_flag()
+            )
+        } else if let Some(url) = &part.unknown_type {
+            let flag = self.side.schema_flag();
+            format!("an Any of the undefined type {url:?}; give '{flag}' a folder that has its file too")
+        } else {
+            return;
+        };
+        self.has_warned_of_lack = true;
+        warn_directly(format_args!("{} has {lack}", place()));
+    }
+}
+
+pub(super) fn place_of(topic: &str, record: &RecordRef<'_>) -> String {
+    let of_topic = if topic.is_empty() { String::new() } else { format!("{topic}: ") };
+    format!("{of_topic}offset {}", record.offset)
+}
+
+fn misfit(why: &str, side: Side) -> Undecodable {
+    Undecodable {
+        why: format!("the {}: {why}; check '{}'", side.name(), side.schema_flag()),
+        cause: Cause::File,
+    }
+}
+
+fn undecodable(error: &anyhow::Error, side: Side, prefixes: &Prefixes) -> Undecodable {
+    // If no prefix has chosen a message yet, probably none will, and a group must not pass the whole topic.
+    let is_hopeless = error.is::<Usage>() && prefixes.last_choice.is_none();
+    let cause = if is_hopeless || error.is::<BadFile>() {
+        Cause::Usage
+    } else if error.is::<Usage>() || error.is::<Unsupported>() {
+        Cause::File
+    } else {
+        return misfit(&in_one_line(error), side);
+    };
+    Undecodable { why: format!("the {}: {}", side.name(), in_one_line(error)), cause }
+}
