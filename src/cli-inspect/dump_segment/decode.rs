@@ -6,6 +6,7 @@ use std::borrow::Cow;
 use klamm_cli_base::internal_topics::{
     CoordinatorRecordError, coordinator_record, metadata_record, remote_log_record,
 };
+use klamm_cli_base::schemas::Number;
 use klamm_types::Offset;
 use serde_json::Value;
 
@@ -30,10 +31,7 @@ pub(super) enum DecoderClass {
     /// UTF-8, with replacement characters for invalid bytes.
     #[default]
     Text,
-    /// Four bytes, big-endian.
-    Integer,
-    /// Eight bytes, big-endian.
-    Long,
+    Number(Number),
     /// Hexadecimal digits.
     Hex,
 }
@@ -45,13 +43,11 @@ impl std::str::FromStr for DecoderClass {
         let short = name.rsplit('.').next().unwrap_or(name).to_ascii_lowercase();
         match short.trim_end_matches("decoder") {
             "string" => Ok(Self::Text),
-            "integer" => Ok(Self::Integer),
-            "long" => Ok(Self::Long),
             "hex" | "default" | "bytes" => Ok(Self::Hex),
-            _ => Err(
-                "klamm supports StringDecoder, IntegerDecoder, LongDecoder and hex; it loads no Java classes"
-                    .into(),
-            ),
+            stem => Number::named(stem).or(Number::named(name)).map(Self::Number).ok_or_else(|| {
+                let numbers = Number::ALL.map(Number::name).join(", ");
+                format!("klamm supports StringDecoder, IntegerDecoder, LongDecoder, hex and {numbers}; it loads no Java classes")
+            }),
         }
     }
 }
@@ -60,14 +56,11 @@ impl DecoderClass {
     fn show(self, bytes: &[u8]) -> Rendered<'_> {
         match self {
             Self::Text => Rendered::Text(java_text(bytes)),
-            Self::Integer => match bytes.try_into() {
-                Ok(four) => Rendered::text(i32::from_be_bytes(four).to_string()),
-                Err(_) => Rendered::text(format!("not an integer: {}", hex(bytes))),
-            },
-            Self::Long => match bytes.try_into() {
-                Ok(eight) => Rendered::text(i64::from_be_bytes(eight).to_string()),
-                Err(_) => Rendered::text(format!("not a long: {}", hex(bytes))),
-            },
+            Self::Number(number) => Rendered::text(match number.decode(bytes) {
+                Ok(printed) => printed.to_string(),
+                Err(_) if number == Number::Integer => format!("not an integer: {}", hex(bytes)),
+                Err(_) => format!("not a {}: {}", number.name(), hex(bytes)),
+            }),
             Self::Hex => Rendered::text(hex(bytes)),
         }
     }
@@ -149,8 +142,8 @@ mod tests {
     fn decoder_classes_are_known_by_kafkas_names_and_short_ones() {
         for (name, class) in [
             ("org.apache.kafka.tools.api.StringDecoder", DecoderClass::Text),
-            ("kafka.serializer.LongDecoder", DecoderClass::Long),
-            ("integer", DecoderClass::Integer),
+            ("kafka.serializer.LongDecoder", DecoderClass::Number(Number::Long)),
+            ("integer", DecoderClass::Number(Number::Integer)),
             ("hex", DecoderClass::Hex),
         ] {
             assert_eq!(name.parse(), Ok(class));

@@ -307,11 +307,11 @@ struct KafkaOptions {
     #[arg(long, value_name = "BYTES", hide_short_help = true)]
     max_message_size: Option<u64>,
 
-    /// The decoder for keys: StringDecoder, IntegerDecoder, LongDecoder or hex
+    /// The decoder for keys: StringDecoder, IntegerDecoder, LongDecoder, short, float, double or hex
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string", hide_short_help = true)]
     key_decoder_class: Option<DecoderClass>,
 
-    /// The decoder for values: StringDecoder, IntegerDecoder, LongDecoder or hex
+    /// The decoder for values: StringDecoder, IntegerDecoder, LongDecoder, short, float, double or hex
     #[arg(long, value_name = "CLASS", num_args = 0..=1, default_missing_value = "string", hide_short_help = true)]
     value_decoder_class: Option<DecoderClass>,
 

@@ -16,7 +16,7 @@ use klamm_cli_base::output::Output;
 use klamm_cli_base::partitions::parse_ranges;
 use klamm_cli_base::render::PatternFlags;
 use klamm_cli_base::render::View;
-use klamm_cli_base::schemas::RegistryArgs;
+use klamm_cli_base::schemas::{Number, RegistryArgs};
 use klamm_cli_base::selector::TopicSelector;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::Partitioner;
@@ -49,7 +49,7 @@ Examples:
   klamm get users --table -K '\\t'
   klamm get users alice --partitioner murmur2 --json
   klamm get orders '{\"id\":7}' --schema order.proto --key-schema order_key.proto
-  klamm get counters 000000000000002a --key-encoding hex -d /var/lib/kafka")]
+  klamm get counters 42 --key-encoding long --schema long -d /var/lib/kafka")]
 pub struct Args {
     /// The topic, or the partitions to search: users:0,2-4. With a pattern (users*, ^users), each topic is searched by itself
     #[arg(value_name = "TOPIC")]
@@ -80,7 +80,7 @@ pub struct Args {
     #[arg(long, value_name = "NAME", value_parser = Partitioner::NAMES)]
     partitioner: Option<String>,
 
-    /// How KEY is written
+    /// How KEY is written. With the name of one of Kafka's numbers, it is a number that is stored as that
     #[arg(long, value_name = "ENCODING", default_value = "text")]
     key_encoding: KeyEncoding,
 
@@ -109,6 +109,11 @@ pub(crate) enum KeyEncoding {
     Text,
     Hex,
     Base64,
+    Short,
+    Integer,
+    Long,
+    Float,
+    Double,
 }
 
 /// What to look for, and where.
@@ -228,6 +233,11 @@ fn decode_key(text: &[u8], encoding: KeyEncoding) -> Option<Vec<u8>> {
             unescape(&escapes.collect::<String>()).ok()
         }
         KeyEncoding::Hex => None,
+        KeyEncoding::Short => Number::Short.encode(text).ok(),
+        KeyEncoding::Integer => Number::Integer.encode(text).ok(),
+        KeyEncoding::Long => Number::Long.encode(text).ok(),
+        KeyEncoding::Float => Number::Float.encode(text).ok(),
+        KeyEncoding::Double => Number::Double.encode(text).ok(),
     }
 }
 

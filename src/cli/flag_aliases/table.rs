@@ -43,6 +43,7 @@ pub(super) enum Alias {
 /// Matches a positional argument of a command that takes none.
 pub(super) const FILE: &str = "FILE";
 
+const DESERIALIZERS: &str = "--key-deserializer --value-deserializer";
 const TRIM: Alias = Hint("'klamm offsets trim TOPIC=end' deletes the records of a topic");
 const AFTER_TOPIC: Alias = Hint("write them after the topic: orders:0,2-4");
 const COMPACT: Alias =
@@ -168,8 +169,11 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     (
         "consume",
         "-s --hex --base64",
-        Hint("'-f %v{hex}' and '-f %v{base64}' encode values, and '--schemas URL' decodes them"),
+        Hint(
+            "'-f %v{hex}' and '-f %v{base64}' encode values, and '--schemas URL', '--schema FILE' and '--schema long' decode them",
+        ),
     ),
+    ("tail", DESERIALIZERS, Collected),
     ("tail", "-k --key", BY_KEY),
     ("tail", "-H --header", BY_HEADER),
     ("tail", FIELDS, PRINT_FIELDS),
@@ -186,9 +190,11 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ),
     ("tail", "-g -G --group", Hint("'klamm consume TOPIC -g GROUP' reads in a group")),
     ("tail", "--verbose", Hint("'--color always' shows time, partition, offset and key in a pipe too")),
+    ("count", DESERIALIZERS, Collected),
     ("count", "-t --topic", Positional(0)),
     ("count", "-e --exit", Ignored),
     ("count", "-k --key", BY_KEY),
+    ("get", DESERIALIZERS, Collected),
     ("get", "-t --topic", Positional(0)),
     ("get", "-k --key", Positional(1)),
     ("get", "--partition", Flag("--partitions")),
@@ -201,7 +207,7 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
     ("produce", "--request-timeout-ms", Template("-Xrequest.timeout.ms={}")),
     ("produce", "--sync", Ignored),
     ("produce", "--message-send-max-retries", Hint("'--timeout TIME' sets how long klamm retries")),
-    ("produce", "--property --reader-property", Collected),
+    ("produce", "--property --reader-property --key-serializer --value-serializer", Collected),
     (
         "produce",
         "--line-reader",

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use klamm_cli_base::schemas::{Number, Side};
+
 use super::Given;
 
 /// The properties that select a field, in the order in which Kafka prints the fields.
@@ -34,19 +36,14 @@ impl<'a> Properties<'a> {
         let known = || FIELDS.iter().map(|(key, _)| *key).chain(OTHER_PROPERTIES);
         let mut properties = BTreeMap::new();
         for (flag, text) in given {
-            let (key, value) = match flag.as_str() {
-                "--formatter" => continue,
-                "--key-deserializer" | "--value-deserializer" => (flag.as_str(), text.as_str()),
-                _ => text.split_once('=').unwrap_or((text, "")),
-            };
-            if key.ends_with("deserializer") {
-                if class_name(value) != "StringDeserializer" {
-                    return Err(format!(
-                        "'{key}' supports only StringDeserializer: '-f %v{{hex}}' prints bytes, and '--schemas URL' \
-                         decodes Avro, Protobuf and JSON Schema"
-                    ));
-                }
-            } else if known().any(|known| known == key) {
+            if flag == "--formatter" {
+                continue;
+            }
+            let (key, value) = property(flag, text);
+            if key.ends_with("serializer") {
+                continue;
+            }
+            if known().any(|known| known == key) {
                 properties.insert(key, value);
             } else if !value.eq_ignore_ascii_case("false") {
                 return Err(match klamm_config::nearest(key, known()) {
@@ -72,8 +69,47 @@ impl<'a> Properties<'a> {
     }
 }
 
-/// The flags of `klamm consume`.
+/// A flag for a class counts as a property of its own name.
+fn property<'a>(flag: &'a str, text: &'a str) -> (&'a str, &'a str) {
+    if flag.ends_with("serializer") { (flag, text) } else { text.split_once('=').unwrap_or((text, "")) }
+}
+
+/// The flags for the classes of keys and values. `role` is "Serializer" or "Deserializer".
+fn classes(given: &[Given], role: &str) -> Result<Vec<String>, String> {
+    let mut numbers = [None; 2];
+    for (key, class) in given.iter().map(|(flag, text)| property(flag, text)) {
+        // Each tool ignores the classes of the other.
+        let Some(name) = key.strip_suffix(&role.to_lowercase()).filter(|name| name.ends_with(['-', '.']))
+        else {
+            continue;
+        };
+        let Some(side) = Side::BOTH.into_iter().find(|side| side.name() == name.trim_matches(['-', '.']))
+        else {
+            if class_name(class).starts_with("String") {
+                continue;
+            }
+            return Err(format!("'{key}' supports only String{role}: '-f FORMAT' can encode any field"));
+        };
+        let number = Number::named(class);
+        if number.is_none() && class_name(class).strip_suffix(role) != Some("String") {
+            return Err(format!(
+                "'{key}' supports only String{role}, and those of Short, Integer, Long, Float and Double: '-f %v{{hex}}' \
+                 is for bytes, and '{}' and '--schemas URL' are for Avro, Protobuf and JSON Schema",
+                side.schema_flag()
+            ));
+        }
+        numbers[side as usize] = number;
+    }
+    let flag = |side: Side| Some(format!("{}={}", side.schema_flag(), numbers[side as usize]?.name()));
+    Ok(Side::BOTH.into_iter().filter_map(flag).collect())
+}
+
+/// The flags of `klamm consume` and the other commands that read.
 pub(super) fn formatter(given: &[Given]) -> Result<Vec<String>, String> {
+    Ok([classes(given, "Deserializer")?, format(given)?].concat())
+}
+
+fn format(given: &[Given]) -> Result<Vec<String>, String> {
     const ADVICE: &str = "'-f FORMAT' prints any field, and '--schemas URL' decodes with a schema registry";
     let properties = Properties::parse(given, ADVICE)?;
     match given.iter().rfind(|(flag, _)| flag == "--formatter").map(|(_, class)| class_name(class)) {
@@ -106,7 +142,9 @@ pub(super) fn reader(given: &[Given]) -> Result<Vec<String>, String> {
                           whole records, and '-X KEY=VALUE' sets a client property";
     let properties = Properties::parse(given, ADVICE)?;
     let delimiter = || format!("--key-delimiter={}", properties.literal("key.separator", "\t"));
-    Ok(Vec::from_iter(properties.is_true("parse.key").then(delimiter)))
+    let mut flags = classes(given, "Serializer")?;
+    flags.extend(properties.is_true("parse.key").then(delimiter));
+    Ok(flags)
 }
 
 /// Without its package and outer class, which differ between releases.

@@ -30,7 +30,7 @@ impl Equivalent {
 pub(super) fn translate(path: &str, given: &[Given]) -> Result<Equivalent, String> {
     match path {
         _ if given.is_empty() => Ok(Equivalent::default()),
-        "consume" => console::formatter(given).map(Equivalent::of_flags),
+        "consume" | "tail" | "get" | "count" => console::formatter(given).map(Equivalent::of_flags),
         "produce" => console::reader(given).map(Equivalent::of_flags),
         "configs get" | "configs set" | "configs unset" => configs::translate(path, given),
         "topics list" | "topics describe" | "topics alter" => {
