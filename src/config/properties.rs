@@ -4,7 +4,6 @@
 //! and otherwise escapes the next character; `\uXXXX`, `\t`, `\n`, `\r` and `\f` are supported. Lines end with `\n`,
 //! `\r` or both.
 
-use std::iter::Peekable;
 use std::str::Chars;
 
 pub use super::error::shortened;
@@ -25,20 +24,37 @@ pub fn parse_bytes(bytes: &[u8]) -> Result<(Pairs, Option<Warning>), ConfigError
 }
 
 pub fn parse(text: &str) -> Result<Pairs, ConfigError> {
-    let mut pairs = Vec::new();
-    let mut lines = LogicalLines::of(text);
-    while let Some((number, line)) = lines.next_line() {
-        let syntax = |why: String| ConfigError::Syntax { line: number, why };
-        pairs.push(split_pair(&line).map_err(syntax)?);
+    parse_written(text).iter().map(Written::unescaped).collect()
+}
+
+/// A key and its value that still have their backslashes.
+pub struct Written {
+    pub line: usize,
+    pub key: String,
+    pub value: String,
+}
+
+impl Written {
+    pub fn unescaped(&self) -> Result<(String, String), ConfigError> {
+        let plain = |text| unescape(text).map_err(|why| ConfigError::Syntax { line: self.line, why });
+        Ok((plain(&self.key)?, plain(&self.value)?))
     }
-    Ok(pairs)
+}
+
+pub fn parse_written(text: &str) -> Vec<Written> {
+    let mut written = Vec::new();
+    let mut lines = LogicalLines::of(text);
+    while let Some((line, pair)) = lines.next_line() {
+        let (key, value) = split_pair(&pair);
+        written.push(Written { line, key: key.to_owned(), value: value.to_owned() });
+    }
+    written
 }
 
 /// The number of the line whose value of `key` applies.
 pub fn line_of(text: &str, key: &str) -> Option<usize> {
-    let mut lines = LogicalLines::of(text);
-    let has_key = |(_, line): &(usize, String)| split_pair(line).is_ok_and(|(name, _)| name == key);
-    std::iter::from_fn(|| lines.next_line()).filter(has_key).last().map(|(number, _)| number)
+    let has_key = |written: &&Written| written.unescaped().is_ok_and(|(name, _)| name == key);
+    parse_written(text).iter().rfind(has_key).map(|written| written.line)
 }
 
 /// Parses the text after a key's `=`, given on its own. Unlike in a file, a line break without a backslash does not end it.
@@ -51,7 +67,7 @@ pub fn parse_value(text: &str) -> Result<String, String> {
         is_continued = ends_with_continuation(content);
         joined.push_str(if is_continued { &content[..content.len() - 1] } else { line });
     }
-    unescape(&mut joined.chars().peekable(), |_| false)
+    unescape(&joined)
 }
 
 /// Escapes a value as ASCII, because Java does not read the file as UTF-8.
@@ -122,26 +138,28 @@ fn ends_with_continuation(line: &str) -> bool {
     line.bytes().rev().take_while(|&b| b == b'\\').count() % 2 == 1
 }
 
-fn split_pair(line: &str) -> Result<(String, String), String> {
-    let mut chars = line.chars().peekable();
-    let key = unescape(&mut chars, |c| is_blank(c) || matches!(c, '=' | ':'))?;
-    while chars.next_if(|&c| is_blank(c)).is_some() {}
-    if chars.next_if(|&c| matches!(c, '=' | ':')).is_some() {
-        while chars.next_if(|&c| is_blank(c)).is_some() {}
-    }
-    let value = unescape(&mut chars, |_| false)?;
-    Ok((key, value))
+fn split_pair(line: &str) -> (&str, &str) {
+    let mut is_escaped = false;
+    let ends_key = |c: char| {
+        let ends = !is_escaped && (is_blank(c) || matches!(c, '=' | ':'));
+        is_escaped = !is_escaped && c == '\\';
+        ends
+    };
+    let (key, rest) = line.split_at(line.find(ends_key).unwrap_or(line.len()));
+    let rest = rest.trim_start_matches(is_blank);
+    (key, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(is_blank))
 }
 
-fn unescape(chars: &mut Peekable<Chars<'_>>, ends: impl Fn(char) -> bool) -> Result<String, String> {
+fn unescape(written: &str) -> Result<String, String> {
+    let mut chars = written.chars();
     let mut text = String::new();
     // Java's escapes are UTF-16 units: a pair of them may make one character.
     let mut units: Vec<u16> = Vec::new();
-    while let Some(c) = chars.next_if(|&c| !ends(c)) {
+    while let Some(c) = chars.next() {
         let plain = match c {
             '\\' => match chars.next() {
                 Some('u') => {
-                    units.push(unicode_escape(chars)?);
+                    units.push(unicode_escape(&mut chars)?);
                     continue;
                 }
                 Some('t') => '\t',
@@ -160,7 +178,7 @@ fn unescape(chars: &mut Peekable<Chars<'_>>, ends: impl Fn(char) -> bool) -> Res
     Ok(text)
 }
 
-fn unicode_escape(chars: &mut Peekable<Chars<'_>>) -> Result<u16, String> {
+fn unicode_escape(chars: &mut Chars<'_>) -> Result<u16, String> {
     let digits: String = chars.by_ref().take(4).collect();
     match u16::from_str_radix(&digits, 16) {
         Ok(unit) if digits.len() == 4 => Ok(unit),
