@@ -346,12 +346,24 @@ impl Query {
     /// Like [`Self::compile`], for values that are `lines`. Fails if the query names a field that they never have.
     pub fn compile_for(text: &str, lines: Option<&LineFormat>) -> Result<Self, String> {
         let query = Self { lines: lines.cloned(), ..Self::compile(text)? };
-        if let Some((format, known)) = lines.and_then(|format| Some((format, format.field_names()?)))
-            && let Some(name) = query.required_names.iter().find(|name| !known.contains(&name.as_str()))
+        if let Some(format) = lines
+            && let Some(lack) = query.lack_in(format)
         {
-            return Err(format!("'{format}' has no field {name}; it has {}", known.join(", ")));
+            return Err(format!("'{format}' {lack}"));
         }
         Ok(query)
+    }
+
+    /// The end of a sentence about `format`, if the query names a field that its lines never have.
+    pub fn lack_in(&self, format: &LineFormat) -> Option<String> {
+        let known = format.field_names()?;
+        let name = self.required_names.iter().find(|name| !known.contains(&name.as_str()))?;
+        Some(format!("has no field {name}; it has {}", known.join(", ")))
+    }
+
+    #[inline]
+    fn lines_of<'a>(&'a self, origin: &Origin<'a>) -> Option<&'a LineFormat> {
+        self.lines.as_ref().or(origin.lines)
     }
 
     /// Makes [`Self::each`] keep the bytes that are not UTF-8 instead of replacing them, for results that are compared.
@@ -369,11 +381,12 @@ impl Query {
     #[inline]
     fn on_json<T>(
         &self,
+        lines: Option<&LineFormat>,
         value: &[u8],
         context: TimeContext,
         work: impl FnOnce(&[u8]) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
-        let Some(format) = &self.lines else { return work(value) };
+        let Some(format) = lines else { return work(value) };
         BUFFER.with_borrow_mut(|json| {
             json.clear();
             let write = if self.keeps_bytes { LineFormat::write_exact_json } else { LineFormat::write_json };
@@ -461,12 +474,13 @@ impl Query {
             return self.test_json(b"{}", tested);
         }
         let variables = |variable| tested.variable(variable);
-        if let (Some(with_numbers), None) = (with_numbers, &self.lines) {
+        let lines = self.lines_of(&tested.origin);
+        if let (Some(with_numbers), None) = (with_numbers, lines) {
             let (outcome, mixing) =
                 self.run_either(with_numbers, value, variables, outcome, |it| *it == Outcome::Failed)?;
             return Ok(Verdict { outcome, misorder: mixing.misorder });
         }
-        self.on_json(value, record.timestamp_ms.into(), |json| self.test_json(json, tested))
+        self.on_json(lines, value, record.timestamp_ms.into(), |json| self.test_json(json, tested))
     }
 
     fn reads_only_variables(&self) -> bool {
@@ -492,7 +506,8 @@ impl Query {
         if self.reads_only_variables() {
             return run(b"{}").ok()?.0;
         }
-        self.on_json(tested.record.value?, tested.record.timestamp_ms.into(), run).ok()?.0
+        let lines = self.lines_of(&tested.origin);
+        self.on_json(lines, tested.record.value?, tested.record.timestamp_ms.into(), run).ok()?.0
     }
 
     /// The first result: a string as it is, anything else as JSON. `None` if there is none, or if `value` is not JSON.
@@ -500,15 +515,16 @@ impl Query {
     /// A [`Misorder`] counts as an error. There is no record yet, so all variables are null.
     pub fn find(&self, value: Option<&[u8]>, context: impl Into<TimeContext>) -> Result<Found, QueryError> {
         let Some(value) = value else { return Ok(Ok(None)) };
-        self.on_json(value, context.into(), |json| self.find_unless_null(json, None))
+        self.on_json(self.lines.as_ref(), value, context.into(), |json| self.find_unless_null(json, None))
     }
 
     /// Like [`Self::find`], in the value of `input`, whose record the variables describe.
     pub fn find_in_record(&self, input: &Input<'_>) -> Result<Found, QueryError> {
         let Some(value) = input.value else { return Ok(Ok(None)) };
         let Some(with_numbers) = input.with_numbers else {
-            return self
-                .on_json(value, input.timestamp_ms.into(), |json| self.find_unless_null(json, Some(input)));
+            return self.on_json(self.lines.as_ref(), value, input.timestamp_ms.into(), |json| {
+                self.find_unless_null(json, Some(input))
+            });
         };
         let variables = |variable| input.variable(variable, false);
         match self.run_either(with_numbers, value, variables, first_text, Result::is_err)? {

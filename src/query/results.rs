@@ -5,7 +5,8 @@ use klamm_record::HeaderRef;
 
 use crate::fast_path::{FastPath, Scalar};
 use crate::{
-    BUFFER, Misorder, Mixing, Origin, Outcome, Printed, Query, QueryError, Results, message, outcome, print,
+    BUFFER, LineFormat, Misorder, Mixing, Origin, Outcome, Printed, Query, QueryError, Results, message,
+    outcome, print,
 };
 
 /// What a query sees of a record: its value, and the rest through variables.
@@ -82,9 +83,10 @@ impl Query {
             each(Printed::Json(itoa::Buffer::new().format(number).as_bytes()));
             return Ok(Ok(None));
         }
+        let lines = self.lines_of(&input.origin);
         match input.value.filter(|_| self.reads_value()) {
-            Some(line) if self.field_of(line, input.timestamp_ms, &mut each) => Ok(Ok(None)),
-            Some(value) if let (Some(with_numbers), None) = (input.with_numbers, &self.lines) => {
+            Some(line) if self.field_of(lines, line, input.timestamp_ms, &mut each) => Ok(Ok(None)),
+            Some(value) if let (Some(with_numbers), None) = (input.with_numbers, lines) => {
                 let variables = |variable| input.variable(variable, self.keeps_bytes);
                 let (collected, mixing) =
                     self.run_either(with_numbers, value, variables, self.collector(), |it| {
@@ -92,17 +94,23 @@ impl Query {
                     })?;
                 Ok(collected.pass_on(mixing, &mut each))
             }
-            Some(value) => {
-                self.on_json(value, input.timestamp_ms.into(), |json| self.each_of(json, input, &mut each))
-            }
+            Some(value) => self.on_json(lines, value, input.timestamp_ms.into(), |json| {
+                self.each_of(json, input, &mut each)
+            }),
             None => self.each_of(b"null", input, &mut each),
         }
     }
 
     /// The short way for a query that is just one field of a line. Returns false if the general way is needed.
     #[inline]
-    fn field_of(&self, line: &[u8], now_ms: i64, each: &mut impl FnMut(Printed<'_>)) -> bool {
-        let Some(format) = &self.lines else { return false };
+    fn field_of(
+        &self,
+        lines: Option<&LineFormat>,
+        line: &[u8],
+        now_ms: i64,
+        each: &mut impl FnMut(Printed<'_>),
+    ) -> bool {
+        let Some(format) = lines else { return false };
         let Some(name) = self.fast_path.as_deref().and_then(FastPath::only_member) else { return false };
         BUFFER.with_borrow_mut(|json| {
             format.write_field(line, now_ms.into(), name, json)
@@ -165,7 +173,7 @@ mod tests {
             value,
             with_numbers: None,
             headers: &[],
-            origin: Origin { stored_bytes: 40, producer_id: None, value_type: Some("shop.Order") },
+            origin: Origin { stored_bytes: 40, value_type: Some("shop.Order"), ..Origin::default() },
         };
         let mut lines = Vec::new();
         let each = |result: Printed<'_>| lines.push(String::from_utf8_lossy(result.bytes()).into_owned());

@@ -5,7 +5,7 @@ use klamm_record::{BatchBuilder, BatchRef, Compression, DecompressionLimits, Hea
 use super::*;
 
 pub(crate) fn tested<'a>(record: &'a RecordRef<'a>) -> Tested<'a> {
-    let origin = Origin { stored_bytes: 100, producer_id: Some(7), value_type: None };
+    let origin = Origin { stored_bytes: 100, producer_id: Some(7), ..Origin::default() };
     Tested { topic: "orders", partition: 0, record, origin }
 }
 

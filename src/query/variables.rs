@@ -2,7 +2,7 @@
 
 use jaq_json::Val;
 
-use crate::Input;
+use crate::{Input, LineFormat};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Variable {
@@ -38,6 +38,8 @@ pub struct Origin<'a> {
     pub producer_id: Option<i64>,
     /// The full name of the Protobuf message or Avro type that the value was decoded as.
     pub value_type: Option<&'a str>,
+    /// The format of the topic's lines, for a query that has none of its own.
+    pub lines: Option<&'a LineFormat>,
 }
 
 /// Whether there is a variable of this name, which is given without its `$`.

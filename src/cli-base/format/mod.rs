@@ -114,6 +114,7 @@ pub(crate) fn origin(batch: &BatchHeader, record: &RecordRef<'_>) -> Origin<'sta
         stored_bytes: length(record.key) + length(record.value),
         producer_id: Some(batch.producer_id.0).filter(|id| *id >= 0),
         value_type: None,
+        lines: None,
     }
 }
 

@@ -37,7 +37,11 @@ impl<'a> LogRecord<'a> {
 
     #[inline]
     pub fn origin(self, decoded: &'a Decoded) -> Origin<'a> {
-        Origin { value_type: decoded.value_type.as_deref(), ..origin(self.batch, self.record) }
+        Origin {
+            value_type: decoded.value_type.as_deref(),
+            lines: decoded.lines.as_deref(),
+            ..origin(self.batch, self.record)
+        }
     }
 
     /// The record with the parts of `decoded` in place of its own.

@@ -148,7 +148,7 @@ impl CsvTable {
         let mut json: &[u8] = b"{}";
         if !self.is_chosen || !self.by_name.is_empty() {
             let Some(value) = input.value else { return Ok(None) };
-            json = match &self.lines {
+            json = match self.lines.as_ref().or(input.origin.lines) {
                 None => input.with_numbers.unwrap_or(value),
                 Some(format) if format.write_json(value, input.timestamp_ms.into(), None, &mut of_line) => {
                     &of_line

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use klamm_query::LineFormat;
 use klamm_record::RecordRef;
 use klamm_schemas::exact::Json;
 use klamm_schemas::prefix::SchemaId;
@@ -21,6 +22,8 @@ pub struct Decoded {
     pub schemas: [Option<DecodedBy>; 2],
     /// The full name of the value's Protobuf message or Avro type, for `$type`.
     pub value_type: Option<Arc<str>>,
+    /// How the value is read, if its topic's format says that it is a line of text.
+    pub lines: Option<Arc<LineFormat>>,
     /// Whether the key has a schema ID, does not fit that schema, and is kept as bytes.
     pub has_misfit_key: bool,
     /// Whether it has fields or an `Any` that its schema does not define.
@@ -53,6 +56,7 @@ impl Decoded {
         value: None,
         schemas: [None, None],
         value_type: None,
+        lines: None,
         has_misfit_key: false,
         is_incomplete: false,
         compared: None,

@@ -1,6 +1,6 @@
 //! What the queries of a command need from the decoding of records.
 
-use klamm_query::Query;
+use klamm_query::{LineFormat, Query};
 use klamm_schemas::protobuf::record::Message;
 
 use super::side::Side;
@@ -11,6 +11,7 @@ pub struct Queries {
     paths: [Vec<Vec<Option<String>>>; 2],
     /// For each side, whether it is printed or counted by way of a query.
     has_output: [bool; 2],
+    of_values: Vec<Query>,
 }
 
 impl Queries {
@@ -31,6 +32,9 @@ impl Queries {
     }
 
     fn add_paths(&mut self, query: &Query, input: Side) {
+        if input == Side::Value {
+            self.of_values.push(query.clone());
+        }
         for path in query.field_paths() {
             let side = if path.is_in_key { Side::Key } else { input };
             self.paths[side as usize].push(path.steps.clone());
@@ -39,6 +43,11 @@ impl Queries {
 
     pub(super) fn has_output(&self, side: Side) -> bool {
         self.has_output[side as usize]
+    }
+
+    /// See [`Query::lack_in`].
+    pub(super) fn lack_in(&self, format: &LineFormat) -> Option<String> {
+        self.of_values.iter().find_map(|query| query.lack_in(format))
     }
 
     /// Says so if a query calls a field of `message` by a name that no decoded record has.
