@@ -43,6 +43,9 @@ GET /subjects?deleted=true"#,
 
 fuzz_target!(init: klamm_fuzz::write_texts("registry", &SEEDS), |data: &[u8]| {
     let _ = (prefix::split(data), prefix::split_indexes(data));
+    for before in [prefix::Before::Avro, prefix::Before::Protobuf, prefix::Before::ExactProtobuf] {
+        assert!(prefix::readings(before, data).all(|reading| data.ends_with(reading.data)));
+    }
     let Some(Ok(text)) = data.get(1..).map(str::from_utf8) else { return };
     let mut state = State::default();
     for line in text.lines() {
