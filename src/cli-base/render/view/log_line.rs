@@ -6,6 +6,8 @@
 //!     main.main
 //! ```
 
+use std::borrow::Cow;
+
 use klamm_json::scan;
 use klamm_query::times::TimeParser;
 use klamm_query::{DEPTH_MAX, LineFormat};
@@ -119,17 +121,15 @@ impl LogLine<'_> {
             [b'[', elements @ ..] if role == Role::Trace && scan::skip_space(elements) != b"]" => {
                 self.write_frames(value);
             }
-            _ => {
-                let text = string_text(value);
-                match text.as_deref() {
-                    Some(text) if !first_line(text).1.is_empty() => {
-                        self.write_heading();
-                        write_lines(text, INNER_CONTINUATION, self.painter, &mut self.buffers.below);
-                    }
-                    text if is_routine => self.write_routine(text, value),
-                    text => self.write_pair(text, value, out),
+            _ => match string_text(value) {
+                // A line break is an escape, so its text is never borrowed.
+                Some(Cow::Owned(text)) if !first_line(&text).1.is_empty() => {
+                    self.write_heading();
+                    write_lines(&text, INNER_CONTINUATION, self.painter, &mut self.buffers.below);
                 }
-            }
+                text if is_routine => self.write_routine(text.as_deref(), value),
+                text => self.write_pair(text.as_deref(), value, out),
+            },
         }
     }
 

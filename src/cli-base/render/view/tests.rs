@@ -1,3 +1,5 @@
+//! What the view shows of records, and of the lines of logs.
+
 use jiff::tz::{TimeZone, offset};
 use klamm_types::ManualClock;
 use proptest::prelude::*;
