@@ -8,10 +8,10 @@ use klamm_net::outgoing::Connection;
 use klamm_protocol::messages::metadata_request::MetadataRequest;
 use klamm_protocol::messages::metadata_response::MetadataResponse;
 use klamm_types::{BrokerId, TopicPartition, random, task};
+use tokio::task::JoinSet;
 
 use super::{Channel, Cluster};
 use crate::address::Bootstrap;
-use crate::admin::concurrently;
 use crate::metadata::{ClusterMetadata, Topics};
 
 /// The time between comparisons, unless `metadata.max.age.ms` is shorter.
@@ -69,8 +69,11 @@ impl Cluster {
         if brokers.len() < 2 {
             return true;
         }
-        let asked = concurrently(brokers, |broker| self.clone().leader_epoch_at(broker, partition.clone()));
-        let known: Vec<i32> = asked.await.into_iter().flatten().collect();
+        let mut asked = JoinSet::new();
+        for broker in brokers {
+            asked.spawn(self.clone().leader_epoch_at(broker, partition.clone()));
+        }
+        let known: Vec<i32> = asked.join_all().await.into_iter().flatten().collect();
         if known.len() >= 2 && known.iter().all(|&known| known <= leader_epoch) {
             return true;
         }
