@@ -11,7 +11,7 @@ use super::header::{
     BATCH_HEADER_SIZE, BatchHeader, CONTROL_BIT, DELETE_HORIZON_BIT, LOG_APPEND_TIME_BIT, LOG_OVERHEAD,
     NO_SEQUENCE, NO_TIMESTAMP, TRANSACTIONAL_BIT, TimestampType, seal,
 };
-use super::reader::HeaderRef;
+use super::reader::{HeaderRef, Headers};
 use super::varint::{put_varlong, varlong_size};
 
 /// The producer fields of a batch.
@@ -180,8 +180,7 @@ impl BatchBuilder {
         put_nullable(out, value);
         put_varlong(out, header_count as i64);
         for header in headers {
-            put_nullable(out, Some(header.key));
-            put_nullable(out, header.value);
+            put_header(out, header);
         }
         self.max_timestamp_ms = self.max_timestamp_ms.max(timestamp_ms);
         self.last_offset_delta = offset_delta;
@@ -323,6 +322,24 @@ impl BatchBuilder {
 #[inline]
 fn nullable_size(bytes: Option<&[u8]>) -> usize {
     bytes.map_or(1, |bytes| varlong_size(bytes.len() as i64) + bytes.len())
+}
+
+impl<'a> Headers<'a> {
+    /// The headers of a record that is in no batch yet. They replace the content of `buffer`.
+    #[inline]
+    pub fn encode(headers: &[HeaderRef<'_>], buffer: &'a mut Vec<u8>) -> Self {
+        buffer.clear();
+        for header in headers {
+            put_header(buffer, *header);
+        }
+        Self { count: headers.len(), bytes: buffer }
+    }
+}
+
+#[inline]
+fn put_header(out: &mut Vec<u8>, header: HeaderRef<'_>) {
+    put_nullable(out, Some(header.key));
+    put_nullable(out, header.value);
 }
 
 #[inline]
