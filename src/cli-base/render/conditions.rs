@@ -146,17 +146,56 @@ impl Conditions {
                 Err(QueryError::Misfit) => self.skipped.add_misfit(topic, partition, record.offset.0),
                 Err(error) => return Err(error),
             }
-            if !self.is_explained.load(Ordering::Relaxed) {
-                for form in with_numbers.iter().chain([&printed]) {
-                    self.diagnoses.iter().for_each(|diagnosis| diagnosis.observe(form));
-                }
+            for form in with_numbers.iter().chain([&printed]) {
+                self.note_rejected(form);
             }
             return Ok(false);
         }
+        self.note_selected();
+        Ok(true)
+    }
+
+    /// Like [`Self::holds`], for a caller that does its own reporting. A value that a condition cannot read is an error only if no
+    /// other condition rejects it.
+    #[inline]
+    pub fn test(&self, tested: &Tested<'_>) -> Result<Verdict, QueryError> {
+        let mut misorder = None;
+        let mut unreadable = None;
+        for query in &self.queries {
+            let verdict = match query.test(tested, None) {
+                Err(error @ (QueryError::NotJson | QueryError::Misfit)) => {
+                    unreadable = Some(error);
+                    continue;
+                }
+                verdict => verdict?,
+            };
+            misorder = misorder.or(verdict.misorder);
+            if verdict.outcome == Outcome::Rejected {
+                self.note_rejected(tested.record);
+            }
+            if verdict.outcome != Outcome::Selected {
+                return Ok(Verdict { misorder, ..verdict });
+            }
+        }
+        if let Some(error) = unreadable {
+            return Err(error);
+        }
+        self.note_selected();
+        Ok(Verdict { outcome: Outcome::Selected, misorder })
+    }
+
+    #[inline]
+    fn note_rejected(&self, record: &RecordRef<'_>) {
+        if !self.is_explained.load(Ordering::Relaxed) {
+            self.diagnoses.iter().for_each(|diagnosis| diagnosis.observe(record));
+        }
+    }
+
+    #[inline]
+    fn note_selected(&self) {
         if !self.is_explained.load(Ordering::Relaxed) {
             self.is_explained.store(true, Ordering::Relaxed);
         }
-        Ok(true)
     }
 
     /// Warns once if no record has been selected, and a condition does not fit the records.

@@ -54,6 +54,12 @@ impl Selection {
             .or_else(|| required::pattern(self.patterns(|field| matches!(field, Field::Value))))
     }
 
+    /// What the value of every selected record contains.
+    pub fn required_in_value(&self) -> Option<Required> {
+        let patterns = || self.patterns(|field| matches!(field, Field::Value));
+        required::bytes(patterns()).or_else(|| required::pattern(patterns()))
+    }
+
     /// Highlights what the filters find.
     pub fn highlighter(&self) -> Highlighter {
         Highlighter {
@@ -86,11 +92,16 @@ impl Selection {
         self.filters.iter().any(|filter| reads_key(filter) && !filter.holds(topic, &decoded.over(record)))
     }
 
+    /// Whether all filters hold, whatever the conditions say.
+    #[inline]
+    pub fn matches_filters(&self, topic: &str, record: &RecordRef<'_>) -> bool {
+        self.filters.iter().all(|filter| filter.holds(topic, record))
+    }
+
     /// Whether all filters and conditions hold.
     pub fn has_content(&mut self, in_log: LogRecord<'_>, decoded: &Decoded) -> Result<bool, QueryError> {
         let LogRecord { topic, record, .. } = in_log;
-        Ok(self.filters.iter().all(|filter| filter.holds(topic, &decoded.over(record)))
-            && self.conditions.holds(in_log, decoded)?)
+        Ok(self.matches_filters(topic, &decoded.over(record)) && self.conditions.holds(in_log, decoded)?)
     }
 
     /// Like [`Self::has_content`], but a pattern may also match the bytes as they are stored, which a schema escapes or encodes.

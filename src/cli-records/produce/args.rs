@@ -12,6 +12,7 @@ use klamm_cli_base::durations::parse_duration;
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::format::JSON;
 use klamm_cli_base::lines::LineFlags;
+use klamm_cli_base::render::PatternFlags;
 use klamm_cli_base::schemas::RegistryArgs;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_client::Partitioner;
@@ -36,6 +37,11 @@ const LINE_FORMATS: [&str; 4] = ["delimiter", "key_delimiter", "format", "record
 /// they store how far each file was sent, so that each line arrives once, through rotation and restarts.
 #[derive(Debug, clap::Args)]
 #[command(group(ArgGroup::new("shipping").multiple(true)), group(ArgGroup::new("transactional").multiple(true)))]
+#[command(
+    mut_arg("ignore_case", |arg| arg.hide_short_help(true)),
+    mut_arg("invert_match", |arg| arg.hide_short_help(true)),
+    mut_arg("fixed_strings", |arg| arg.hide_short_help(true))
+)]
 #[command(after_help = "\
 By default each line, even an empty one, is the value of one record. Lines, CSV and JSON may be compressed with gzip or zstd.
 Format strings (-f) are the same as for 'klamm consume -f', so the output of one is valid input for the other.
@@ -62,6 +68,7 @@ Examples:
   klamm produce orders orders.txt --audit audit
   klamm produce orders monday.txt --transactional-id import       # commit the whole file or nothing
   klamm produce logs --resume app.log --record-start '^[0-9]{4}-'
+  klamm produce logs --follow app.log -o end --where '.level != \"debug\"' --jq 'del(.password)'
   klamm produce logs --resume app.log --dry-run                   # where is my line?
   klamm produce orders orders.jsonl --schema orders-value
   echo 42 | klamm produce reminders --delay 10m                   # for 'klamm work'
@@ -135,7 +142,7 @@ pub struct Args {
 
     /// Decompress gzip and zstd with any -D or -f. Lines, CSV and JSON need no flag for that. Uncompressed input is read as
     /// it is
-    #[arg(long, help_heading = INPUT)]
+    #[arg(long, hide_short_help = true, help_heading = INPUT)]
     pub(super) decompress: bool,
 
     /// Split compressed input into lines as it is
@@ -153,6 +160,25 @@ pub struct Args {
           help_heading = INPUT)]
     pub(super) drain: Option<Duration>,
 
+    /// Only lines that match a regular expression. Its form is [!][k:|v:|hk:|hv:|h:NAME=|t:]PATTERN, as in 'klamm consume';
+    /// ! selects the lines that do not match. If repeated, all patterns must match
+    #[arg(long, value_name = "PATTERN", help_heading = INPUT)]
+    pub(super) grep: Vec<String>,
+
+    #[command(flatten, next_help_heading = INPUT)]
+    pub(super) patterns: PatternFlags,
+
+    /// Only lines that satisfy a jq condition. An example is .level != "debug". A line that is not JSON, or does not fit
+    /// --parse, is kept. If repeated, all conditions must be true
+    #[arg(long = "where", value_name = "CONDITION", help_heading = INPUT)]
+    pub(super) conditions: Vec<String>,
+
+    /// Send a jq program's results for each line. Each is one record: a string without its quotes, anything else as
+    /// compact JSON. A line on which the program fails is reported by its number, and is neither sent nor shown. --key-field
+    /// reads the result, and --timestamp-field reads the result, or else the line
+    #[arg(long, value_name = "PROGRAM", allow_hyphen_values = true, help_heading = INPUT)]
+    pub(super) jq: Option<String>,
+
     /// Stop after N records
     #[arg(short = 'c', long, value_name = "N", help_heading = INPUT)]
     pub(super) count: Option<u64>,
@@ -168,7 +194,11 @@ pub struct Args {
           help_heading = FILES)]
     pub(super) follow: bool,
 
-    /// Forget the positions in these files. They are then sent from their beginnings, as in a first run
+    /// Where the first run begins in the files that exist. Later runs continue from there, and send new files whole
+    #[arg(short, long, value_name = "WHERE", requires = "shipping", hide_short_help = true, help_heading = FILES)]
+    pub(super) offset: Option<FirstOffset>,
+
+    /// Forget the positions in these files. They are then sent as in a first run
     #[arg(long, requires = "shipping", hide_short_help = true, help_heading = FILES)]
     pub(super) start_over: bool,
 
@@ -236,7 +266,7 @@ pub struct Args {
 
     /// Encode JSON values by a schema file or a registry's subject. A file is a .proto or .avsc file, a folder of them or a
     /// descriptor set, and its records get no schema ID. Beside a registry, its path must begin with ./, ../ or /. A subject means
-    /// its latest version; SUBJECT:N selects version N
+    /// its latest version; SUBJECT:N selects version N. short, integer, long, float or double writes Kafka's numbers
     #[arg(long, value_name = "FILE|SUBJECT", help_heading = RECORDS)]
     pub(super) schema: Option<String>,
 
@@ -288,7 +318,7 @@ pub struct Args {
 
     /// Always wait without limit for a broker, disk space or a restore. Without it, only the lines of an open pipe or terminal do,
     /// once a broker has answered. After a signal, the delivery timeout applies again
-    #[arg(long, help_heading = DELIVERY)]
+    #[arg(long, hide_short_help = true, help_heading = DELIVERY)]
     pub(super) wait: bool,
 
     /// Send the whole input in one transaction. read_committed consumers see all of the records or none. With --resume
@@ -305,7 +335,8 @@ pub struct Args {
     #[arg(long, help_heading = DELIVERY)]
     pub(super) report: bool,
 
-    /// Copy the input to standard output. Each record is copied as it is sent
+    /// Copy the input to standard output. Each record is copied as it is sent: without the lines that --grep and --where
+    /// drop, and as --jq rewrites it
     #[arg(short = 'T', long, conflicts_with = "report", help_heading = DELIVERY)]
     pub(super) tee: bool,
 
@@ -336,6 +367,11 @@ impl Args {
         Ok(self.lines.format()?.is_some() || (self.ships() && !self.csv))
     }
 
+    /// Whether `--where` or `--jq` is given.
+    pub(super) fn has_query(&self) -> bool {
+        !self.conditions.is_empty() || self.jq.is_some()
+    }
+
     pub(super) fn has_schema(&self) -> bool {
         self.schema.is_some() || self.key_schema.is_some()
     }
@@ -357,7 +393,8 @@ impl Args {
             ));
         }
         let reads_text = !matches!(self.lines.format()?, None | Some(LineFormat::Json));
-        if reads_text && (self.csv || self.json_array || self.schema.is_some()) {
+        let encodes_lines = self.schema.is_some() && self.jq.is_none();
+        if reads_text && (self.csv || self.json_array || encodes_lines) {
             return Err(usage("'-R' and '--parse' read lines of text, but the values are JSON"));
         }
         let others = [
@@ -373,6 +410,14 @@ impl Args {
             None => Ok(()),
         }
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub(super) enum FirstOffset {
+    #[value(alias = "earliest")]
+    Beginning,
+    #[value(alias = "latest")]
+    End,
 }
 
 #[derive(Debug, Clone, Copy, clap::ValueEnum)]

@@ -56,7 +56,10 @@ use klamm_types::{Clock, SystemClock};
 use parser::{CsvOptions, Structure, Syntax, Types};
 use regex::bytes::Regex;
 use schemas::Schemas;
-use sender::{Due, Encoders, Fields, Fixed, Linger, SendOptions, Sender, SizeLimit, TransactionOptions};
+use sender::{
+    Due, Encoders, Fields, Fixed, LineFilter, Linger, PlainLines, SendOptions, Sender, SizeLimit,
+    TransactionOptions,
+};
 use session::{Session, connect_patiently, start_or_give_up};
 use ship::Shipping;
 
@@ -355,6 +358,7 @@ fn syntax(args: &Args) -> anyhow::Result<Syntax> {
             .then_some(Structure::Csv(csv))
             .or(args.json_array.then_some(Structure::JsonArray)),
         needs_json: has_json_fields || args.has_schema(),
+        is_confidential: args.jq.is_some(),
     })
 }
 
@@ -373,6 +377,7 @@ fn csv_options(args: &Args) -> anyhow::Result<CsvOptions> {
         separator: args.separator,
         has_decimal_commas: args.decimal_comma,
         is_unquoted: args.no_quotes,
+        is_confidential: args.jq.is_some(),
         skipped_lines: args.skip_lines.unwrap_or(0),
         names,
         types: Types::parse(&types).map_err(|why| usage(format!("'--types': {why}")))?,
@@ -403,9 +408,12 @@ fn send_options(args: &Args, syntax: &Syntax) -> anyhow::Result<SendOptions> {
     }
     let strips_returns = if args.format.is_some() { "'\\r\\n' in -f" } else { "-D '\\r\\n'" };
     let fields = Fields::new(args)?;
+    let fixed = fixed(args, topic.is_some())?;
     Ok(SendOptions {
         topic: topic.map(str::to_owned),
-        fixed: fixed(args, topic.is_some())?,
+        filter: LineFilter::new(args, topic, &fixed)?,
+        plain_lines: PlainLines::of(args, syntax),
+        fixed,
         invalid_records: invalid_records(args, &fields),
         fields,
         drain: drain(args),
@@ -573,6 +581,11 @@ mod tests {
             &["t", "--key-field", ".user", "-K", ":"],
             &["t", "--timestamp-field", ".ts |"],
             &["t", "--rate", "0"],
+            &["t", "--grep", "("],
+            &["t", "--where", ".level = 1"],
+            &["t", "--jq", ".a |"],
+            &["t", "--parse", "combined", "--jq", ".url"],
+            &["t", "-o", "end"],
             &["t", "-p", "1", "--partitioner", "random"],
         ] {
             assert!(options_of(wrong).is_err(), "{wrong:?}");

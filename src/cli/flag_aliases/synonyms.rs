@@ -167,6 +167,8 @@ pub(super) const FALSE_FRIENDS: &[(&str, &str, &str, &str)] = &[
     ("consume", "-o --offset", "with '--group", MOVE_GROUP),
     ("produce", "-f", "is required for '--format", "'-f' is the format; '--follow' keeps reading files"),
     ("produce", "--message", "--schema", PIPE_VALUES),
+    ("produce", "-v", "--grep", PIPE_VALUES),
+    ("produce", "-i", "is required for '--grep", FLAG_BEFORE_PATTERN),
     (
         "produce",
         "--timeout",

@@ -228,12 +228,12 @@ pub(super) const TABLE: &[(&str, &str, Alias)] = &[
         "--tombstone --delete --null-value",
         Hint("with '-Z -k KEY', an empty line is a tombstone for that key"),
     ),
-    ("produce", "-v --value --data --payload", Hint(PIPE_VALUES)),
+    ("produce", "--value --data --payload", Hint(PIPE_VALUES)),
     (
         "produce",
-        "--since --from-end --from-latest --latest --after --newer-than --start-at --start-from --offset --from-offset",
+        "--since --from-end --from-latest --latest --after --newer-than --start-at --start-from --from-offset",
         Hint(
-            "files are sent from their first line; to leave out lines, filter them with tail or grep, and pipe in the rest",
+            "files are sent from their first line, unless a shipper has '--offset end'; '--grep' and '--where' leave out lines",
         ),
     ),
     ("produce", "--idempotent", Hint("that is the default")),

@@ -28,6 +28,8 @@ pub(super) struct Syntax {
     pub(super) needs_json: bool,
     /// Whether the input is lines, among which compressed data is a mistake.
     pub(super) expects_plain_lines: bool,
+    /// Whether a program rewrites the records, perhaps to mask them, so that no message may quote the input.
+    pub(super) is_confidential: bool,
 }
 
 /// Input whose records depend on what precedes them, so that no [`Splitter`] can parse it.
@@ -50,6 +52,22 @@ impl Syntax {
         }
         let ending = self.terminator()?;
         Some(memchr::memmem::rfind(bytes, ending)? + ending.len())
+    }
+
+    pub(super) fn skips_blank_lines(&self) -> bool {
+        self.needs_json && self.splitter.reads_text()
+    }
+
+    /// The message for input that the splitter has found invalid for this reason.
+    fn rejection(&self, why: String) -> String {
+        let flag = match self.splitter {
+            Splitter::Format(_) if self.is_confidential => "--format",
+            Splitter::Json | Splitter::JsonValues { .. } if self.is_confidential => "--json",
+            _ => return why,
+        };
+        format!(
+            "the input does not fit '{flag}'; with '--jq', the reason is not shown, since it can quote the input"
+        )
     }
 
     pub(super) fn csv(&self) -> Option<&CsvOptions> {
@@ -298,7 +316,7 @@ impl<'a> Parser<'a> {
         let splitter = &self.syntax.splitter;
         // With `-D ''` an empty file is a record with an empty value.
         let is_empty_whole = is_last && bytes.is_empty() && matches!(splitter, Splitter::Whole { .. });
-        let skips_blank_lines = self.syntax.needs_json && splitter.reads_text();
+        let skips_blank_lines = self.syntax.skips_blank_lines();
         let mut at = 0;
         while (at < bytes.len() || is_empty_whole) && !receiver.is_stopped() {
             if let Splitter::Delimited(delimited) = splitter {
@@ -344,14 +362,14 @@ impl<'a> Parser<'a> {
                     return Ok(Taken::of(if is_last { bytes.len() } else { at }));
                 }
                 Take::Invalid(0, why) if !self.is_lenient => {
-                    receiver.reject(why, false);
+                    receiver.reject(self.syntax.rejection(why), false);
                     let why = "the input is malformed from this point; the rest was not sent";
                     return Ok(Taken::until(at, Place::Input, why));
                 }
                 Take::Invalid(length, why) => {
                     let of_line = || line_end(rest).or(is_last.then_some(rest.len()));
                     let Some(length) = Some(length).filter(|it| *it > 0).or_else(of_line) else { break };
-                    receiver.reject(why, self.is_blank(&rest[..length]));
+                    receiver.reject(self.syntax.rejection(why), self.is_blank(&rest[..length]));
                     length
                 }
             };

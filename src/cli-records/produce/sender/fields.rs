@@ -1,4 +1,7 @@
 //! `--key-field` and `--timestamp-field`: takes a record's key and timestamp from its value.
+//!
+//! With `--jq`, that is the program's result, so that a key has nothing that the program has masked. Only a time may also come
+//! from the line.
 
 use std::borrow::Cow;
 
@@ -9,8 +12,10 @@ use klamm_query::times::TimeContext;
 use klamm_query::{LineFormat, Query, QueryError};
 use klamm_types::plural;
 
+use super::filter::Rewriting;
 use super::lines::{Cause, Lack, Lines, ZONE_REMEDY};
 use super::record::Fixed;
+use super::rules::TopicRules;
 use crate::produce::args::Args;
 use crate::produce::line_time::{LineTime, time_context};
 use crate::read::flags::compile_query;
@@ -41,8 +46,18 @@ struct Field {
     /// The flag and its value, for messages.
     given: String,
     query: Query,
+    /// For the results of `--jq` that are JSON although the lines are text.
+    json_query: Option<Query>,
     /// What an error of the query counts as.
     failure: Cause,
+}
+
+/// What fields are taken from.
+#[derive(Clone, Copy, Default)]
+struct Values<'a> {
+    lines: Option<&'a LineFormat>,
+    /// Whether `--jq` is given.
+    are_results: bool,
 }
 
 /// What a record has in a field.
@@ -70,20 +85,38 @@ impl Field {
         flag: &str,
         failure: Cause,
         text: &str,
-        lines: Option<&LineFormat>,
+        Values { lines, are_results }: Values<'_>,
         as_json: bool,
     ) -> anyhow::Result<Self> {
         let given = format!("{flag} {text}");
-        let mut query = compile_query(flag, text, lines)?;
-        if as_json {
-            query = compile_query(flag, &format!("first({text}\n) | values | tojson"), lines)?;
+        let compile = |lines| {
+            let query = compile_query(flag, text, lines)?;
+            if !as_json {
+                return Ok(query);
+            }
+            compile_query(flag, &format!("first({text}\n) | values | tojson"), lines)
+        };
+        if !are_results || lines.is_none() {
+            return Ok(Self { given, query: compile(lines)?, json_query: None, failure });
         }
-        Ok(Self { given, query, failure })
+        let json_query = compile(None)?;
+        // The program may add a field that the lines do not have.
+        let query = compile(lines).unwrap_or_else(|_| json_query.clone());
+        Ok(Self { given, query, json_query: Some(json_query), failure })
     }
 
-    fn find(&self, value: Option<&[u8]>, context: TimeContext) -> Result<Found<Vec<u8>>, FieldError> {
+    fn find(
+        &self,
+        value: Option<&[u8]>,
+        rewriting: Option<Rewriting<'_>>,
+        context: TimeContext,
+    ) -> Result<Found<Vec<u8>>, FieldError> {
         let given = &self.given;
-        Ok(match self.query.find(value, context) {
+        let query = match (&self.json_query, rewriting) {
+            (Some(json_query), Some(Rewriting { is_string: false, .. })) => json_query,
+            _ => &self.query,
+        };
+        Ok(match query.find(value, context) {
             Ok(Ok(found)) => found.map_or(Found::Nothing, Found::Value),
             Ok(Err(why)) => {
                 let lacks_year = self.failure == Cause::TimeFailure && why.contains("year required");
@@ -107,20 +140,23 @@ impl Fields {
         let lines = args.lines.format()?;
         if let Some(lines) = &lines
             && key.or(timestamp).is_none()
+            && !args.has_query()
         {
             warn_directly(format_args!(
-                "'{lines}' has no effect without '--key-field' or '--timestamp-field', since each record is the line as it is"
+                "'{lines}' has no effect without '--key-field', '--timestamp-field', '--where' or '--jq', since each \
+                 record is the line as it is"
             ));
         }
         // A key that is serialized with a schema keeps the quotes of a string.
         let key_is_json = args.key_schema.is_some();
         let keeps_lines = args.keeps_lines()?;
+        let values = Values { lines: lines.as_ref(), are_results: args.jq.is_some() };
         Ok(Self {
             key: key
-                .map(|text| Field::new("--key-field", Cause::KeyFailure, text, lines.as_ref(), key_is_json))
+                .map(|text| Field::new("--key-field", Cause::KeyFailure, text, values, key_is_json))
                 .transpose()?,
             timestamp: timestamp
-                .map(|text| Field::new("--timestamp-field", Cause::TimeFailure, text, lines.as_ref(), false))
+                .map(|text| Field::new("--timestamp-field", Cause::TimeFailure, text, values, false))
                 .transpose()?,
             empty_is_null: args.null,
             has_format: lines.is_some(),
@@ -166,6 +202,7 @@ impl Fields {
     pub(in crate::produce) fn fill(
         &self,
         record: &mut InputRecord<'_>,
+        rewriting: Option<Rewriting<'_>>,
         fixed: &Fixed,
         now_ms: i64,
         lines: &mut Lines,
@@ -173,8 +210,8 @@ impl Fields {
     ) -> Result<(), FieldError> {
         let context = time_context(now_ms, lines.file_modified_ms, lines.time.last_ms);
         let own_ms = record.timestamp_ms;
-        let no_key = self.fill_key(record, fixed, context, lines)?;
-        let no_time = self.fill_time(record, fixed, context, lines)?;
+        let no_key = self.fill_key(record, rewriting, fixed, context, lines)?;
+        let no_time = self.fill_time(record, rewriting, fixed, context, lines)?;
         zones::require_known().map_err(|error| FieldError::OfQuery(error.to_string()))?;
         let rejection =
             record.timestamp_ms.and_then(|time_ms| self.replaces_times.then(|| check_time(time_ms))?.err());
@@ -214,14 +251,35 @@ impl Fields {
     pub(in crate::produce) fn time_of(
         &self,
         record: &InputRecord<'_>,
+        rewriting: Option<Rewriting<'_>>,
         context: TimeContext,
     ) -> Result<Option<i64>, FieldError> {
         if let Some(field) = &self.timestamp
-            && let Found::Value(time_ms) = self.find_time(field, record, context)?
+            && let Found::Value(time_ms) = self.find_time(field, record, rewriting, context)?
         {
             return Ok(Some(time_ms));
         }
         Ok(record.timestamp_ms)
+    }
+
+    /// Lets a line that is not sent give its time to later lines that have none. Returns whether it has one.
+    pub(in crate::produce) fn note_dropped(
+        &self,
+        line: &InputRecord<'_>,
+        now_ms: i64,
+        rules: &TopicRules,
+        lines: &mut Lines,
+    ) -> bool {
+        if !self.estimates_times() {
+            return false;
+        }
+        let context = time_context(now_ms, lines.file_modified_ms, lines.time.last_ms);
+        let Ok(Some(time_ms)) = self.time_of(line, None, context) else { return false };
+        let is_accepted = rules.check_time(time_ms, now_ms).is_ok();
+        if is_accepted {
+            lines.time = LineTime::at(time_ms);
+        }
+        is_accepted
     }
 
     /// Fails unless the line is kept without its field.
@@ -236,19 +294,26 @@ impl Fields {
     fn fill_key(
         &self,
         record: &mut InputRecord<'_>,
+        rewriting: Option<Rewriting<'_>>,
         fixed: &Fixed,
         context: TimeContext,
         lines: &mut Lines,
     ) -> Result<Option<Lack>, FieldError> {
         let Some(field) = &self.key else { return Ok(None) };
         let has_default = record.key.is_some() || fixed.has_key || self.has_format;
-        match self.find(field, record, context)? {
+        match self.find(field, record.value.as_deref(), rewriting, context)? {
             Found::Value(key) => {
                 record.key = (!(self.empty_is_null && key.is_empty())).then_some(Cow::Owned(key));
                 Ok(None)
             }
             Found::Nothing if has_default => Ok(None),
-            Found::Nothing => self.tolerate(self.missing(field, record, "-k sets a default"), lines),
+            Found::Nothing => {
+                let mut lack = self.missing(field, record, "-k sets a default");
+                if rewriting.is_some() {
+                    lack.tip = Some("the key is taken from the result of '--jq'");
+                }
+                self.tolerate(lack, lines)
+            }
             Found::Failure(lack) if has_default => Ok(Some(lack)),
             Found::Failure(lack) | Found::Unusable(lack) => self.tolerate(lack, lines),
         }
@@ -258,13 +323,14 @@ impl Fields {
     fn fill_time(
         &self,
         record: &mut InputRecord<'_>,
+        rewriting: Option<Rewriting<'_>>,
         fixed: &Fixed,
         context: TimeContext,
         lines: &mut Lines,
     ) -> Result<Option<Lack>, FieldError> {
         let Some(field) = &self.timestamp else { return Ok(None) };
         let has_default = !self.has_format && record.timestamp_ms.or(fixed.timestamp_ms).is_some();
-        match self.find_time(field, record, context)? {
+        match self.find_time(field, record, rewriting, context)? {
             Found::Value(time_ms) => {
                 record.timestamp_ms = Some(time_ms);
                 Ok(None)
@@ -284,9 +350,29 @@ impl Fields {
         &self,
         field: &Field,
         record: &InputRecord<'_>,
+        rewriting: Option<Rewriting<'_>>,
         context: TimeContext,
     ) -> Result<Found<i64>, FieldError> {
-        Ok(match self.find(field, record, context)? {
+        let found = self.find_time_in(field, record.value.as_deref(), rewriting, context)?;
+        // What is wrong with the line's field is not said, because that would quote it.
+        if let Some(Rewriting { line, .. }) = rewriting
+            && !matches!(found, Found::Value(_))
+            && let of_line @ Found::Value(_) = self.find_time_in(field, line, None, context)?
+        {
+            return Ok(of_line);
+        }
+        Ok(found)
+    }
+
+    #[inline]
+    fn find_time_in(
+        &self,
+        field: &Field,
+        value: Option<&[u8]>,
+        rewriting: Option<Rewriting<'_>>,
+        context: TimeContext,
+    ) -> Result<Found<i64>, FieldError> {
+        Ok(match self.find(field, value, rewriting, context)? {
             Found::Value(text) => parse_time(field, &String::from_utf8_lossy(&text), context),
             Found::Nothing => Found::Nothing,
             Found::Failure(lack) => Found::Failure(lack),
@@ -298,13 +384,14 @@ impl Fields {
     fn find(
         &self,
         field: &Field,
-        record: &InputRecord<'_>,
+        value: Option<&[u8]>,
+        rewriting: Option<Rewriting<'_>>,
         context: TimeContext,
     ) -> Result<Found<Vec<u8>>, FieldError> {
-        let value = record.value.as_deref();
-        match field.find(value, context)? {
+        match field.find(value, rewriting, context)? {
             Found::Nothing if self.keeps_lines && !self.has_format => {
-                field.find(value.and_then(|value| Some(&value[..memchr::memchr(b'\n', value)?])), context)
+                let first_line = value.and_then(|value| Some(&value[..memchr::memchr(b'\n', value)?]));
+                field.find(first_line, rewriting, context)
             }
             found => Ok(found),
         }
@@ -410,8 +497,13 @@ mod tests {
 
     #[test]
     fn a_key_for_a_schema_is_json() {
-        let field = Field::new("--key-field", Cause::KeyFailure, ".user # a comment", None, true).unwrap();
-        assert_eq!(field.find(Some(br#"{"user":"a"}"#), 0.into()), Ok(Found::Value(br#""a""#.to_vec())));
-        assert_eq!(field.find(Some(b"{}"), 0.into()), Ok(Found::Nothing));
+        let field =
+            Field::new("--key-field", Cause::KeyFailure, ".user # a comment", Values::default(), true)
+                .unwrap();
+        assert_eq!(
+            field.find(Some(br#"{"user":"a"}"#), None, 0.into()),
+            Ok(Found::Value(br#""a""#.to_vec()))
+        );
+        assert_eq!(field.find(Some(b"{}"), None, 0.into()), Ok(Found::Nothing));
     }
 }

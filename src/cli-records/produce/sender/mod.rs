@@ -3,10 +3,13 @@
 //!
 //! The loop that feeds a [`Sender`] commits whenever [`Sender::is_due`], so that it knows what each commit covers.
 
+mod appending;
 mod delay;
 mod dropped;
 mod extent;
 mod fields;
+mod filter;
+mod filtering;
 mod input_names;
 mod lines;
 mod linger;
@@ -16,27 +19,27 @@ mod rate;
 mod record;
 mod report;
 mod rules;
+mod sifting;
 pub(super) mod time_search;
 mod topics;
 mod transaction;
 mod waiting;
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::anyhow;
 pub(super) use delay::Due;
 pub(super) use fields::{FieldError, Fields};
+pub(super) use filter::{Block, Fate, LineFilter, Remarks, Results, Rewriting};
+use filtering::Filtering;
 use klamm_cli_base::exit::is_signalled;
+use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
-use klamm_cli_base::format::terminal::escape_text;
-use klamm_cli_base::format::{InputRecord, seconds_warning};
 use klamm_cli_base::output::{Output, Severity, warn_directly};
 use klamm_client::{
-    AppendError, Bootstrap, Delivery, DeliveryCause, InvalidRecords, Mark, NewRecord, Producer,
-    ProducerOptions, TopicHandle,
+    Bootstrap, Delivery, DeliveryCause, InvalidRecords, Mark, NewRecord, Producer, ProducerOptions,
+    TopicHandle,
 };
 use klamm_record::BatchHeader;
 pub(super) use lines::Lines;
@@ -49,6 +52,7 @@ pub(super) use record::{Encoders, Fixed};
 use report::Reporter;
 use rules::KnownRules;
 pub(super) use rules::TopicRules;
+pub(super) use sifting::PlainLines;
 use time_search::TimeSearch;
 pub(super) use topics::check_partition;
 use transaction::Transaction;
@@ -61,7 +65,7 @@ use super::parser::{Place, Receiver};
 use super::session::Session;
 use super::signatures::Compressed;
 use crate::audit_tally::Tally;
-use crate::retention::{Retentions, age_ms};
+use crate::retention::Retentions;
 
 /// The tag of a record that does not come from the input. Its failure fails the commit, and is not reported otherwise.
 pub(super) const UNTAGGED: u64 = 0;
@@ -93,6 +97,7 @@ pub(super) struct Sender<'a> {
     file_name: String,
     rules: KnownRules,
     lines: Lines,
+    filtering: Filtering,
     warnings: Warnings,
 }
 
@@ -152,6 +157,7 @@ impl<'a> Sender<'a> {
             file_name: String::new(),
             rules: KnownRules::default(),
             lines: Lines::default(),
+            filtering: Filtering::default(),
             warnings: Warnings::default(),
         })
     }
@@ -324,6 +330,9 @@ impl<'a> Sender<'a> {
             ));
         }
         self.options.fields.summary(&self.lines).iter().for_each(|summary| self.output.warn(summary));
+        if let Some(filter) = &self.options.filter {
+            filter.report_mistakes(self.output);
+        }
         self.reporter.conclude(self.output);
         if let Some((topic, size)) = self.reporter.take_oversize() {
             let advice = self.limit.advice(self.session, &topic, size);
@@ -393,9 +402,11 @@ impl<'a> Sender<'a> {
 
     /// Begins the transaction again if the broker has rejected all of its records.
     pub(super) fn discard_rejected(&mut self) -> Result<(), SendError> {
-        let Some(transaction) = self.transaction.as_mut().filter(|it| it.has_records()) else {
+        let Some(transaction) = &mut self.transaction else { return Ok(()) };
+        if !transaction.has_records() {
+            transaction.postpone();
             return Ok(());
-        };
+        }
         transaction.abort(&mut self.producer, false);
         transaction.reset(&mut self.producer);
         transaction.begin(&mut self.producer)
@@ -453,109 +464,6 @@ impl<'a> Sender<'a> {
         self.pace = Some(pace);
         Ok(())
     }
-
-    /// The record's topic, or why it has no usable one.
-    fn topic_of(&mut self, record: &InputRecord<'_>) -> Result<Result<TopicHandle, String>, SendError> {
-        if let Some(topic) = self.open_topic()? {
-            return Ok(Ok(topic));
-        }
-        let Some(name) = &record.topic else {
-            return Ok(Err("the record has no topic, and none was given on the command line".to_owned()));
-        };
-        match self.open_named(name) {
-            Err(SendError::Client(error)) if error.is_fatal() => Err(error.into()),
-            Err(SendError::Interrupted) => Err(SendError::Interrupted),
-            opened => Ok(opened.map_err(|error| anyhow::Error::from(error).to_string())),
-        }
-    }
-
-    /// Takes the record's key and time from its value, or returns why that is impossible.
-    fn fill_fields(&mut self, record: &mut InputRecord<'_>) -> Result<Result<(), String>, SendError> {
-        let Self { session, options, now_ms, .. } = *self;
-        let may_ask = !self.waiting.is_in_outage;
-        let check_time =
-            |time_ms| self.rules.check(session, may_ask, |rules| rules.check_time(time_ms, now_ms));
-        match options.fields.fill(record, &options.fixed, now_ms, &mut self.lines, check_time) {
-            Ok(()) => {}
-            Err(FieldError::OfRecord(why)) => return Ok(Err(why)),
-            Err(FieldError::OfQuery(why)) => {
-                return Err(anyhow!("{}: {why}", self.name(Place::NextLine)).into());
-            }
-        }
-        let estimate_ms = record.timestamp_ms.filter(|time_ms| Some(*time_ms) != self.lines.time.last_ms);
-        self.producer.set_generated_time(estimate_ms.unwrap_or(now_ms));
-        let is_due = !self.warnings.has_told_of_seconds;
-        let of_time =
-            record.timestamp_ms.filter(|_| is_due).and_then(|time_ms| options.fields.time_warning(time_ms));
-        self.warnings.has_told_of_seconds |= of_time.is_some();
-        while let Some((severity, message)) = self.lines.take_message(options.fields.keeps_lines()) {
-            self.output.report(severity, format_args!("{}: {message}", self.reporter.name(Place::NextLine)));
-        }
-        of_time.inspect(|warning| self.warn(Place::NextLine, warning));
-        Ok(Ok(()))
-    }
-
-    /// Appends the record, or returns why that is impossible.
-    fn append(&mut self, record: &mut InputRecord<'_>) -> Result<Result<(), String>, SendError> {
-        let SendOptions { fields, fixed, encoders, .. } = self.options;
-        if self.rules.latest.requires_key && fields.is_keyless_blank(record, fixed) {
-            self.reporter.skip(1);
-            return Ok(Ok(()));
-        }
-        if !fields.is_empty()
-            && let Err(why) = self.fill_fields(record)?
-        {
-            return Ok(Err(why));
-        }
-        let topic = match self.topic_of(record)? {
-            Ok(topic) => topic,
-            Err(why) => return Ok(Err(why)),
-        };
-        let tag = self.reporter.tag() + 1;
-        let appended = fixed.complete(record, encoders, &self.file_name, self.now_ms, |new, headers| {
-            self.producer.append(topic, new, headers, tag).map(|()| new.timestamp_ms)
-        });
-        Ok(match appended {
-            Ok(Ok(timestamp_ms)) => {
-                self.count_sent(topic, timestamp_ms, 1);
-                Ok(())
-            }
-            Ok(Err(error)) => {
-                if let AppendError::TooLarge { size, .. } = error {
-                    self.reporter.note_oversize(self.producer.topic_name(topic), size);
-                }
-                Err(error.to_string())
-            }
-            Err(why) => Err(why),
-        })
-    }
-
-    /// Also warns, once for each topic, of a record that is older than its retention.
-    #[inline]
-    fn count_sent(&mut self, topic: TopicHandle, timestamp_ms: i64, count: u64) {
-        let retentions = &mut self.warnings.retentions;
-        if let Some(age_ms) =
-            age_ms(timestamp_ms, self.now_ms).filter(|it| retentions.needs_check(topic, *it))
-        {
-            let name = self.producer.topic_name(topic);
-            let check = retentions.check(&self.session.cluster, topic, name, age_ms);
-            if let Some(warning) = self.session.runtime.block_on(check) {
-                self.warn(Place::NextLine, &warning);
-            }
-        }
-        self.reporter.add_sent(count);
-        self.transaction.iter_mut().for_each(|transaction| transaction.add(count));
-    }
-
-    #[inline]
-    fn tee(&mut self, text: &[u8]) -> Result<(), SendError> {
-        if self.options.is_tee && self.output.is_terminal() && !self.options.is_raw {
-            self.output.write_all(&escape_text(text))?;
-        } else if self.options.is_tee {
-            self.output.write_all(text)?;
-        }
-        Ok(())
-    }
 }
 
 impl Receiver for Sender<'_> {
@@ -579,26 +487,19 @@ impl Receiver for Sender<'_> {
     fn record(&mut self, record: &mut InputRecord<'_>, text: &[u8]) -> Result<(), SendError> {
         self.reporter.reject_blank_lines(self.output);
         self.reporter.found_record(self.output);
-        let ends_in_return = record.value.as_deref().is_some_and(|value| value.ends_with(b"\r"));
-        self.warnings.returns += u64::from(self.warnings.counts_returns && ends_in_return);
-        if !self.warnings.has_told_of_seconds
-            && let Some(warning) = record.timestamp_ms.and_then(seconds_warning)
-        {
-            self.warnings.has_told_of_seconds = true;
-            self.warn(Place::NextLine, &warning);
+        if let Some(filter) = &self.options.filter {
+            return self.filter_line(filter, record, text);
         }
-        if let Err(why) = self.append(record)? {
-            self.reporter.reject(&why, self.output);
-        }
-        if !self.producer.has_capacity() {
-            self.wait_for_capacity()?;
-        }
+        self.send(record, None)?;
         self.tee(text)
     }
 
     /// The fast path for records that need nothing but to be appended, in a loop that decides nothing per record. It
     /// reports no errors: it stops before any record that it cannot append.
     fn records(&mut self, delimited: &Delimited, bytes: &[u8]) -> Result<usize, SendError> {
+        if let Some(filter) = &self.options.filter {
+            return self.filter_lines(filter, bytes);
+        }
         let topic = self.topic.filter(|_| self.options.is_plain() && !self.reporter.has_blank_lines());
         let Some((topic, ends)) = topic.and_then(|topic| Some((topic, delimited.ends(bytes)?))) else {
             return Ok(0);
@@ -638,6 +539,9 @@ impl Receiver for Sender<'_> {
     }
 
     fn header(&mut self, text: &[u8]) -> Result<(), SendError> {
+        if self.options.filter.as_ref().is_some_and(LineFilter::has_program) {
+            return Ok(());
+        }
         self.tee(text)
     }
 

@@ -3,8 +3,10 @@
 use klamm_client::InvalidRecords;
 
 use super::fields::Fields;
+use super::filter::LineFilter;
 use super::linger::Linger;
 use super::record::{Encoders, Fixed};
+use super::sifting::PlainLines;
 use super::transaction::TransactionOptions;
 use crate::produce::args::Rate;
 use crate::produce::interrupt::Drain;
@@ -13,6 +15,9 @@ pub(in crate::produce) struct SendOptions {
     /// The topic of all records; `None` uses each record's own.
     pub(in crate::produce) topic: Option<String>,
     pub(in crate::produce) fixed: Fixed,
+    pub(in crate::produce) filter: Option<LineFilter>,
+    /// Set if the filter can take many lines at once.
+    pub(in crate::produce) plain_lines: Option<PlainLines>,
     pub(in crate::produce) fields: Fields,
     pub(in crate::produce) encoders: Encoders,
     pub(in crate::produce) rate: Option<Rate>,
@@ -38,6 +43,7 @@ impl SendOptions {
     /// Whether no option has work to do for each record.
     pub(super) fn is_plain(&self) -> bool {
         !self.is_tee
+            && self.filter.is_none()
             && self.fields.is_empty()
             && self.encoders.key.is_none()
             && self.encoders.value.is_none()

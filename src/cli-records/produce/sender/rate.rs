@@ -13,11 +13,13 @@ pub(super) struct Pace {
     rate: Rate,
     /// When the next record is due, in seconds of the clock. `Duration` would round off the cost of a byte.
     next_at: Option<f64>,
+    /// When the last one was due.
+    last_at: Option<f64>,
 }
 
 impl Pace {
     pub(super) fn new(rate: Rate) -> Self {
-        Self { rate, next_at: None }
+        Self { rate, next_at: None, last_at: None }
     }
 
     /// Accounts for a record of `input_bytes`, and returns when it is due.
@@ -25,8 +27,14 @@ impl Pace {
         let earliest = now.saturating_sub(CATCH_UP_MAX).as_secs_f64();
         let due = self.next_at.map_or(now.as_secs_f64(), |at| at.max(earliest));
         let amount = if self.rate.counts_bytes { input_bytes as f64 } else { 1.0 };
+        self.last_at = Some(due);
         self.next_at = Some(due + amount / self.rate.per_second);
         Duration::try_from_secs_f64(due).unwrap_or(Duration::MAX)
+    }
+
+    /// Gives the turn of the last record, which is not sent after all, to the next.
+    pub(super) fn cancel_last(&mut self) {
+        self.next_at = self.last_at;
     }
 }
 

@@ -10,6 +10,7 @@ use klamm_record::{HeaderRef, NOT_BEFORE_HEADER};
 use super::delay::Due;
 
 /// Record fields that are set on the command line.
+#[derive(Clone)]
 pub(in crate::produce) struct Fixed {
     pub(in crate::produce) key: Option<Vec<u8>>,
     /// Whether `--key` was given, which may be null.
@@ -39,6 +40,27 @@ pub(in crate::produce) struct Encoders {
 }
 
 impl Fixed {
+    /// The record's own headers, and those of `-H` and `--file-header`.
+    #[inline]
+    pub(super) fn headers_of<'a>(
+        &'a self,
+        record: &'a InputRecord<'_>,
+        file_name: &'a str,
+    ) -> Vec<HeaderRef<'a>> {
+        let mut headers = Vec::new();
+        // Most records have no headers.
+        if !(record.headers.is_empty() && self.headers.is_empty()) {
+            headers
+                .extend(record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }));
+            headers
+                .extend(self.headers.iter().map(|(key, value)| HeaderRef { key, value: value.as_deref() }));
+        }
+        if let Some(key) = &self.file_header {
+            headers.push(HeaderRef { key: key.as_bytes(), value: Some(file_name.as_bytes()) });
+        }
+        headers
+    }
+
     /// Calls `append` with the record as it is to be sent. Fails if that does not fit its schemas.
     #[inline]
     pub(in crate::produce) fn complete<T>(
@@ -58,17 +80,7 @@ impl Fixed {
             key: key.as_deref(),
             value: value.as_deref(),
         };
-        let mut headers = Vec::new();
-        // Most records have no headers.
-        if !(record.headers.is_empty() && self.headers.is_empty()) {
-            headers
-                .extend(record.headers.iter().map(|h| HeaderRef { key: &h.key, value: h.value.as_deref() }));
-            headers
-                .extend(self.headers.iter().map(|(key, value)| HeaderRef { key, value: value.as_deref() }));
-        }
-        if let Some(key) = &self.file_header {
-            headers.push(HeaderRef { key: key.as_bytes(), value: Some(file_name.as_bytes()) });
-        }
+        let mut headers = self.headers_of(record, file_name);
         let due = self.due.map(|due| due.at_ms(now_ms).to_string());
         if let Some(due) = &due {
             // A record that is being re-sent may already have this header.

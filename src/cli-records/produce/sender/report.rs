@@ -39,6 +39,9 @@ struct Counts {
     not_sent: u64,
     /// Those of `not_sent` that the broker has found invalid.
     invalid: u64,
+    /// The lines that a filter has dropped or failed on, and the others that it has got.
+    filtered: u64,
+    selected: u64,
 }
 
 #[derive(Debug, Default)]
@@ -75,6 +78,8 @@ pub(super) struct Reporter {
     oversize: Option<(String, usize)>,
     /// Whether input has been sent that was evidently meant otherwise, such as compressed data as lines.
     has_misread: bool,
+    /// Whether a program has made several records of a line.
+    has_divided_lines: bool,
     /// Whether one transaction covers the whole input.
     is_all_or_nothing: bool,
     /// The fatal error that halted the producer.
@@ -155,9 +160,11 @@ impl Reporter {
         self.misread(&format!("{}: {}; {remedy}", self.name(place), format.among_lines_error()), output);
     }
 
-    /// Whether lines have been rejected since the last commit, and none was sent.
+    /// Whether lines have been rejected since the last commit, and none was sent. A filter that has passed nothing on explains that.
     pub(super) fn has_only_failures(&self) -> bool {
-        self.counts.sent == self.committed.sent && self.counts.not_sent > self.committed.not_sent
+        let (now, before) = (&self.counts, &self.committed);
+        let is_all_filtered = now.filtered > before.filtered && now.selected == before.selected;
+        now.sent == before.sent && now.not_sent > before.not_sent && !is_all_filtered
     }
 
     pub(super) fn has_blank_lines(&self) -> bool {
@@ -178,6 +185,30 @@ impl Reporter {
     pub(super) fn add_sent(&mut self, records: u64) {
         self.counts.tag += records;
         self.counts.sent += records;
+    }
+
+    #[inline]
+    pub(super) fn add_dropped(&mut self, lines: u64) {
+        self.counts.tag += lines;
+        self.counts.filtered += lines;
+    }
+
+    /// Counts a line that a filter has passed on. Its records are counted too.
+    #[inline]
+    pub(super) fn add_selected(&mut self) {
+        self.counts.selected += 1;
+    }
+
+    /// Gives the next record the tag of the last one.
+    pub(super) fn continue_line(&mut self) {
+        self.counts.tag -= 1;
+        self.has_divided_lines = true;
+    }
+
+    /// Reports that a filter has failed on the next line.
+    pub(super) fn reject_filtered(&mut self, why: &str, output: &mut Output) {
+        self.counts.filtered += 1;
+        self.reject(why, output);
     }
 
     /// Counts a batch that has failed and will be sent again.
@@ -404,7 +435,7 @@ impl Reporter {
         let last =
             self.extent.last_written().filter(|_| unacknowledged == 0).and_then(|tag| self.inputs.find(tag));
         let last = last.map(|(name, number)| format!(", up to {} {number} of {name}", self.unit));
-        let written = plural(self.delivered, self.unit);
+        let written = plural(self.delivered, if self.has_divided_lines { "record" } else { self.unit });
         output.info(format_args!("interrupted: {written} written{}", last.unwrap_or_default()));
         if unacknowledged > 0 {
             output.error(format_args!(
@@ -443,6 +474,12 @@ impl Reporter {
         output.error(format_args!("{error}; {summary}{except}"));
         for line in details {
             output.info(line);
+        }
+        if self.has_divided_lines && self.delivered > 0 {
+            output.info(format_args!(
+                "some of the results of a later {} may also have been written",
+                self.unit
+            ));
         }
     }
 

@@ -3,6 +3,7 @@
 use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
 
+use super::filter::{Block, Fate, Results, Rewriting};
 use super::{SendOptions, TopicRules};
 use crate::produce::error::SendError;
 use crate::produce::line_time::{LineTime, Origin, time_context};
@@ -52,6 +53,17 @@ impl<'a> TimeSearch<'a> {
         (options.fields.estimates_times() && !has_default)
             .then(|| Self { previous_ms: time.last_ms, ..Self::new(options, rules, now_ms) })
     }
+
+    fn search(&mut self, record: &InputRecord<'_>, rewriting: Option<Rewriting<'_>>) {
+        let context = time_context(self.now_ms, self.file_modified_ms, self.previous_ms);
+        match self.options.fields.time_of(record, rewriting, context) {
+            Ok(Some(time_ms)) if self.rules.check_time(time_ms, self.now_ms).is_ok() => {
+                self.found = Some(LineTime::of(Origin::FirstDatedLine, time_ms));
+            }
+            Ok(_) => {}
+            Err(_) => self.has_failed = true,
+        }
+    }
 }
 
 impl Receiver for TimeSearch<'_> {
@@ -65,13 +77,19 @@ impl Receiver for TimeSearch<'_> {
 
     fn record(&mut self, record: &mut InputRecord<'_>, _: &[u8]) -> Result<(), SendError> {
         self.has_records = true;
-        let context = time_context(self.now_ms, self.file_modified_ms, self.previous_ms);
-        match self.options.fields.time_of(record, context) {
-            Ok(Some(time_ms)) if self.rules.check_time(time_ms, self.now_ms).is_ok() => {
-                self.found = Some(LineTime::of(Origin::FirstDatedLine, time_ms));
+        let Some(filter) = &self.options.filter else {
+            self.search(record, None);
+            return Ok(());
+        };
+        let results = &mut Results::default();
+        match filter.decide(record, Block { file_name: "", now_ms: self.now_ms }, results).fate {
+            Fate::Dropped | Fate::Kept => self.search(record, None),
+            Fate::Rewritten(indexes) => {
+                let (first, rewriting) = filter.record_of(record, results, indexes.start);
+                self.search(&first, Some(rewriting));
             }
-            Ok(_) => {}
-            Err(_) => self.has_failed = true,
+            // Nothing of such a line is stored, not even its time.
+            Fate::Failed(failure) => self.has_failed = failure.is_of_query(),
         }
         Ok(())
     }

@@ -52,7 +52,7 @@ pub(super) struct Transaction<'a> {
     is_due: bool,
     is_hurried: bool,
     has_committed: bool,
-    /// When its first record was appended.
+    /// When its first record was appended, or a shipper has dropped its first line.
     since: Option<Duration>,
     records: u64,
     pub(super) waits_for_space: bool,
@@ -166,6 +166,12 @@ impl<'a> Transaction<'a> {
 
     pub(super) fn has_records(&self) -> bool {
         self.records > 0
+    }
+
+    /// Lets one without records wait for the next line, as if it had just begun.
+    pub(super) fn postpone(&mut self) {
+        self.since = None;
+        self.is_due = false;
     }
 
     /// Makes the records so far due at the next check of the time.

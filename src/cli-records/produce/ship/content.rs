@@ -16,7 +16,7 @@ use klamm_client::shipping::Evidence;
 use klamm_types::random;
 use thiserror::Error;
 
-use super::position::{Fingerprint, Position, Stamp, Tail, WINDOW_BYTES};
+use super::position::{self, Fingerprint, Position, Stamp, Tail, WINDOW_BYTES, evidence_of_no_records};
 use crate::produce::decompress::check_zeros;
 use crate::produce::signatures::Compressed;
 use crate::produce::source::Source;
@@ -256,6 +256,7 @@ impl Found {
             is_read: *length == Some(0),
             fingerprint: Fingerprint::of(head, &[]),
             skipped_bytes: None,
+            start: None,
             missing_since_ms: None,
             is_archived: false,
             waiting_since_ms: None,
@@ -275,6 +276,26 @@ impl Found {
     /// The position at the end of the content, for a file that is not to be sent.
     pub(super) fn end(&self) -> Result<Position, FileError> {
         self.position_after(self.last_tail()?)
+    }
+
+    /// The position after the last record that is complete, as if all had been sent. The content is read, so that messages can
+    /// number the later lines.
+    pub(super) fn after_last(&self, terminator: &[u8]) -> Result<Position, FileError> {
+        let (tail, lines, length) = match self.open(0).and_then(|content| content.pass_records(terminator)) {
+            Err(FileError::Undecodable(_)) => return self.end(),
+            passed => passed?,
+        };
+        if tail.end == 0 {
+            return self.start();
+        }
+        Ok(Position {
+            sent_lines: lines,
+            known_bytes: length,
+            is_read: tail.end == length,
+            start: Some(position::Start { bytes: tail.end, lines }),
+            evidence: evidence_of_no_records(),
+            ..self.position_after(tail)?
+        })
     }
 
     /// Like [`Self::end`], for a compressed file, with how its data ends.
@@ -343,6 +364,29 @@ impl Content {
         self.source.consume(count);
     }
 
+    /// Reads to the end. Returns what precedes the end of the last `terminator`, the number of lines up to there, and the length.
+    fn pass_records(mut self, terminator: &[u8]) -> Result<(Tail, u64, u64), FileError> {
+        let mut passed = (Tail::default(), 0);
+        let mut lines = 0;
+        loop {
+            let has_room = self.fill(0)?;
+            let (bytes, is_at_end) = self.source.bytes();
+            let length = self.tail.end + bytes.len() as u64;
+            let whole = memchr::memmem::rfind(bytes, terminator).map(|at| at + terminator.len());
+            // A record that fills the buffer is passed in pieces, between which no terminator is split.
+            let piece = if has_room { 0 } else { bytes.len().saturating_sub(terminator.len()) };
+            let count = whole.unwrap_or(piece);
+            lines += line_count(&bytes[..count]);
+            self.consume(count);
+            if whole.is_some() {
+                passed = (self.tail.clone(), lines);
+            }
+            if is_at_end {
+                return Ok((passed.0, passed.1, length));
+            }
+        }
+    }
+
     /// Fails if the file was truncated since its start was read, so that the buffer may have bytes of a newer one.
     pub(super) fn check_unchanged(&self, head: &[u8]) -> Result<(), FileError> {
         let Tail { window, end } = &self.tail;
@@ -351,6 +395,10 @@ impl Content {
                 && read_window(&self.file, end - window.len() as u64)?.starts_with(window));
         if is_same { Ok(()) } else { Err(FileError::Changed) }
     }
+}
+
+pub(super) fn line_count(bytes: &[u8]) -> u64 {
+    memchr::memchr_iter(b'\n', bytes).count() as u64
 }
 
 fn decodable(content: Result<Content, FileError>) -> Result<Option<Tail>, FileError> {

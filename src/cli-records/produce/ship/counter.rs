@@ -3,7 +3,7 @@
 use anyhow::anyhow;
 use klamm_cli_base::format::InputRecord;
 use klamm_cli_base::format::input::Delimited;
-use klamm_cli_base::output::{Severity, report_directly, warn_directly};
+use klamm_cli_base::output::{Output, Severity, report_directly, warn_directly};
 use klamm_client::{NewRecord, ProducerOptions};
 use klamm_record::{BatchBuilder, Compression, HeaderRef, Scratch, validate};
 
@@ -12,7 +12,10 @@ use crate::produce::error::SendError;
 use crate::produce::line_time::LineTime;
 use crate::produce::parser::{Place, Receiver};
 use crate::produce::sender::time_search::TimeSearch;
-use crate::produce::sender::{FieldError, Lines, SendOptions, SizeLimit, TopicRules};
+use crate::produce::sender::{
+    Block, Fate, FieldError, LineFilter, Lines, Remarks, Results, Rewriting, SendOptions, SizeLimit,
+    TopicRules,
+};
 use crate::produce::signatures::Compressed;
 
 /// Further bad lines of a file are only counted.
@@ -25,6 +28,9 @@ pub(super) struct Counter<'a> {
     compression: Compression,
     now_ms: i64,
     lines: Lines,
+    remarks: Remarks,
+    /// For `--file-header`.
+    log_name: String,
     /// How many more records `-c` allows.
     remaining: u64,
     pub(super) file: FileCounts,
@@ -38,6 +44,7 @@ pub(super) struct FileCounts {
     /// Blank lines that are bad if another line follows.
     blank_lines: u64,
     pub(super) records: u64,
+    pub(super) dropped_lines: u64,
     pub(super) bad_lines: u64,
 }
 
@@ -56,12 +63,15 @@ impl<'a> Counter<'a> {
             compression: producer.compression()?,
             now_ms,
             lines: Lines::default(),
+            remarks: Remarks::default(),
+            log_name: String::new(),
             remaining: options.count_max,
             file: FileCounts::default(),
         })
     }
 
-    pub(super) fn begin_log(&mut self) {
+    pub(super) fn begin_log(&mut self, name: String) {
+        self.log_name = name;
         self.lines.time = LineTime::default();
     }
 
@@ -79,7 +89,14 @@ impl<'a> Counter<'a> {
         }
     }
 
-    pub(super) fn print_summary(&self) {
+    pub(super) fn has_filter(&self) -> bool {
+        self.options.filter.is_some()
+    }
+
+    pub(super) fn print_summary(&self, output: &mut Output) {
+        if let Some(filter) = &self.options.filter {
+            filter.report_mistakes(output);
+        }
         self.options.fields.summary(&self.lines).into_iter().for_each(warn_directly);
     }
 
@@ -98,6 +115,68 @@ impl<'a> Counter<'a> {
 }
 
 impl Counter<'_> {
+    fn filter(&mut self, filter: &LineFilter, line: &mut InputRecord<'_>) -> Result<(), SendError> {
+        let results = &mut Results::default();
+        let decision = filter.decide(line, Block { file_name: &self.log_name, now_ms: self.now_ms }, results);
+        if let Some((severity, message)) = decision.doubt.and_then(|doubt| self.remarks.of_doubt(doubt)) {
+            self.report(severity, Place::NextLine, &message);
+        }
+        match decision.fate {
+            Fate::Dropped => {
+                self.options.fields.note_dropped(line, self.now_ms, &self.rules, &mut self.lines);
+                self.file.dropped_lines += 1;
+                self.skip(1);
+            }
+            Fate::Failed(failure) => {
+                let place = || format!("{}:{}", self.file.name, self.file.line + 1);
+                let why = self.remarks.of_failure(failure, place)?;
+                self.reject(why, false);
+            }
+            Fate::Kept => self.count(line, None)?,
+            Fate::Rewritten(indexes) => {
+                let line_before = self.file.line;
+                for index in indexes {
+                    self.file.line = line_before;
+                    let (mut record, rewriting) = filter.record_of(line, results, index);
+                    self.count(&mut record, Some(rewriting))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn count(
+        &mut self,
+        record: &mut InputRecord<'_>,
+        rewriting: Option<Rewriting<'_>>,
+    ) -> Result<(), SendError> {
+        let Self { options: SendOptions { fields, fixed, encoders, .. }, rules, now_ms, .. } = *self;
+        if rules.requires_key && fields.is_keyless_blank(record, fixed) {
+            self.skip(1);
+            return Ok(());
+        }
+        let checked = match fields.fill(record, rewriting, fixed, now_ms, &mut self.lines, |time_ms| {
+            rules.check_time(time_ms, now_ms)
+        }) {
+            Ok(()) => fixed.complete(record, encoders, &self.log_name, now_ms, |record, headers| {
+                self.check(record, headers)
+            }),
+            Err(FieldError::OfRecord(why)) => Err(why),
+            Err(FieldError::OfQuery(why)) => return Err(anyhow!("{}: {why}", self.file.name).into()),
+        };
+        while let Some((severity, message)) = self.lines.take_message(fields.keeps_lines()) {
+            self.report(severity, Place::NextLine, &message);
+        }
+        if let Err(why) | Ok(Err(why)) = checked {
+            self.reject(why, false);
+        } else {
+            self.skip(1);
+            self.file.records += 1;
+            self.remaining = self.remaining.saturating_sub(1);
+        }
+        Ok(())
+    }
+
     fn report(&self, severity: Severity, place: Place, message: &str) {
         let line = if place == Place::NextLine { format!(":{}", self.file.line + 1) } else { String::new() };
         report_directly(severity, format_args!("{}{line}: {message}", self.file.name));
@@ -114,32 +193,11 @@ impl Receiver for Counter<'_> {
     }
 
     fn record(&mut self, record: &mut InputRecord<'_>, _: &[u8]) -> Result<(), SendError> {
-        let Self { options: SendOptions { fields, fixed, encoders, .. }, rules, now_ms, .. } = *self;
         self.file.bad_lines += std::mem::take(&mut self.file.blank_lines);
-        if rules.requires_key && fields.is_keyless_blank(record, fixed) {
-            self.skip(1);
-            return Ok(());
+        match &self.options.filter {
+            Some(filter) => self.filter(filter, record),
+            None => self.count(record, None),
         }
-        let checked = match fields
-            .fill(record, fixed, now_ms, &mut self.lines, |time_ms| rules.check_time(time_ms, now_ms))
-        {
-            Ok(()) => fixed.complete(record, encoders, &self.file.name, now_ms, |record, headers| {
-                self.check(record, headers)
-            }),
-            Err(FieldError::OfRecord(why)) => Err(why),
-            Err(FieldError::OfQuery(why)) => return Err(anyhow!("{}: {why}", self.file.name).into()),
-        };
-        while let Some((severity, message)) = self.lines.take_message(fields.keeps_lines()) {
-            self.report(severity, Place::NextLine, &message);
-        }
-        if let Err(why) | Ok(Err(why)) = checked {
-            self.reject(why, false);
-        } else {
-            self.skip(1);
-            self.file.records += 1;
-            self.remaining -= 1;
-        }
-        Ok(())
     }
 
     fn records(&mut self, _: &Delimited, _: &[u8]) -> Result<usize, SendError> {

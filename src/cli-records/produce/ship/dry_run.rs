@@ -8,7 +8,7 @@ use klamm_cli_base::exit::Exit;
 use klamm_cli_base::output::{Output, Table, warn_directly};
 use klamm_cli_base::runtime::Runtime;
 use klamm_client::{ClientConfig, IsolationLevel};
-use klamm_types::{Clock as _, SystemClock};
+use klamm_types::{Clock as _, SystemClock, plural};
 use serde::Serialize;
 
 use super::content::FileError;
@@ -39,7 +39,10 @@ struct Row {
     sent_bytes: u64,
     records_to_send: u64,
     bytes_to_send: u64,
-    /// The lines that cannot be parsed, or that the topic or a schema forbids.
+    /// By `--grep`, `--where` and `--jq`; `None` without them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    dropped_lines: Option<u64>,
+    /// The lines that cannot be parsed or filtered, or that the topic or a schema forbids.
     bad_lines: u64,
     /// At the end of the file, for the end of their record.
     waiting_bytes: u64,
@@ -73,18 +76,19 @@ pub(in crate::produce) fn run(
     let mut rows = Vec::new();
     for family in &families {
         family.family.enter_zone();
-        counter.begin_log();
+        counter.begin_log(shipping.log_name(&family.root, &family.family));
         for index in 0..family.entries.len() {
             rows.push(row_of(family, index, shipping, format, &mut counter, &mut notices, output)?);
         }
     }
     let row = |(path, why): (std::path::PathBuf, String)| Row {
         file: name_of(&path),
+        dropped_lines: counter.has_filter().then_some(0),
         passed_over: Some(why),
         ..Row::default()
     };
     rows.extend(passed_over.into_iter().map(row));
-    counter.print_summary();
+    counter.print_summary(output);
     print(&rows, args.json, output)?;
     output.info("nothing was sent (--dry-run)");
     Ok(Exit::Done)
@@ -183,6 +187,7 @@ fn row_of(
         Some(Ok(())) | None => {}
     }
     ending.waiting(&entry.file.path, &position).into_iter().for_each(|notice| notices.report(notice, output));
+    let start = before.start.unwrap_or_default();
     Ok(Row {
         file: name_of(&entry.file.path),
         recognized: Some(match entry.basis {
@@ -193,10 +198,11 @@ fn row_of(
             Basis::Name => "same content and name",
             Basis::New => "new",
         }),
-        sent_lines: before.sent_lines,
-        sent_bytes: if before.has_sent() { before.sent_bytes } else { 0 },
+        sent_lines: before.sent_lines.saturating_sub(start.lines),
+        sent_bytes: if before.has_sent() { before.sent_bytes.saturating_sub(start.bytes) } else { 0 },
         records_to_send: counter.file.records,
         bytes_to_send: position.sent_bytes - before.sent_bytes,
+        dropped_lines: counter.has_filter().then_some(counter.file.dropped_lines),
         bad_lines: counter.file.bad_lines,
         waiting_bytes: position.unsent_bytes(),
         passed_over,
@@ -205,6 +211,9 @@ fn row_of(
 
 /// Why the start of a file has not been sent.
 fn passed_over(position: &Position) -> Option<String> {
+    if let Some(start) = position.start {
+        return Some(format!("its first {} ('--offset end')", plural(start.bytes, "byte")));
+    }
     match position.skipped_bytes {
         Some(_) if position.is_skipped() => Some("left out by the first run; name it to send it".to_owned()),
         Some(bytes) => Some(format!("the first run left out its first {bytes} bytes")),
@@ -218,17 +227,26 @@ fn print(rows: &[Row], json: bool, output: &mut Output) -> std::io::Result<()> {
     if json {
         return rows.iter().try_for_each(|row| output.json(row));
     }
-    let mut table = Table::new(["FILE", "RECOGNIZED", "SENT", "TO-SEND", "BAD", "WAITING", "PASSED-OVER"]);
+    let mut headings = vec!["FILE", "RECOGNIZED", "SENT", "TO-SEND"];
+    if rows.iter().any(|row| row.dropped_lines.is_some()) {
+        headings.push("DROPPED");
+    }
+    headings.extend(["BAD", "WAITING", "PASSED-OVER"]);
+    let mut table = Table::new(headings);
     for row in rows {
-        table.row([
+        let mut cells = vec![
             row.file.clone(),
             row.recognized.unwrap_or("-").to_owned(),
             row.sent_lines.to_string(),
             row.records_to_send.to_string(),
+        ];
+        cells.extend(row.dropped_lines.map(|count| count.to_string()));
+        cells.extend([
             row.bad_lines.to_string(),
             klamm_types::ByteSize(row.waiting_bytes).to_string(),
             row.passed_over.clone().unwrap_or_else(|| "-".to_owned()),
         ]);
+        table.row(cells);
     }
     output.table(&table)
 }

@@ -28,6 +28,7 @@ const MISSING_KEPT_MAX: usize = 8;
 /// A pattern for the folder of such files may be added much later.
 const ARCHIVED_KEPT_MS: i64 = 400 * 24 * 3_600_000;
 const ARCHIVED_KEPT_MAX: usize = 400;
+const NEW_HOST_HINT: &str = "; if only the host name is new, give every run '--shipper NAME'";
 
 #[derive(Default)]
 pub(super) struct Look {
@@ -56,6 +57,8 @@ struct Looking<'a> {
     compressions: Compressions,
     /// Whether an argument names a compressed file that has no position. An empty log may have become that.
     has_new_archive: bool,
+    /// In a first run with `--offset end`, what ends a record.
+    skips_to_last: Option<&'a [u8]>,
     look: Look,
 }
 
@@ -84,11 +87,18 @@ pub(super) fn take(
         foreign,
         compressions: Compressions::find(&drafts, shipping.follows, now_ms),
         has_new_archive: drafts.iter().any(Draft::is_new_archive),
+        skips_to_last: skips_to_last(shipping, stored, &drafts),
         look: Look::default(),
     };
     let errors: BTreeSet<&String> = listing.values().filter_map(|listed| listed.error.as_ref()).collect();
     looking.look.is_complete = errors.is_empty();
     looking.look.notices.extend(errors.into_iter().cloned().map(Notice::Failure));
+    if looking.skips_to_last.is_some()
+        && shipping.patterns.iter().any(|it| stored.has_foreign_pattern(&it.absolute))
+    {
+        looking
+            .warn(format!("this first run leaves out the lines that the files have already{NEW_HOST_HINT}"));
+    }
     let has_changed = |draft: &Draft<'_>| {
         let is_in_place = |it: &Candidate| matches!(it.position, Some((_, Basis::Inode)));
         !draft.candidates.iter().all(is_in_place)
@@ -112,6 +122,14 @@ pub(super) fn take(
     let mut changed = looking.look.families.iter().filter(|it| changed.contains(it.root.as_path()));
     let is_settled = changed.all(|family| family.is_settled(&listing[&family.root], again.get(&family.root)));
     Ok(is_settled.then_some(looking.look))
+}
+
+/// A shipper whose host has a new name continues the files of the old one, and so is not in its first run.
+fn skips_to_last<'a>(shipping: &'a Shipping, stored: &Stored, drafts: &[Draft<'_>]) -> Option<&'a [u8]> {
+    let terminator = shipping.skips_to_last.as_deref()?;
+    let mut candidates = drafts.iter().flat_map(|draft| &draft.candidates);
+    let takes_over = candidates.any(|it| matches!(it.position, Some((_, Basis::InodeOfOtherShipper))));
+    (shipping.is_first_run(stored) && !takes_over).then_some(terminator)
 }
 
 impl FamilyLook {
@@ -249,7 +267,8 @@ impl<'a> Looking<'a> {
             }
             positions.push(position);
         }
-        if let Some(newest) = left_out.last() {
+        // With `--offset end`, that is what the user has asked for.
+        if let (Some(newest), None) = (left_out.last(), self.skips_to_last) {
             self.warn_of_left_out(draft.root, left_out.len(), newest);
         }
         positions
@@ -257,8 +276,7 @@ impl<'a> Looking<'a> {
 
     fn warn_of_left_out(&mut self, root: &Path, count: usize, newest: &Found) {
         let is_shipped = self.stored.foreign_positions().any(|(_, other, _)| other == root);
-        let hint =
-            if is_shipped { "; if only the host name is new, give every run '--shipper NAME'" } else { "" };
+        let hint = if is_shipped { NEW_HOST_HINT } else { "" };
         self.warn(format!(
             "this first run leaves out {}, up to {}; a pattern that names rotated files sends them too, as in \
              'app.log*'{hint}",
@@ -335,7 +353,13 @@ impl<'a> Looking<'a> {
         surroundings: &Surroundings<'_>,
     ) -> Result<Option<Position>, FileError> {
         let as_compression = self.compressions.decisions.remove(&file.path).transpose()?;
-        match surroundings.decide(file, as_compression)? {
+        let decision = surroundings.decide(file, as_compression)?;
+        if let (Some(terminator), Decision::Send | Decision::SendEqual(_)) = (self.skips_to_last, &decision)
+            && surroundings.is_first_run
+        {
+            return file.after_last(terminator).map(Some);
+        }
+        match decision {
             Decision::Wait(warning) => {
                 warning.into_iter().for_each(|warning| self.warn(warning));
                 Ok(None)

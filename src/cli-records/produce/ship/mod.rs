@@ -50,6 +50,7 @@ use store::Stored;
 use twox_hash::XxHash3_64;
 
 use super::Args;
+use super::args::FirstOffset;
 use super::parser::Syntax;
 
 /// A killed shipper hides the records of other writers until its transaction has timed out.
@@ -67,6 +68,8 @@ pub(super) struct Shipping {
     host: String,
     follows: bool,
     starts_over: bool,
+    /// With `--offset end`, what ends a record.
+    skips_to_last: Option<Vec<u8>>,
     has_commit_interval: bool,
     flush: Option<Duration>,
     /// Whether the files are lines of text.
@@ -91,6 +94,10 @@ impl Shipping {
             host,
             follows: args.follow,
             starts_over: args.start_over,
+            skips_to_last: match args.offset {
+                Some(FirstOffset::End) => syntax.splitter.terminator().map(<[u8]>::to_vec),
+                Some(FirstOffset::Beginning) | None => None,
+            },
             has_commit_interval: args.commit_every.is_some(),
             flush: args.flush,
             is_text: syntax.splitter.reads_text(),
@@ -132,6 +139,15 @@ impl Shipping {
         } else {
             name_of(path)
         }
+    }
+
+    /// Whether none of its arguments has had a run.
+    fn is_first_run(&self, stored: &Stored) -> bool {
+        // A run that could not list every directory has stored positions, but not its arguments.
+        let has_run = |Pattern { absolute, .. }: &Pattern| {
+            stored.has_pattern(absolute) || stored.families.values().any(|it| it.patterns.contains(absolute))
+        };
+        !self.patterns.iter().any(has_run)
     }
 
     /// Before its first run, an argument that names no file is probably a mistake.

@@ -102,6 +102,9 @@ pub(super) struct Position {
     /// The length of a rotated file that the first run has left out. It is part of `sent_bytes`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) skipped_bytes: Option<u64>,
+    /// What `--offset end` has passed over. It is part of `sent_bytes` and `sent_lines`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) start: Option<Start>,
     /// Since when the file cannot be found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) missing_since_ms: Option<i64>,
@@ -140,6 +143,18 @@ pub(super) struct Position {
     /// It is stored beside the position, where a restore finds it.
     #[serde(skip)]
     pub(super) evidence: Evidence,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Start {
+    pub(super) bytes: u64,
+    pub(super) lines: u64,
+}
+
+/// For a position that has passed lines, none of which became a record. A copy takes one that has lines and no evidence at all for
+/// one of version 0.2.0, whose records may be anywhere in the topic.
+pub(super) fn evidence_of_no_records() -> Evidence {
+    Evidence { topic_id: Some(String::new()), marks: BTreeMap::new() }
 }
 
 #[expect(clippy::unnecessary_wraps, reason = "the default of an optional field")]

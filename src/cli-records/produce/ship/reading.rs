@@ -8,7 +8,7 @@ use klamm_cli_base::schemas::Encoder;
 use klamm_cli_base::text_file::ByteOrderMark;
 use klamm_types::plural;
 
-use super::content::{Content, FileError, Found};
+use super::content::{Content, FileError, Found, line_count};
 use super::ending::Ending;
 use super::new_files::cannot_be_compared;
 use super::notice::Notice;
@@ -371,10 +371,6 @@ pub(super) fn give_up(
     position.is_read = true;
     position.known_bytes = position.sent_bytes;
     Some(Notice::Loss(text))
-}
-
-fn line_count(bytes: &[u8]) -> u64 {
-    memchr::memchr_iter(b'\n', bytes).count() as u64
 }
 
 fn whole_lines(bytes: &[u8]) -> &[u8] {

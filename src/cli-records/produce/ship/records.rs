@@ -19,7 +19,7 @@ use klamm_client::shipping::Evidence;
 use klamm_types::shipping::POSITIONS_TOPIC;
 use serde::{Deserialize, Serialize};
 
-use super::position::{Family, Position, is_current};
+use super::position::{Family, Position, evidence_of_no_records, is_current};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Key {
@@ -66,8 +66,12 @@ pub(super) struct Value {
     family: Option<FamilyValue>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) written: Option<Written>,
-    #[serde(default, skip_serializing_if = "Evidence::is_empty")]
+    #[serde(default, skip_serializing_if = "says_nothing")]
     pub(super) evidence: Evidence,
+}
+
+fn says_nothing(evidence: &Evidence) -> bool {
+    evidence.is_empty() && *evidence != evidence_of_no_records()
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

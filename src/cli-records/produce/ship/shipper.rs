@@ -214,7 +214,9 @@ impl<'a> Shipper<'a> {
     fn commit_in(&self) -> Option<Duration> {
         let due_in = self.sender.due_in()?;
         let linger_left = self.lingers_until.saturating_sub(self.session.clock.elapsed());
-        Some(if self.shipping.has_commit_interval { due_in } else { due_in.min(linger_left) })
+        // No reader waits for dropped lines.
+        let waits_until_due = self.shipping.has_commit_interval || !self.sender.has_records();
+        Some(if waits_until_due { due_in } else { due_in.min(linger_left) })
     }
 
     /// Aborts the transaction of an earlier run, and reads what has been committed.
@@ -563,6 +565,9 @@ impl<'a> Shipper<'a> {
         }
         self.check_log(&marks, positions)?;
         let Positions { topic, stored, topic_id, .. } = positions;
+        if marks.is_empty() && self.options.filter.is_some() {
+            stored.add_evidence_of_dropped(topic_id.as_ref());
+        }
         stored.add_evidence(self.id, &Evidence { topic_id: topic_id.clone(), marks }, producer_id);
         let changes = stored.take_changes();
         if changes.is_empty() {

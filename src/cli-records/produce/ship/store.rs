@@ -7,7 +7,7 @@ use klamm_cli_base::zones::LogZone;
 use klamm_client::shipping::Evidence;
 
 use super::listing::{Listed, Listing, unlisted_files};
-use super::position::{Family, Position, Stamp};
+use super::position::{Family, Position, Stamp, evidence_of_no_records};
 use super::records::{self, Key, Subject, Value, Written};
 
 /// The positions for one topic.
@@ -151,6 +151,11 @@ impl Stored {
         self.others.contains_key(&Subject::Pattern(pattern.to_owned()))
     }
 
+    /// Whether another shipper has files by `pattern`.
+    pub(super) fn has_foreign_pattern(&self, pattern: &str) -> bool {
+        self.foreign.values().any(|family| family.patterns.contains(pattern))
+    }
+
     /// The id that the topic had at the last run with `pattern`.
     pub(super) fn topic_id(&self, pattern: &str) -> Option<&String> {
         self.others.get(&Subject::Pattern(pattern.to_owned()))?.topic_id.as_ref()
@@ -262,6 +267,25 @@ impl Stored {
         let written = value.written.get_or_insert_default();
         written.producer_id = producer_id.or(written.producer_id);
         written.ends.extend(evidence.marks.iter().map(|(partition, mark)| (*partition, mark.offset + 1)));
+    }
+
+    /// For a transaction whose lines were all dropped. A file that has had no record gets the last ones of its log: its position
+    /// replaces that of the file before it, and so must not outlast those.
+    pub(super) fn add_evidence_of_dropped(&mut self, topic_id: Option<&String>) {
+        for (root, id) in std::mem::take(&mut self.advanced) {
+            let Some(family) = self.families.get(&root) else { continue };
+            let mut last = Evidence { topic_id: topic_id.cloned(), marks: BTreeMap::new() };
+            for earlier in family.positions.values().filter(|it| it.evidence.topic_id.as_ref() == topic_id) {
+                for (partition, mark) in &earlier.evidence.marks {
+                    last.marks.entry(*partition).and_modify(|last| *last = *mark.max(last)).or_insert(*mark);
+                }
+            }
+            self.change(&root, id, |position| {
+                if position.evidence.is_empty() {
+                    position.evidence = if last.is_empty() { evidence_of_no_records() } else { last };
+                }
+            });
+        }
     }
 
     /// The records that bring the topic up to date, the deletions last. They then count as saved.

@@ -4,6 +4,7 @@ mod compressed;
 mod encodings;
 mod fast_path;
 mod fields;
+mod filters;
 mod full_disk;
 mod invalid_lines;
 mod messages;

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 
 use csv::ByteRecord;
 use klamm_cli_base::csv::unescaped;
-use klamm_cli_base::output::cut;
 use klamm_cli_base::schemas::FieldTypes;
 use klamm_json::{scan, write_string};
 use klamm_types::plural;
@@ -13,8 +12,6 @@ use super::rows::{has_stray_quote, line_count};
 use super::types::{self, ColumnType, Evidence, Wanted};
 use super::{NOT_UTF8, Table};
 
-/// How much of a cell a message quotes.
-pub(super) const QUOTED_COLUMNS_MAX: usize = 40;
 const NESTED_DEPTH_MAX: usize = 200;
 /// The last day of the year 9999, in days since 1970.
 const DAYS_MAX: f64 = 2_932_896.0;
@@ -141,7 +138,7 @@ pub(super) fn write_object(
         match (column.types, table.layout.types[index]) {
             (Some(types), _) => {
                 write_field(cell, types, table.options.has_decimal_commas, out).map_err(|why| {
-                    format!("{:?} in column {} {why}", cut(cell, QUOTED_COLUMNS_MAX), column.name)
+                    format!("{:?} in column {} {why}", table.options.excerpt(cell), column.name)
                 })?;
             }
             (
@@ -182,6 +179,7 @@ fn write_untyped(
     if is_text && table.watches.decimal_commas && has_comma() {
         table.watches.decimal_commas = false;
         let flag = if cell.contains('.') { "--types auto" } else { "--decimal-comma" };
+        let cell = table.options.excerpt(cell);
         warnings.push(format!("{cell} is sent as text; '{flag}' reads such cells as numbers"));
     }
     match (*kind, is_text) {
@@ -191,7 +189,7 @@ fn write_untyped(
             *kind = ColumnType::AnyMixed;
             if let Some(left) = table.watches.mixed_columns.checked_sub(1) {
                 table.watches.mixed_columns = left;
-                warnings.push(mixed_warning(&column.name, cell));
+                warnings.push(mixed_warning(&column.name, &table.options.excerpt(cell)));
             }
         }
         _ => {}
@@ -201,9 +199,8 @@ fn write_untyped(
 #[cold]
 fn mixed_warning(column: &str, cell: &str) -> String {
     format!(
-        "column {column} has both numbers and text (here {}), and comparisons take any text for greater than a number; \
-         '--types auto' gives each column one type",
-        cut(cell, QUOTED_COLUMNS_MAX)
+        "column {column} has both numbers and text (here {cell}), and comparisons take any text for greater than a number; \
+         '--types auto' gives each column one type"
     )
 }
 
@@ -259,7 +256,7 @@ fn write_of_column(
         out.extend_from_slice(json.as_bytes());
     } else {
         let expected = if *kind == ColumnType::Boolean { "true or false" } else { "a number" };
-        let why = format!("{:?} in column {name} is not {expected}", cut(cell, QUOTED_COLUMNS_MAX));
+        let why = format!("{:?} in column {name} is not {expected}", table.options.excerpt(cell));
         if is_given {
             return Err(format!("{why}; '--types {name}=text' takes any cell"));
         }

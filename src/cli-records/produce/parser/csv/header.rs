@@ -1,10 +1,8 @@
 //! Finds the separator and the header in the first rows of a file, as spreadsheets save it.
 
 use klamm_cli_base::csv::{SEPARATORS, named_separator};
-use klamm_cli_base::output::cut;
 use klamm_types::plural;
 
-use super::cells::QUOTED_COLUMNS_MAX;
 use super::first_row::{self, Verdict};
 use super::rows::line_count;
 use super::sample::{Row, Sample, TITLE_ROWS_MAX, names_of};
@@ -134,13 +132,13 @@ fn check_names(
         Verdict::Header => Ok(None),
         Verdict::Doubtful(cell) => Ok(Some(format!(
             "line {line} is taken as the header, although {} looks like data; {remedy}",
-            cut(cell, QUOTED_COLUMNS_MAX)
+            options.excerpt(cell)
         ))),
         Verdict::Data(cell) => Err(format!(
             "line {line} is no header, since {} looks like data, so no row was sent; {remedy}; if it is one, give \
              '--skip-lines {line} --names {}'",
-            cut(cell, QUOTED_COLUMNS_MAX),
-            suggested_names(row)
+            options.excerpt(cell),
+            if options.is_confidential { "a,b".to_owned() } else { suggested_names(row) }
         )),
     }
 }

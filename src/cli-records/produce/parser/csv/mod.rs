@@ -24,6 +24,8 @@ use crate::produce::error::SendError;
 
 /// So many columns of an input get a warning that they have both numbers and text.
 const MIXED_COLUMNS_MAX: usize = 10;
+/// How much of a cell a message quotes.
+const QUOTED_COLUMNS_MAX: usize = 40;
 const NOT_UTF8: &str =
     "is not UTF-8; if the file was saved on Windows, 'iconv -f WINDOWS-1252 -t UTF-8' converts it";
 
@@ -38,6 +40,15 @@ pub(in crate::produce) struct CsvOptions {
     /// With these, an input has no header.
     pub(in crate::produce) names: Option<Vec<String>>,
     pub(in crate::produce) types: Types,
+    /// Whether no message may quote a cell.
+    pub(in crate::produce) is_confidential: bool,
+}
+
+impl CsvOptions {
+    /// What a message shows of `cell`.
+    fn excerpt(&self, cell: &str) -> String {
+        if self.is_confidential { "…".to_owned() } else { cut(cell, QUOTED_COLUMNS_MAX) }
+    }
 }
 
 /// What the start of an input says about its rows. A shipper stores it with its position.
@@ -249,7 +260,7 @@ impl Table<'_> {
                 Some(Doubt::Word(cell)) => format!(
                     "column {name} is sent as text because of the cell {:?}; with '--types auto,{name}=number', N/A and \
                      its like are null, and a row with other text is left out",
-                    cut(cell, cells::QUOTED_COLUMNS_MAX)
+                    self.options.excerpt(cell)
                 ),
             };
             receiver.warn(Place::Input, &warning);

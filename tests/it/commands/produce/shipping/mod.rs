@@ -4,6 +4,7 @@ mod archives;
 mod compressing;
 mod contents;
 mod files;
+mod filters;
 mod runs;
 mod times;
 mod zones;

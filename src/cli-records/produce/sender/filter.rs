@@ -1,0 +1,338 @@
+//! `--grep`, `--where` and `--jq`: decides what becomes of a line.
+//!
+//! A line that cannot be processed may have what the flags were meant to keep out, and jq's errors quote their input. So
+//! nothing that leaves this module has any of its text.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use klamm_cli_base::format::InputRecord;
+use klamm_cli_base::output::{Output, Severity, message_time};
+use klamm_cli_base::render::Selection;
+use klamm_query::{Input, LineFormat, Misorder, Origin, Outcome, Printed, Query, QueryError, Tested};
+use klamm_record::{HeaderRef, Headers, RecordRef};
+use klamm_types::{MessageLimit, Offset};
+
+use super::record::Fixed;
+use crate::produce::args::Args;
+use crate::produce::error::SendError;
+use crate::read::flags::{FilterFlags, compile_query};
+
+/// Each thread has its own clone.
+#[derive(Clone)]
+pub(in crate::produce) struct LineFilter {
+    pub(super) selection: Selection,
+    program: Option<Query>,
+    topic: Option<String>,
+    fixed: Fixed,
+    /// `--parse json`.
+    expects_other_lines: bool,
+    empty_is_null: bool,
+}
+
+/// What is the same for the lines of one block of input.
+#[derive(Clone, Copy)]
+pub(in crate::produce) struct Block<'a> {
+    pub(in crate::produce) file_name: &'a str,
+    pub(in crate::produce) now_ms: i64,
+}
+
+#[derive(Debug, Clone)]
+pub(in crate::produce) struct Decision {
+    pub(in crate::produce) fate: Fate,
+    pub(in crate::produce) doubt: Option<Doubt>,
+}
+
+#[derive(Debug, Clone)]
+pub(in crate::produce) enum Fate {
+    Dropped,
+    /// It is sent as it is.
+    Kept,
+    /// These of the [`Results`] are sent in its place.
+    Rewritten(Range<usize>),
+    Failed(Failure),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::produce) enum Flag {
+    Where,
+    Jq,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(in crate::produce) struct Failure {
+    flag: Flag,
+    /// `None` if the query itself has raised an error.
+    error: Option<QueryError>,
+}
+
+/// Why a line's fate may not be what the user has meant.
+#[derive(Debug, Clone, Copy)]
+pub(in crate::produce) enum Doubt {
+    /// `--where` could not read it.
+    Unjudged(QueryError),
+    Misordered(Flag, Misorder),
+}
+
+/// What the program has printed, for one line or for many.
+#[derive(Default)]
+pub(in crate::produce) struct Results {
+    bytes: Vec<u8>,
+    /// Each result's place in `bytes`, and whether it is a string.
+    places: Vec<(Range<usize>, bool)>,
+    /// For the encoded headers of the line that is being tested.
+    headers: Vec<u8>,
+}
+
+/// What the fields of a record need to know if the program has written its value.
+#[derive(Clone, Copy)]
+pub(in crate::produce) struct Rewriting<'a> {
+    /// Otherwise the value is JSON, whatever the format of the lines.
+    pub(super) is_string: bool,
+    /// The program's input, which no message may quote.
+    pub(super) line: Option<&'a [u8]>,
+}
+
+impl Results {
+    pub(in crate::produce) fn clear(&mut self) {
+        self.bytes.clear();
+        self.places.clear();
+    }
+
+    pub(super) fn size_bytes(&self) -> usize {
+        self.bytes.len() + size_of_val(self.places.as_slice())
+    }
+
+    fn push(&mut self, result: Printed<'_>) {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(result.bytes());
+        self.places.push((start..self.bytes.len(), matches!(result, Printed::String(_))));
+    }
+}
+
+impl LineFilter {
+    /// `None` if none of the three flags is given.
+    pub(in crate::produce) fn new(
+        args: &Args,
+        topic: Option<&str>,
+        fixed: &Fixed,
+    ) -> anyhow::Result<Option<Self>> {
+        if args.grep.is_empty() && !args.has_query() {
+            return Ok(None);
+        }
+        let lines = args.lines.format()?;
+        let flags = FilterFlags {
+            grep: args.grep.clone(),
+            conditions: args.conditions.clone(),
+            ..FilterFlags::default()
+        };
+        Ok(Some(Self {
+            selection: flags.compile(args.patterns, lines.as_ref())?,
+            program: args.jq.as_ref().map(|text| compile_query("--jq", text, lines.as_ref())).transpose()?,
+            topic: topic.map(str::to_owned),
+            fixed: fixed.clone(),
+            expects_other_lines: matches!(lines, Some(LineFormat::Json)),
+            empty_is_null: args.null,
+        }))
+    }
+
+    pub(super) fn has_program(&self) -> bool {
+        self.program.is_some()
+    }
+
+    /// Warns if a condition has selected nothing, and does not fit the lines.
+    pub(in crate::produce) fn report_mistakes(&self, output: &mut Output) {
+        self.selection.conditions.report_mistakes(output);
+    }
+
+    /// Appends the program's results for `line` to `results`, unless it fails.
+    pub(in crate::produce) fn decide(
+        &self,
+        line: &InputRecord<'_>,
+        block: Block<'_>,
+        results: &mut Results,
+    ) -> Decision {
+        let headers = self.fixed.headers_of(line, block.file_name);
+        let input = self.input(line, &headers, block.now_ms);
+        let selected = self.select(&input, &mut results.headers);
+        // A tombstone has nothing to rewrite, and a topic without it would keep what it deletes.
+        let (Fate::Kept, Some(program), Some(value)) = (&selected.fate, &self.program, input.value) else {
+            return selected;
+        };
+        let first = results.places.len();
+        let failed = |error| Decision { fate: Fate::Failed(Failure { flag: Flag::Jq, error }), doubt: None };
+        let misorder = match program.each(&input, |result| results.push(result)) {
+            Ok(Ok(misorder)) => misorder,
+            // jq passes over a blank line too.
+            Err(QueryError::NotJson | QueryError::Misfit) if value.trim_ascii().is_empty() => None,
+            Ok(Err(_)) => return failed(None),
+            Err(error) => return failed(Some(error)),
+        };
+        let printed = first..results.places.len();
+        Decision {
+            fate: if printed.is_empty() { Fate::Dropped } else { Fate::Rewritten(printed) },
+            doubt: misorder.map(|misorder| Doubt::Misordered(Flag::Jq, misorder)).or(selected.doubt),
+        }
+    }
+
+    /// The record that `line` would be without the flags. What only the broker decides is -1.
+    #[inline]
+    fn input<'a>(
+        &'a self,
+        line: &'a InputRecord<'_>,
+        headers: &'a [HeaderRef<'a>],
+        now_ms: i64,
+    ) -> Input<'a> {
+        let key = line.key.as_deref().or(self.fixed.key.as_deref());
+        let value = line.value.as_deref();
+        let stored_bytes = key.map_or(0, <[u8]>::len) + value.map_or(0, <[u8]>::len);
+        Input {
+            topic: self.topic.as_deref().or(line.topic.as_deref()).unwrap_or_default(),
+            partition: self.fixed.partition.or(line.partition).unwrap_or(-1),
+            offset: -1,
+            timestamp_ms: line.timestamp_ms.or(self.fixed.timestamp_ms).unwrap_or(now_ms),
+            key,
+            value,
+            with_numbers: None,
+            headers,
+            origin: Origin { stored_bytes, ..Origin::default() },
+        }
+    }
+
+    #[inline]
+    fn select(&self, input: &Input<'_>, header_bytes: &mut Vec<u8>) -> Decision {
+        let Input { topic, partition, timestamp_ms, key, value, origin, .. } = *input;
+        let headers = Headers::encode(input.headers, header_bytes);
+        let offset = Offset(input.offset);
+        let record = &RecordRef { offset, timestamp_ms, sequence: -1, key, value, headers, body_size: 0 };
+        let certain = |fate| Decision { fate, doubt: None };
+        if !self.selection.matches_filters(topic, record) {
+            return certain(Fate::Dropped);
+        }
+        let Some(value) = value else { return certain(Fate::Kept) };
+        let failed = |error| certain(Fate::Failed(Failure { flag: Flag::Where, error }));
+        match self.selection.conditions.test(&Tested { topic, partition, record, origin }) {
+            Ok(verdict) => {
+                let doubt = verdict.misorder.map(|misorder| Doubt::Misordered(Flag::Where, misorder));
+                match verdict.outcome {
+                    Outcome::Selected => Decision { fate: Fate::Kept, doubt },
+                    Outcome::Rejected => Decision { fate: Fate::Dropped, doubt },
+                    Outcome::Failed => failed(None),
+                }
+            }
+            Err(error @ (QueryError::NotJson | QueryError::Misfit)) => {
+                if self.expects_other_lines || value.trim_ascii().is_empty() {
+                    return certain(Fate::Kept);
+                }
+                Decision { fate: Fate::Kept, doubt: Some(Doubt::Unjudged(error)) }
+            }
+            Err(error) => failed(Some(error)),
+        }
+    }
+
+    /// The record for the result at `index`. It has the key, the time and the headers of its `line`.
+    #[inline]
+    pub(in crate::produce) fn record_of<'a>(
+        &self,
+        line: &'a InputRecord<'_>,
+        results: &'a Results,
+        index: usize,
+    ) -> (InputRecord<'a>, Rewriting<'a>) {
+        let (place, is_string) = results.places[index].clone();
+        let is_null = self.empty_is_null && place.is_empty();
+        let record = InputRecord {
+            topic: line.topic.as_deref().map(Cow::Borrowed),
+            partition: line.partition,
+            timestamp_ms: line.timestamp_ms,
+            key: line.key.as_deref().map(Cow::Borrowed),
+            value: if is_null { None } else { Some(Cow::Borrowed(&results.bytes[place])) },
+            headers: line.headers.clone(),
+        };
+        (record, Rewriting { is_string, line: line.value.as_deref() })
+    }
+}
+
+impl Flag {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Where => "--where",
+            Self::Jq => "--jq",
+        }
+    }
+}
+
+impl Failure {
+    /// Whether other lines would fail too, and perhaps slowly.
+    pub(super) fn is_of_query(self) -> bool {
+        self.error.is_some_and(|error| !error.is_of_record())
+    }
+}
+
+/// Words the failures and the doubts of one run.
+#[derive(Default)]
+pub(in crate::produce) struct Remarks {
+    given_tips: Vec<&'static str>,
+    unjudged_limit: MessageLimit,
+    misorder_limit: MessageLimit,
+}
+
+impl Remarks {
+    /// Why a line is not sent. Fails if the run cannot go on; `place` names the line then.
+    pub(in crate::produce) fn of_failure(
+        &mut self,
+        failure: Failure,
+        place: impl FnOnce() -> String,
+    ) -> Result<String, SendError> {
+        let flag = failure.flag.name();
+        let mut why = match failure.error {
+            Some(error) if failure.is_of_query() => {
+                return Err(anyhow::anyhow!("{}: '{flag}': {error}", place()).into());
+            }
+            Some(error) => format!("'{flag}' cannot read the line, so it is not sent: {error}"),
+            None => format!("'{flag}' failed, so the line is not sent"),
+        };
+        let tip = match (failure.flag, failure.error) {
+            (Flag::Where, None) => {
+                "jq's error is not shown, since it can quote the line; '(CONDITION)?' drops such lines silently"
+            }
+            (Flag::Jq, None) => {
+                "jq's error is not shown, since it can quote the line; 'try (PROGRAM) catch \"TEXT\"' sends a text in its place"
+            }
+            (_, Some(QueryError::TooDeep)) => return Ok(why),
+            (_, Some(_)) => "with '-R', the program gets each line as a string",
+        };
+        if !self.given_tips.contains(&tip) {
+            self.given_tips.push(tip);
+            why.extend(["; ", tip]);
+        }
+        Ok(why)
+    }
+
+    /// The message for a line, if one is due.
+    pub(in crate::produce) fn of_doubt(&mut self, doubt: Doubt) -> Option<(Severity, String)> {
+        let limit = match doubt {
+            Doubt::Unjudged(_) => &mut self.unjudged_limit,
+            Doubt::Misordered(..) => &mut self.misorder_limit,
+        };
+        if !limit.admit(message_time()) {
+            return None;
+        }
+        Some(match doubt {
+            Doubt::Unjudged(error) => {
+                let tip = match error {
+                    QueryError::NotJson => {
+                        "; '--parse json' expects them, and '-R' and '--parse' read lines of text"
+                    }
+                    _ => "",
+                };
+                (
+                    Severity::Warning,
+                    format!("'--where' cannot judge the line: {error}; such lines are sent{tip}"),
+                )
+            }
+            Doubt::Misordered(flag, misorder) => {
+                (Severity::Failure, format!("the result of '{}' may be wrong: {misorder}", flag.name()))
+            }
+        })
+    }
+}
