@@ -483,6 +483,12 @@ impl Query {
         self.on_json(lines, value, record.timestamp_ms.into(), |json| self.test_json(json, tested))
     }
 
+    /// Whether its result is the same before and after a record is decoded.
+    pub fn reads_only_metadata(&self) -> bool {
+        let needs_decoding = |variable: &Variable| matches!(variable, Variable::Key | Variable::Type);
+        self.reads_only_variables() && !self.compiled.variables.iter().any(needs_decoding)
+    }
+
     fn reads_only_variables(&self) -> bool {
         !self.compiled.variables.is_empty() && !self.reads_value()
     }

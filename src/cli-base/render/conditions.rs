@@ -155,6 +155,15 @@ impl Conditions {
         Ok(true)
     }
 
+    /// Whether a condition that needs no decoding rejects the record. Any doubt is left to [`Self::holds`], which reports it.
+    pub(super) fn rejects_metadata(&self, in_log: LogRecord<'_>) -> bool {
+        let LogRecord { topic, partition, record, .. } = in_log;
+        self.queries.iter().filter(|query| query.reads_only_metadata()).any(|query| {
+            let tested = Tested { topic, partition, record, origin: in_log.origin(Decoded::NONE) };
+            matches!(query.test(&tested, None), Ok(Verdict { outcome: Outcome::Rejected, misorder: None }))
+        })
+    }
+
     /// Like [`Self::holds`], for a caller that does its own reporting. A value that a condition cannot read is an error only if no
     /// other condition rejects it.
     #[inline]

@@ -79,11 +79,13 @@ impl Selection {
         })
     }
 
-    /// Whether a filter on the topic, the time or the headers rejects the record. Those need no decoding.
-    pub fn rejects_metadata(&self, LogRecord { topic, record, .. }: LogRecord<'_>) -> bool {
+    /// Whether a filter or a condition on the place, the time or the headers rejects the record. Those need no decoding.
+    pub fn rejects_metadata(&self, in_log: LogRecord<'_>) -> bool {
+        let LogRecord { topic, record, .. } = in_log;
         let reads_content =
             |filter: &Filter| matches!(filter, Filter::Matches { what: Field::Key | Field::Value, .. });
         self.filters.iter().any(|filter| !reads_content(filter) && !filter.holds(topic, record))
+            || self.conditions.rejects_metadata(in_log)
     }
 
     /// Whether a filter on the key rejects the record.
