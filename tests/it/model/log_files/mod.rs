@@ -9,8 +9,8 @@ pub use steps::Plan;
 use super::{Failure, binary};
 
 pub(super) fn run(steps: &[steps::Step], _: Option<&str>) -> Option<Failure> {
-    let [steps::Step::Program(scheme, voice), rest @ ..] = steps else { return None };
-    let mut world = world::World::new(&binary(), *scheme, *voice);
+    let [steps::Step::Program(scheme, voice, flags), rest @ ..] = steps else { return None };
+    let mut world = world::World::new(&binary(), *scheme, *voice, *flags);
     let mut steps_run = 1;
     let outcome = world.start().and_then(|()| {
         rest.iter().try_for_each(|step| {
@@ -29,7 +29,7 @@ fn equal_rotated_files_in_a_copied_volume_are_not_skipped_in_silence() {
     let write = |lines| Write { lines, is_cut: false };
     let rotate = || Rotate { cuts_to_size: false, compression: steps::Compression::default() };
     let history = [
-        vec![Program(steps::Scheme::NumbersCompressed, steps::Voice::Banner(1))],
+        vec![Program(steps::Scheme::NumbersCompressed, steps::Voice::Banner(1), steps::Flags::default())],
         vec![write(100), Ship, rotate(), write(1), Ship, rotate(), Ship],
         vec![write(1), rotate(), write(1), rotate(), write(1), rotate()],
         vec![write(100), CopyVolume { keeps_times: false }, rotate()],
@@ -46,7 +46,7 @@ fn a_log_that_is_compressed_beside_its_original_arrives_once() {
         compression: steps::Compression { looks, killed_after },
     };
     let history = [
-        vec![Program(steps::Scheme::Logback, steps::Voice::Banner(100))],
+        vec![Program(steps::Scheme::Logback, steps::Voice::Banner(100), steps::Flags::default())],
         vec![write.clone(), Ship, rotate(u8::MAX, None)],
         vec![write, rotate(0, Some(3))],
     ];

@@ -60,10 +60,17 @@ pub enum Voice {
     Repeating,
 }
 
+/// What every run of the shipper is given.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Flags {
+    pub filters: bool,
+    pub begins_at_end: bool,
+}
+
 #[derive(Clone, Debug)]
 pub enum Step {
     /// Only as the first step.
-    Program(Scheme, Voice),
+    Program(Scheme, Voice, Flags),
     /// With `is_cut`, the last line lacks its end until the next write.
     Write {
         lines: usize,
@@ -121,8 +128,10 @@ impl ReferenceStateMachine for Plan {
                 CompressedInPlace,
             ];
             let voices = vec![Voice::Unique, Voice::Banner(1), Voice::Banner(100), Voice::Repeating];
-            return (select(schemes), select(voices))
-                .prop_map(|(scheme, voice)| Step::Program(scheme, voice))
+            let flags = (prop::bool::weighted(0.4), prop::bool::weighted(0.25))
+                .prop_map(|(filters, begins_at_end)| Flags { filters, begins_at_end });
+            return (select(schemes), select(voices), flags)
+                .prop_map(|(scheme, voice, flags)| Step::Program(scheme, voice, flags))
                 .boxed();
         }
         let write = (select(&[1, 1, 3, 100][..]), prop::bool::weighted(0.25));

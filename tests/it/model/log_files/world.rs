@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use super::steps::{Compression, Scheme, Step, Voice};
+use super::steps::{Compression, Flags, Scheme, Step, Voice};
 use crate::model::check::Violation;
 use crate::model::shell::{Output, Shell};
 
@@ -13,6 +13,11 @@ const AS_HOST: &str = r#"as() { if unshare -ru true 2> /dev/null; then unshare -
 /// A file's time is that of the clock's last tick. Rotations that follow each other faster are not realistic.
 const NEXT_TICK: &str = "touch tick; until touch tock; [ tock -nt tick ]; do :; done";
 
+/// See [`World::outcomes`].
+const FILTERS: &str = r#"--grep '![05]$' -R --where 'endswith("1") | not' --jq 'if endswith(" 2") then error
+    elif endswith("3") then empty elif endswith("4") then ascii_upcase, "\(.) again" else sub("line"; "masked") end'"#;
+const FAILURE: &str = "'--jq' failed";
+
 type Checked = Result<(), Violation>;
 
 /// What one file has got, under whichever name.
@@ -21,6 +26,8 @@ struct LogFile {
     /// `None` once it is deleted.
     path: Option<String>,
     lines: Vec<String>,
+    /// How many of them the first run has passed over.
+    passed_over: usize,
     bytes: usize,
     /// Whether a run has followed its rotation.
     is_shipped: bool,
@@ -32,6 +39,9 @@ pub struct World {
     pub shell: Shell,
     scheme: Scheme,
     voice: Voice,
+    flags: Flags,
+    /// How often a run has reported a [`FAILURE`].
+    failures: usize,
     /// The last is being written.
     files: Vec<LogFile>,
     /// The rest of a line that has been cut.
@@ -46,7 +56,7 @@ pub struct World {
 }
 
 impl World {
-    pub fn new(binary: &Path, scheme: Scheme, voice: Voice) -> Self {
+    pub fn new(binary: &Path, scheme: Scheme, voice: Voice, flags: Flags) -> Self {
         let argument = match scheme {
             Scheme::DatesStreamed => "'l/*.log*'",
             Scheme::Jobs => "'l/job-*.log'",
@@ -62,6 +72,8 @@ impl World {
             shell: Shell::start(binary),
             scheme,
             voice,
+            flags,
+            failures: 0,
             files: Vec::new(),
             unwritten: None,
             arguments: argument.to_owned(),
@@ -85,6 +97,12 @@ impl World {
             self.files.push(LogFile { path, lines: vec!["other".to_owned()], ..LogFile::default() });
         }
         self.begin_file()?;
+        if self.flags.begins_at_end {
+            self.write(7, true)?;
+            self.files.iter_mut().for_each(|file| file.passed_over = file.lines.len());
+            // The line that is cut is sent whole.
+            self.current().passed_over -= 1;
+        }
         self.ship()
     }
 
@@ -309,8 +327,16 @@ impl World {
     /// Runs the shipper, and again with each pattern that it suggests.
     fn ship(&mut self) -> Checked {
         let name = if self.is_named { " --shipper web" } else { "" };
-        let line = format!("as host{} klamm produce t --resume {}{name} -d data", self.host, self.arguments);
+        let mut line =
+            format!("as host{} klamm produce t --resume {}{name} -d data", self.host, self.arguments);
+        if self.flags.begins_at_end {
+            line += " -o end";
+        }
+        if self.flags.filters {
+            line += &format!(" {}", FILTERS.replace('\n', ""));
+        }
         let output = self.shell.run(&line)?;
+        let output = self.without_failures(output)?;
         self.has_moved = false;
         let is_explained =
             output.code == 3 || (output.code == 1 && output.stderr.contains("left out its first"));
@@ -336,20 +362,52 @@ impl World {
         self.check(&output)
     }
 
+    /// Counts the failures of the jq program, and returns what else the run has to say.
+    fn without_failures(&mut self, output: Output) -> Result<Output, Violation> {
+        let (failures, others): (Vec<_>, Vec<_>) = output.stderr.lines().partition(|it| it.contains(FAILURE));
+        if failures.is_empty() {
+            return Ok(output);
+        }
+        let is_wrong = |message: &&str| !message.contains(":3: ") || message.contains("line 2");
+        if output.code != 1 || failures.iter().any(is_wrong) {
+            return Err(Violation::new("a failure of the program is not reported as it should be", &output));
+        }
+        self.failures += failures.len();
+        Ok(Output { code: 0, stderr: others.join("\n"), ..output })
+    }
+
+    /// The records that a line becomes, or its [`FAILURE`].
+    fn outcomes(&self, line: &str) -> Vec<String> {
+        if !self.flags.filters {
+            vec![line.to_owned()]
+        } else if line.ends_with(['0', '5', '1', '3']) {
+            Vec::new()
+        } else if line.ends_with(" 2") {
+            vec![FAILURE.to_owned()]
+        } else if line.ends_with('4') {
+            vec![line.to_uppercase(), format!("{line} again")]
+        } else {
+            vec![line.replace("line", "masked")]
+        }
+    }
+
     fn check(&mut self, run: &Output) -> Checked {
         let read = self.shell.query("klamm consume t -e -d data")?;
-        let mut bounds = BTreeMap::<&str, (usize, usize)>::new();
+        let mut bounds = BTreeMap::<String, (usize, usize)>::new();
         for (index, file) in self.files.iter().enumerate() {
             let is_cut = self.unwritten.is_some() && index + 1 == self.files.len();
             let excuses = if self.is_in_doubt { file.named } else { 0 };
-            for line in &file.lines[..file.lines.len() - usize::from(is_cut)] {
-                let (least, most) = bounds.entry(line).or_default();
-                *least += usize::from(excuses == 0);
-                *most += 1 + excuses;
+            for (number, line) in file.lines[..file.lines.len() - usize::from(is_cut)].iter().enumerate() {
+                let due = usize::from(number >= file.passed_over);
+                for outcome in self.outcomes(line) {
+                    let (least, most) = bounds.entry(outcome).or_default();
+                    *least += if excuses == 0 { due } else { 0 };
+                    *most += due + excuses;
+                }
             }
         }
-        let mut counts = BTreeMap::<&str, usize>::new();
-        read.stdout.lines().for_each(|line| *counts.entry(line).or_default() += 1);
+        let mut counts = BTreeMap::from([(FAILURE.to_owned(), self.failures)]);
+        read.stdout.lines().for_each(|line| *counts.entry(line.to_owned()).or_default() += 1);
         for line in counts.keys().chain(bounds.keys()) {
             let (count, (least, most)) =
                 (counts.get(line).copied().unwrap_or(0), bounds.get(line).copied().unwrap_or_default());

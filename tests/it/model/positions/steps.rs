@@ -34,6 +34,10 @@ pub enum Step {
     Ship {
         rotates: bool,
     },
+    /// Adds only lines that the shipper drops, and runs it.
+    ShipNoise {
+        rotates: bool,
+    },
     /// Runs the cursor.
     Read,
     /// Runs the pipe and the worker.
@@ -71,6 +75,7 @@ impl ReferenceStateMachine for Plan {
         let restore = select(vec![NewCluster, Produce, IntoSource, Until, Serve]);
         prop_oneof![
             if plan.has_shipped { 8 } else { 24 } => any::<bool>().prop_map(|rotates| Step::Ship { rotates }),
+            6 => any::<bool>().prop_map(|rotates| Step::ShipNoise { rotates }),
             8 => Just(Step::Read),
             4 => Just(Step::Process),
             2 => Just(Step::AddPartition),

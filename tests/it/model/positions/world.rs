@@ -21,6 +21,8 @@ pub struct World {
     address: String,
     is_started: bool,
     lines: usize,
+    /// Once there are such lines, the shipper filters.
+    noise_lines: usize,
     partitions: usize,
     /// Numbers the directories.
     clusters: usize,
@@ -45,6 +47,7 @@ impl World {
             address: format!("127.0.0.1:{}", free_port()),
             is_started: false,
             lines: 0,
+            noise_lines: 0,
             partitions: 1,
             clusters: 0,
             copy: None,
@@ -68,6 +71,10 @@ impl World {
         }
         match *step {
             Step::Ship { rotates } => self.ship(LINES_PER_STEP, rotates),
+            Step::ShipNoise { rotates } => {
+                self.noise_lines += 1;
+                self.ship(0, rotates)
+            }
             Step::Read => self.read().and_then(|()| self.check_follower()),
             Step::Process => self.process(),
             Step::AddPartition => {
@@ -140,12 +147,21 @@ impl World {
     /// No copy is made while the shipper runs, so its positions always match and it has nothing to say.
     fn ship(&mut self, count: usize, rotates: bool) -> Checked {
         if rotates {
-            self.shell.must(&format!("mv app.log app.log-{0}; gzip app.log-{0}", 20_000_000 + self.lines))?;
+            let date = 20_000_000 + self.lines + self.noise_lines;
+            self.shell.must(&format!("mv app.log app.log-{date}; gzip app.log-{date}"))?;
+        }
+        if count == 0 {
+            self.shell.must(&format!("echo noise {} >> app.log", self.noise_lines))?;
         }
         self.shell.must(&format!("seq {} {} >> app.log", self.lines + 1, self.lines + count))?;
         self.lines += count;
-        let run = self.klamm(&format!("produce lines --resume app.log --partitioner round-robin {LIVE}"))?;
+        let filter = if self.noise_lines > 0 { "--grep '!noise'" } else { "" };
+        let run =
+            self.klamm(&format!("produce lines --resume app.log {filter} --partitioner round-robin {LIVE}"))?;
         let (values, output) = self.values("lines")?;
+        if output.stdout.contains("noise") {
+            return Err(Violation::new("a dropped line is in the topic", &run));
+        }
         if !values.into_iter().eq((1..=self.lines).filter(|line| !self.erased.contains(line))) {
             return Err(Violation::new("a line is not in the topic once", &run).with(&output.stdout));
         }
