@@ -15,6 +15,7 @@ use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::durations::parse_duration;
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Exit, bad_file, block_on, has_failed, is_signalled, usage};
+use crate::format_properties::FormatProperty;
 use crate::java_options::JavaOptions;
 use crate::named_clusters::NamedCluster;
 use crate::output::{Output, error_directly, warn_directly};
@@ -115,7 +116,7 @@ pub struct DryRun {
 /// Client properties from `-F` and `-X`.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct ClientProperties {
-    /// Read client properties from a file. It is the file of Kafka's tools; -X overrides them [env: KLAMM_CLIENT_CONFIG]
+    /// Read client properties from a file. It is the file of Kafka's tools; -X overrides them. It can also have the formats of topics, as in topic.orders.schema=order.proto [env: KLAMM_CLIENT_CONFIG]
     #[arg(short = 'F', long, value_name = "FILE",
           value_parser = PathBufValueParser::new().map(|path| Properties::read(&path)), help_heading = CONNECTION_HEADING)]
     pub command_config: Option<Result<Properties, String>>,
@@ -176,6 +177,13 @@ impl ClientProperties {
     ) -> anyhow::Result<Option<RegistryProperties>> {
         let file = self.file(|name| variable(name).filter(|_| cluster.is_none()))?;
         Ok(file.and_then(|file| file.registry.clone()).or_else(|| cluster?.registry))
+    }
+
+    /// The formats in the file, and then those in that of a named `cluster`.
+    pub(crate) fn formats(&self, cluster: Option<NamedCluster>) -> anyhow::Result<Vec<Vec<FormatProperty>>> {
+        let file = self.file(|name| variable(name).filter(|_| cluster.is_none()))?;
+        let of_file = file.map(|file| file.formats.clone());
+        Ok(of_file.into_iter().chain(cluster.map(|cluster| cluster.formats)).collect())
     }
 
     /// Builds the client configuration and warns about properties that have no effect. TLS and SASL are set up only if

@@ -5,10 +5,11 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
 
-use klamm_config::properties;
+use klamm_config::properties::{Pairs, Written};
 use klamm_observe::printable;
 
 use crate::exit::in_one_line;
+use crate::format_properties::{self, FormatProperty, Sorted};
 use crate::{providers, text_file};
 
 /// The properties that select the registry have the names of Confluent's clients.
@@ -26,6 +27,7 @@ pub struct Properties {
     pub(crate) bootstrap: Option<String>,
     pub(crate) pairs: Vec<(String, String)>,
     pub(crate) registry: Option<RegistryProperties>,
+    pub(crate) formats: Vec<FormatProperty>,
 }
 
 /// The schema registry that a properties file names.
@@ -63,14 +65,16 @@ impl Properties {
 
     pub(crate) fn read(path: &Path) -> Result<Self, String> {
         let text = text_of(path).map_err(|error| printable(&in_one_line(&error)).into_owned())?;
-        let (bootstraps, mut pairs) = properties::parse(&text)
+        let Sorted { formats, others } = format_properties::sort(&text, path)?;
+        let pairs: Result<Pairs, _> = others.iter().map(Written::unescaped).collect();
+        let (bootstraps, mut pairs) = pairs
             .map_err(|error| format!("{}: {error}", path.display()))?
             .into_iter()
             .partition::<Vec<_>, _>(|(key, _)| key == "bootstrap.servers");
         let bootstrap = bootstraps.into_iter().next_back().map(|pair| providers::resolve_one(pair, &pairs));
         let registry = RegistryProperties::take(&mut pairs);
         let path = path.is_file().then(|| path.to_owned());
-        Ok(Self { path, bootstrap: bootstrap.transpose()?, pairs, registry })
+        Ok(Self { path, bootstrap: bootstrap.transpose()?, pairs, registry, formats })
     }
 }
 

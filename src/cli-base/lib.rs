@@ -11,6 +11,7 @@ pub mod durations;
 pub mod embedded;
 pub mod exit;
 pub mod format;
+mod format_properties;
 pub mod groups;
 pub mod internal_topics;
 pub mod java_options;

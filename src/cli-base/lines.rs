@@ -22,6 +22,10 @@ pub struct LineFlags {
 }
 
 impl LineFlags {
+    pub fn is_given(&self) -> bool {
+        self.raw_input || self.parse.is_some()
+    }
+
     /// `None` if the values are JSON.
     pub fn format(&self) -> anyhow::Result<Option<LineFormat>> {
         let Some(text) = &self.parse else { return Ok(self.raw_input.then_some(LineFormat::Raw)) };

@@ -7,6 +7,7 @@ use klamm_types::Order as _;
 
 use crate::client_settings::{Properties, RegistryProperties, variable};
 use crate::exit::{bad_file, usage};
+use crate::format_properties::FormatProperty;
 
 const EXTENSION: &str = "properties";
 
@@ -17,6 +18,7 @@ pub struct NamedCluster {
     /// The client properties.
     pub pairs: Vec<(String, String)>,
     pub(crate) registry: Option<RegistryProperties>,
+    pub(crate) formats: Vec<FormatProperty>,
 }
 
 impl NamedCluster {
@@ -39,7 +41,8 @@ impl NamedCluster {
                 path.display()
             )));
         }
-        let Properties { bootstrap, mut pairs, registry, .. } = Properties::read(&path).map_err(bad_file)?;
+        let Properties { bootstrap, mut pairs, registry, formats, .. } =
+            Properties::read(&path).map_err(bad_file)?;
         let Some(bootstrap) = bootstrap.filter(|list| !list.trim().is_empty() && !list.starts_with('@'))
         else {
             return Err(bad_file(format!(
@@ -54,7 +57,7 @@ impl NamedCluster {
                 *location = beside.display().to_string();
             }
         }
-        Ok(Self { path, bootstrap, pairs, registry })
+        Ok(Self { path, bootstrap, pairs, registry, formats })
     }
 }
 

@@ -32,13 +32,15 @@ pub const LOCK_FILE: &str = ".lock";
 pub const JOURNAL_FILES: [&str; 2] = ["klamm-0.journal", "klamm-1.journal"];
 /// Per log directory: the flags that have secured its node, one in a line. Kafka has no such file.
 pub const SECURED_BY_FILE: &str = "secured-by";
+/// Per log directory: how commands read its topics. The user writes it, and no broker reads it.
+pub const FORMATS_FILE: &str = "formats.properties";
 /// The socket on which the lock holder serves other klamm commands. Kafka has no such file.
 pub const SOCKET_FILE: &str = ".klamm.sock";
 
-/// Whether a directory that has only such entries counts as empty. They come from the file system, or from a process that is
-/// formatting the directory.
+/// Whether a directory that has only such entries counts as empty. They come from the file system, from a process that is
+/// formatting the directory, or from a user who has prepared it.
 pub fn is_entry_of_empty_directory(name: &str) -> bool {
-    [LOCK_FILE, SOCKET_FILE, "lost+found"].contains(&name)
+    [LOCK_FILE, SOCKET_FILE, FORMATS_FILE, "lost+found"].contains(&name)
         || name.strip_suffix(".tmp") == Some(META_PROPERTIES_FILE)
 }
 

@@ -10,8 +10,8 @@ use klamm_log_reader::inspect::Content;
 use klamm_log_reader::{State, is_log_directory};
 use klamm_storage::backup::is_backup_file;
 use klamm_storage::checkpoint::{
-    CLEANER_OFFSET_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE, MetaProperties,
-    RECOVERY_POINT_FILE,
+    CLEANER_OFFSET_FILE, FORMATS_FILE, HIGH_WATERMARK_FILE, LEADER_EPOCH_FILE, LOG_START_OFFSET_FILE,
+    MetaProperties, RECOVERY_POINT_FILE,
 };
 use klamm_storage::disk::Disk;
 use klamm_storage::journal::check_journal;
@@ -193,7 +193,7 @@ impl Plan {
                 | Content::QuorumState,
             ) => Ok(()),
             _ if is_backup_file(name) || Content::is_for_next_start(name) || name == TIER_FILE => Ok(()),
-            _ if is_security_file(name) => Ok(()),
+            _ if is_security_file(name) || name == FORMATS_FILE => Ok(()),
             _ if name.ends_with(KEPT_SUFFIX) => {
                 let note = Finding::damage(path, "kept by a repair", Remedy::Kept);
                 self.findings.push(note.with_severity(Severity::Note));

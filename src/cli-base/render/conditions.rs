@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use klamm_query::{
-    Diagnosis, Explanation, LineFormat, Misorder, Outcome, Query, QueryError, Tested, Verdict, is_variable,
+    Diagnosis, Explanation, LineFormat, Misorder, Origin, Outcome, Query, QueryError, Tested, Verdict,
+    is_variable,
 };
 use klamm_record::RecordRef;
 use klamm_types::{MessageLimit, plural};
@@ -42,6 +43,7 @@ pub struct Skipped {
     first_failure: Option<String>,
     /// The lines that do not fit `--parse`, also if the output has found them.
     misfits: u64,
+    /// What it does not fit, and its place.
     first_misfit: Option<String>,
     /// The results that rest on a [`Misorder`], also those of the output.
     misorders: u64,
@@ -66,9 +68,10 @@ impl Skipped {
         self.first_misorder.get_or_insert_with(|| format!("that of '{flag}' at {}: {misorder}", place()));
     }
 
-    pub(super) fn add_misfit(&mut self, topic: &str, partition: i32, offset: i64) {
+    pub(super) fn add_misfit(&mut self, origin: &Origin<'_>, place: impl FnOnce() -> String) {
+        let format = if origin.lines.is_some() { "the topic's format" } else { "'--parse'" };
         self.misfits += 1;
-        self.first_misfit.get_or_insert_with(|| place(topic, partition, offset));
+        self.first_misfit.get_or_insert_with(|| format!("{format}, first at {}", place()));
     }
 }
 
@@ -143,11 +146,13 @@ impl Conditions {
                     self.skipped.first_failure.get_or_insert_with(|| failure(query, &tested));
                 }
                 Err(QueryError::NotJson) => self.skipped.not_json += 1,
-                Err(QueryError::Misfit) => self.skipped.add_misfit(topic, partition, record.offset.0),
+                Err(QueryError::Misfit) => {
+                    self.skipped.add_misfit(&tested.origin, || place(topic, partition, record.offset.0));
+                }
                 Err(error) => return Err(error),
             }
             for form in with_numbers.iter().chain([&printed]) {
-                self.note_rejected(form);
+                self.note_rejected(form, &tested.origin);
             }
             return Ok(false);
         }
@@ -180,7 +185,7 @@ impl Conditions {
             };
             misorder = misorder.or(verdict.misorder);
             if verdict.outcome == Outcome::Rejected {
-                self.note_rejected(tested.record);
+                self.note_rejected(tested.record, &tested.origin);
             }
             if verdict.outcome != Outcome::Selected {
                 return Ok(Verdict { misorder, ..verdict });
@@ -194,9 +199,9 @@ impl Conditions {
     }
 
     #[inline]
-    fn note_rejected(&self, record: &RecordRef<'_>) {
+    fn note_rejected(&self, record: &RecordRef<'_>, origin: &Origin<'_>) {
         if !self.is_explained.load(Ordering::Relaxed) {
-            self.diagnoses.iter().for_each(|diagnosis| diagnosis.observe(record));
+            self.diagnoses.iter().for_each(|diagnosis| diagnosis.observe(record, origin));
         }
     }
 
@@ -266,7 +271,7 @@ impl Conditions {
         let Some(first) = self.skipped.first_misfit.take() else { return };
         let kind = if std::mem::replace(&mut self.has_reported_misfits, true) { "more line" } else { "line" };
         let lines = plural(std::mem::take(&mut self.skipped.misfits), kind);
-        output.warn(format_args!("skipped {lines} that did not fit '--parse', first at {first}"));
+        output.warn(format_args!("skipped {lines} that did not fit {first}"));
     }
 
     fn report_not_json(&mut self, output: &mut Output) {

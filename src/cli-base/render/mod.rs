@@ -282,7 +282,8 @@ impl Renderer {
     ) -> Result<(), FormatError> {
         match self.write_fitting(record, iteration, out) {
             Err(FormatError::Query(QueryError::Misfit)) => {
-                self.selection.conditions.skipped.add_misfit(record.topic, record.partition, record.offset);
+                let place = || conditions::place(record.topic, record.partition, record.offset);
+                self.selection.conditions.skipped.add_misfit(&record.origin, place);
                 Ok(())
             }
             written => written,
@@ -304,7 +305,9 @@ impl Renderer {
                 out.extend_from_slice(delimiter);
             }
             Layout::Format(format) => format.write(record, iteration, out)?,
-            Layout::View(view) => view.write(record, self.lines.as_ref(), &self.highlighter, out),
+            Layout::View(view) => {
+                view.write(record, self.lines.as_ref().or(record.origin.lines), &self.highlighter, out)
+            }
             // As for `--where`, a tombstone is no input.
             Layout::Program { program, .. } if record.value.is_none() && program.reads_value() => {}
             Layout::Program { program, is_for_terminal, view } => {

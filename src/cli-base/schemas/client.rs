@@ -15,6 +15,7 @@ use serde_json::Value;
 
 use super::directory::{SchemasTopic, log_directory_of};
 use super::files::has_source_extension;
+use super::formats::Formats;
 use crate::args::{Connection, Target};
 use crate::client_settings::RegistryProperties;
 use crate::exit::usage;
@@ -28,7 +29,7 @@ const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// The schema registry's URL and credentials.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct RegistryArgs {
-    /// Schema registry URL; 'auto' uses the one that the brokers advertise, or for decoding, a log directory's own schemas [env: KLAMM_SCHEMAS]
+    /// Schema registry URL; 'auto' uses the one that the brokers advertise, or for decoding, a log directory's own schemas and the topics' formats [env: KLAMM_SCHEMAS]
     #[arg(long = "schemas", value_name = "URL", hide_short_help = true, help_heading = crate::args::CONNECTION_HEADING)]
     url: Option<String>,
 
@@ -40,6 +41,10 @@ pub struct RegistryArgs {
     /// `USER:PASSWORD`, from the file of a named cluster.
     #[arg(skip)]
     login: Option<String>,
+
+    /// Whether `auto` may find no registry.
+    #[arg(skip)]
+    is_optional: bool,
 }
 
 /// An error response from the registry.
@@ -67,14 +72,17 @@ impl RegistryError {
 }
 
 /// Does not connect until the first request.
+#[derive(Clone)]
 pub struct Registry(Source);
 
+#[derive(Clone)]
 enum Source {
     Server(Server),
     /// It only answers GET requests.
-    Directory(Box<SchemasTopic>),
+    Directory(Arc<SchemasTopic>),
 }
 
+#[derive(Clone)]
 struct Server {
     url: Url,
     tls: Option<Arc<TlsClient>>,
@@ -86,6 +94,26 @@ impl RegistryArgs {
     /// The URL from the flag or the environment.
     pub fn named(&self) -> Option<String> {
         self.url.clone().or_else(|| std::env::var("KLAMM_SCHEMAS").ok().filter(|url| !url.is_empty()))
+    }
+
+    /// Whether the command line names a registry by its URL.
+    pub fn has_url_flag(&self) -> bool {
+        self.url.as_deref().is_some_and(|url| url != "auto")
+    }
+
+    /// Whether the user asks for every record to be decoded. A URL in a file or in the environment only asks for those with an ID.
+    pub fn asks_for_formats(&self) -> bool {
+        self.url.is_some() || self.is_auto()
+    }
+
+    fn is_auto(&self) -> bool {
+        self.named().as_deref() == Some("auto")
+    }
+
+    /// If there are `formats`, then `auto` has something to decode by, and needs no registry.
+    #[must_use]
+    pub fn beside(&self, formats: &Formats) -> Self {
+        Self { is_optional: !formats.is_empty(), ..self.clone() }
     }
 
     /// Whether the flag, a properties file or the environment specifies a registry.
@@ -106,7 +134,7 @@ impl RegistryArgs {
     /// Applies a properties file, and replaces `auto` with the URL that the brokers advertise.
     pub async fn resolved(&self, connection: &Connection, output: &mut Output) -> anyhow::Result<Self> {
         let args = self.with_properties(connection)?;
-        if args.named().as_deref() != Some("auto") {
+        if !args.is_auto() {
             return Ok(args);
         }
         let url = advertised_url(&connection.cluster(output).await?).await?.ok_or_else(|| {
@@ -157,6 +185,10 @@ impl RegistryArgs {
         if let Target::Dir(dir) = connection.target()? {
             return self.with_properties(connection)?.for_directory(&dir, config).map(Some);
         }
+        if self.is_optional && self.with_properties(connection)?.is_auto() {
+            let url = runtime.block_on(async { advertised_url(&connection.cluster(output).await?).await })?;
+            return url.map(|url| Self { url: Some(url), ..self.clone() }.registry(config)).transpose();
+        }
         let found = runtime.block_on(self.resolved_or_advertised(connection, output))?;
         found.named().map(|_| found.registry(config)).transpose()
     }
@@ -168,7 +200,12 @@ impl RegistryArgs {
             Some("auto") => true,
             Some(_) => return self.registry(config),
         };
-        Ok(Registry(Source::Directory(Box::new(SchemasTopic::new(&log_directory_of(dir), is_requested)?))))
+        let dir = log_directory_of(dir);
+        let topic = match SchemasTopic::new(&dir, is_requested) {
+            Err(_) if self.is_optional => SchemasTopic::new(&dir, false)?,
+            topic => topic?,
+        };
+        Ok(Registry(Source::Directory(Arc::new(topic))))
     }
 
     /// A client for the specified registry, or for [`DEFAULT_REGISTRY`].

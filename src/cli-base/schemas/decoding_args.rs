@@ -11,6 +11,7 @@ use super::payload::PayloadDecoder;
 use super::queries::Queries;
 use super::side::Side;
 use crate::exit::usage;
+use crate::lines::LineFlags;
 
 /// How records with a schema are decoded.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -49,7 +50,7 @@ pub struct DecodingArgs {
     legacy_encoding: bool,
 
     /// Take keys and values as they are stored, even if a named cluster, KLAMM_SCHEMAS or the brokers specify a schema
-    /// registry, or the log directory has schemas
+    /// registry, the log directory has schemas, or the topic has a format
     #[arg(long, conflicts_with_all = ["url", "schema", "key_schema"], hide_short_help = true, help_heading = "Output")]
     pub no_schemas: bool,
 }
@@ -73,8 +74,14 @@ impl DecodingArgs {
         self.has_key_file() || self.schema.is_some()
     }
 
-    pub fn has_file(&self, side: Side) -> bool {
-        if side == Side::Key { self.key_schema.is_some() } else { self.schema.is_some() }
+    /// The sides that neither these flags nor `lines` decide, and that are left to the format of each topic.
+    pub fn open_sides(&self, lines: &LineFlags) -> Vec<Side> {
+        let is_decided = |side: &Side| match side {
+            _ if self.no_schemas => true,
+            Side::Key => self.key_schema.is_some(),
+            Side::Value => self.schema.is_some() || lines.is_given(),
+        };
+        Side::BOTH.into_iter().filter(|side| !is_decided(side)).collect()
     }
 
     pub fn has_key_file(&self) -> bool {

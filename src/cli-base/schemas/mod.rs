@@ -10,11 +10,13 @@ mod encoder;
 mod fetch;
 mod file_decoder;
 mod files;
+mod formats;
 mod from_file;
 mod payload;
 mod prefixes;
 mod queries;
 mod side;
+mod topic_decoders;
 mod type_names;
 mod undecodable;
 
@@ -27,11 +29,13 @@ pub use decoding_args::{DecodingArgs, SchemaFiles, SoughtKey};
 pub use directory::log_directory_of;
 pub use encoder::{Encoder, EncodingOptions};
 pub use files::{SchemaFile, has_source_extension, is_number};
+pub use formats::Formats;
 pub use klamm_schemas::FieldTypes;
 use klamm_schemas::STACK_BYTES;
 pub use klamm_schemas::number::Number;
 pub use queries::Queries;
 pub use side::{Side, may_have_schema};
+pub use topic_decoders::{DecoderOptions, TopicDecoders};
 pub use undecodable::{Cause, Undecodable};
 
 /// Runs `work` on a thread whose stack is large enough for deeply nested schemas.

@@ -11,7 +11,7 @@ use klamm_cli_base::exit::{Exit, in_one_line};
 use klamm_cli_base::output::Output;
 use klamm_directory::{Directory, Finding, Severity, check_log_directory, require_log_directory};
 use klamm_storage::backup::is_backup_file;
-use klamm_storage::checkpoint::{LOCK_FILE, META_PROPERTIES_FILE, is_entry_of_empty_directory};
+use klamm_storage::checkpoint::{FORMATS_FILE, LOCK_FILE, META_PROPERTIES_FILE, is_entry_of_empty_directory};
 use klamm_storage::disk::{Access, DirectoryEntry, create_dir_durably, create_log_dir_durably};
 use klamm_storage::{CopyFile, Demand, Disk, PartitionDir, RealDisk, Reserve};
 use klamm_types::{ByteSize, Clock as _, SystemClock, plural};
@@ -104,8 +104,12 @@ fn leftovers_in(disk: &dyn Disk, dir: &Path, entries: &[Entry]) -> anyhow::Resul
         found => found.with_context(|| format!("cannot read {}", dir.display()))?,
     };
     let is_interrupted = found.iter().any(|entry| entry.name == UNFINISHED_RESTORE);
-    found.retain(|entry| entry.name != UNFINISHED_RESTORE && !is_entry_of_empty_directory(&entry.name));
     let paths: HashSet<&Path> = entries.iter().map(|entry| entry.path.as_path()).collect();
+    // The user's formats must not be overwritten by those of a plain copy of a directory.
+    let is_in_the_way = |name: &str| {
+        !is_entry_of_empty_directory(name) || (name == FORMATS_FILE && paths.contains(Path::new(name)))
+    };
+    found.retain(|entry| entry.name != UNFINISHED_RESTORE && is_in_the_way(&entry.name));
     let is_restored = |entry: &DirectoryEntry| {
         let path = Path::new(&entry.name);
         paths.contains(path)

@@ -19,7 +19,6 @@ use crate::dump_segment::coverage::{Coverage, LogSummary};
 use crate::dump_segment::dump::{Dump, DumpError};
 use crate::dump_segment::lines::{BatchLine, Target};
 use crate::dump_segment::restore::SkipReason;
-use crate::dump_segment::schemas::Schemas;
 
 /// Dumps `target`. The `following` files may contain the markers of its transactions.
 pub(super) fn log(
@@ -344,7 +343,8 @@ impl Log<'_, '_> {
         message: &LegacyMessage<'_>,
         scratch: &mut Scratch,
     ) -> Result<Result<(), BatchError>, DumpError> {
-        if self.dump.schemas.as_ref().is_some_and(Schemas::has_files) {
+        let (topic, _) = self.target.topic_and_partition();
+        if self.dump.schemas.as_ref().is_some_and(|schemas| schemas.has_file_for(topic)) {
             return Err(DumpError::Condition(anyhow::anyhow!(
                 "{}: '--schema' cannot decode messages from before Kafka 0.11 here; use 'klamm consume FILE --schema FILE'",
                 self.target

@@ -37,16 +37,15 @@ mod transactions;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
 
-use klamm_cli_base::args::{ClientProperties, Connection};
+use klamm_cli_base::args::ClientProperties;
 use klamm_cli_base::exit::{Exit, usage};
 use klamm_cli_base::format::RecordFormat;
 use klamm_cli_base::internal_topics::{GROUP_RECORDS, SHARE_STATE_RECORDS, TRANSACTION_RECORDS};
 use klamm_cli_base::lines::LineFlags;
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::Conditions;
-use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs};
+use klamm_cli_base::schemas::{DecodingArgs, RegistryArgs, Side};
 use klamm_cli_base::times::parse_window;
 use klamm_cli_base::zones::ZoneFlag;
 use klamm_record::DecompressionLimits;
@@ -64,12 +63,10 @@ use crate::dump_segment::next_intact::NextIntact;
 use crate::dump_segment::offsets::OffsetFlag;
 use crate::dump_segment::range::{Bound, Range};
 use crate::dump_segment::request::{IndexCheck, Request, View};
-use crate::dump_segment::schemas::Schemas;
+use crate::dump_segment::schemas::{SchemaFlags, Schemas};
 use crate::dump_segment::table::BatchTable;
 use crate::dump_segment::text::KafkaLines;
 use crate::verify::paths;
-
-const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The flags that concern records, which the views of whole batches do not show.
 const RECORD_FLAGS: [&str; 8] = [
@@ -257,6 +254,27 @@ impl Args {
         })
     }
 
+    fn schemas(&self, conditions: &Conditions, output: &mut Output) -> anyhow::Result<Option<Schemas>> {
+        let mut queries = conditions.queries();
+        if let Some(format) = &self.format {
+            RecordFormat::compile(format, "format", false)?.add_queries(&mut queries);
+        }
+        let mut open_sides = self.decoding.open_sides(&self.lines);
+        open_sides.retain(|side| match side {
+            Side::Key => self.kafka.key_decoder_class.is_none(),
+            Side::Value => self.kafka.value_decoder_class.is_none(),
+        });
+        let flags = SchemaFlags {
+            registry: &self.registry,
+            decoding: &self.decoding,
+            properties: &self.properties,
+            dir: self.dir.as_deref(),
+            has_conditions: !conditions.is_empty(),
+            open_sides,
+        };
+        Schemas::new(flags, queries, output)
+    }
+
     fn offset_flag(&self, now_ms: i64) -> anyhow::Result<Option<OffsetFlag>> {
         let parsed = (!self.offset.is_empty()).then(|| OffsetFlag::parse(&self.offset, now_ms));
         parsed.transpose().map_err(|error| usage(format!("'--offset': {error}")))
@@ -409,16 +427,7 @@ pub fn run(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         return hex::run(disk, &paths, batch, request.offset_flag.as_ref(), args.json, args.whole, output);
     }
     let conditions = Conditions::compile(&args.conditions, args.lines.format()?.as_ref())?;
-    let config = || Connection::to_cluster("", REGISTRY_TIMEOUT, &args.properties).client_config(output);
-    let mut schemas =
-        Schemas::new(args.registry, &args.decoding, has_conditions, args.dir.as_deref(), config)?;
-    if let Some(schemas) = &mut schemas {
-        let mut queries = conditions.queries();
-        if let Some(format) = &args.format {
-            RecordFormat::compile(format, "format", false)?.add_queries(&mut queries);
-        }
-        schemas.prepare_for(queries)?;
-    }
+    let schemas = args.schemas(&conditions, output)?;
     let lines: Box<dyn Lines> = match request.view {
         View::Text => Box::new(KafkaLines::new(records)),
         View::Json | View::ProduceInput => Box::new(JsonLines::new(records, request.shows_records)),

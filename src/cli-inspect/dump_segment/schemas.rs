@@ -1,12 +1,16 @@
-//! Decodes the records of a dump: by the user's files, by a named registry, or by the schemas of each log's own directory.
+//! Decodes the records of a dump: by the user's files, by a named registry, or by the schemas and formats of each log's own directory.
 //!
 //! Without a flag or a condition that needs it, a dump shows the stored bytes, as Kafka's does.
 
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use klamm_cli_base::args::{ClientProperties, Connection};
+use klamm_cli_base::output::Output;
 use klamm_cli_base::runtime::Runtime;
 use klamm_cli_base::schemas::{
-    Decoded, Decoder, DecodingArgs, Queries, RegistryArgs, Undecodable, log_directory_of,
+    Decoded, DecoderOptions, DecodingArgs, Formats, Queries, Registry, RegistryArgs, Side, TopicDecoders,
+    Undecodable, log_directory_of,
 };
 use klamm_client::ClientConfig;
 use klamm_directory::paths::split;
@@ -17,9 +21,22 @@ use klamm_types::METADATA_TOPIC;
 use crate::dump_segment::lines::Target;
 use crate::verify::paths::directory_of_environment;
 
+const REGISTRY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What the flags of a dump say about decoding.
+pub(super) struct SchemaFlags<'a> {
+    pub(super) registry: &'a RegistryArgs,
+    pub(super) decoding: &'a DecodingArgs,
+    pub(super) properties: &'a ClientProperties,
+    pub(super) dir: Option<&'a Path>,
+    pub(super) has_conditions: bool,
+    /// The sides that no flag decides.
+    pub(super) open_sides: Vec<Side>,
+}
+
 pub(super) struct Schemas {
-    decoder: Decoder,
-    /// Set if each log is decoded by the schemas of its directory.
+    decoders: TopicDecoders,
+    /// `None` if only the files of the flags decode.
     directories: Option<Directories>,
     /// Whether the current log can have schemas.
     is_on: bool,
@@ -29,45 +46,86 @@ pub(super) struct Schemas {
 
 struct Directories {
     registry: RegistryArgs,
+    /// The registry of a URL, which replaces the schemas of every directory.
+    server: Option<Registry>,
+    /// For its properties.
+    connection: Connection,
+    /// The sides that a topic's format decodes.
+    sides: Vec<Side>,
     /// `-d`, which may list several directories of one node.
     named: Option<PathBuf>,
-    /// The log directory whose schemas the decoder has.
+    /// The log directory whose schemas and formats the decoders have.
     current: Option<PathBuf>,
+}
+
+impl Directories {
+    fn new(flags: SchemaFlags<'_>, output: &mut Output) -> anyhow::Result<Self> {
+        let SchemaFlags { registry, has_conditions, .. } = flags;
+        let connection = Connection::to_cluster("", REGISTRY_TIMEOUT, flags.properties);
+        let mut server = None;
+        if registry.named().is_some_and(|url| url != "auto") {
+            server = Some(registry.registry(&connection.client_config(output)?)?);
+        }
+        Ok(Self {
+            registry: registry.clone(),
+            server,
+            connection,
+            sides: if has_conditions || registry.asks_for_formats() { flags.open_sides } else { Vec::new() },
+            named: flags.dir.map(Path::to_owned).or_else(directory_of_environment),
+            current: None,
+        })
+    }
+
+    /// Gives `decoders` the schemas and formats of the directory that `target` is in.
+    fn enter(&mut self, target: &Target, decoders: &mut TopicDecoders) -> anyhow::Result<()> {
+        let has_target = |named: &&PathBuf| {
+            target.partition.is_none() || split(named).iter().any(|dir| target.path.starts_with(dir))
+        };
+        let named = self.named.as_ref().filter(has_target);
+        let place = named.map_or_else(|| log_directory_of(&target.path), PathBuf::clone);
+        if self.current.as_ref() == Some(&place) {
+            return Ok(());
+        }
+        let connection = Connection { bootstrap: None, dir: Some(place.clone()), ..self.connection.clone() };
+        let formats = Formats::read(&connection, &self.sides)?;
+        let registry = match &self.server {
+            Some(server) => server.clone(),
+            None => self.registry.beside(&formats).for_directory(&place, &ClientConfig::default())?,
+        };
+        decoders.set_sources(formats, Some(registry));
+        self.current = Some(place);
+        Ok(())
+    }
 }
 
 impl Schemas {
     /// `None` if nothing is to be decoded.
     pub(super) fn new(
-        registry: RegistryArgs,
-        decoding: &DecodingArgs,
-        has_conditions: bool,
-        dir: Option<&Path>,
-        config: impl FnOnce() -> anyhow::Result<ClientConfig>,
+        flags: SchemaFlags<'_>,
+        queries: Queries,
+        output: &mut Output,
     ) -> anyhow::Result<Option<Self>> {
-        let url = registry.named();
-        let uses_ids = !decoding.no_schemas && (url.is_some() || has_conditions);
+        let SchemaFlags { registry, decoding, has_conditions, .. } = flags;
+        let uses_ids = !decoding.no_schemas && (registry.named().is_some() || has_conditions);
         if !uses_ids && !decoding.has_files() {
             return Ok(None);
         }
         let runtime = Runtime::new(1)?;
-        let mut decoder =
-            Decoder::new(decoding.load_files()?, runtime.handle().clone(), decoding, has_conditions);
-        let mut directories = None;
-        if uses_ids && url.is_some_and(|url| url != "auto") {
-            decoder.set_registry(Some(registry.registry(&config()?)?));
-        } else if uses_ids {
-            let named = dir.map(Path::to_owned).or_else(directory_of_environment);
-            directories = Some(Directories { registry, named, current: None });
-        }
-        Ok(Some(Self { decoder, directories, is_on: false, _runtime: runtime }))
+        let decoders = TopicDecoders::new(DecoderOptions {
+            flags: decoding.clone(),
+            files: decoding.load_files()?,
+            queries,
+            has_conditions,
+            prefers_ids: registry.has_url_flag(),
+            runtime: runtime.handle().clone(),
+        })?;
+        let directories = if uses_ids { Some(Directories::new(flags, output)?) } else { None };
+        Ok(Some(Self { decoders, directories, is_on: false, _runtime: runtime }))
     }
 
-    pub(super) fn prepare_for(&mut self, queries: Queries) -> anyhow::Result<()> {
-        self.decoder.prepare_for(queries)
-    }
-
-    pub(super) fn has_files(&self) -> bool {
-        !self.decoder.files().is_empty()
+    /// Whether a file decodes all keys or all values of `topic`.
+    pub(super) fn has_file_for(&self, topic: &str) -> bool {
+        Side::BOTH.into_iter().any(|side| self.decoders.has_file(topic, side))
     }
 
     /// Must precede the records of each file.
@@ -76,17 +134,7 @@ impl Schemas {
         let is_internal = topic.is_some_and(|it| it.is_internal() || it.as_str() == METADATA_TOPIC);
         self.is_on = matches!(target.content, Content::Log(_)) && !is_internal;
         let (true, Some(directories)) = (self.is_on, &mut self.directories) else { return Ok(()) };
-        let has_target = |named: &&PathBuf| {
-            target.partition.is_none() || split(named).iter().any(|dir| target.path.starts_with(dir))
-        };
-        let named = directories.named.as_ref().filter(has_target);
-        let place = named.map_or_else(|| log_directory_of(&target.path), PathBuf::clone);
-        if directories.current.as_ref() != Some(&place) {
-            let registry = directories.registry.for_directory(&place, &ClientConfig::default())?;
-            self.decoder.set_registry(Some(registry));
-            directories.current = Some(place);
-        }
-        Ok(())
+        directories.enter(target, &mut self.decoders)
     }
 
     pub(super) fn decode(
@@ -98,6 +146,6 @@ impl Schemas {
         if !self.is_on || batch.is_control() {
             return Ok(Decoded::default());
         }
-        self.decoder.decode(topic, record)
+        self.decoders.decode(topic, record)
     }
 }

@@ -131,6 +131,7 @@ impl Discovered {
                 }
                 None if entry.is_dir => dirs.push(path),
                 None if Content::is_socket(&entry.name) || Content::is_for_next_start(&entry.name) => {}
+                None if entry.name == checkpoint::FORMATS_FILE => {}
                 None => self.ignored.push(path),
             }
         }

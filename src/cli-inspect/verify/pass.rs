@@ -9,9 +9,11 @@ use std::sync::Arc;
 use klamm_bucket::{Location, ReadDisk};
 use klamm_cli_base::buckets::{reject_download, reject_misspelled};
 use klamm_cli_base::output::Output;
+use klamm_cli_base::schemas::Formats;
 use klamm_directory::paths::shown;
 use klamm_log_reader::inspect::Content;
 use klamm_log_reader::{State, is_log_directory, state_of};
+use klamm_storage::checkpoint::FORMATS_FILE;
 use klamm_storage::disk::read_small;
 use klamm_storage::log_files::{Suffix, parse_file_name};
 use klamm_storage::{Disk, PartitionDir};
@@ -197,6 +199,18 @@ impl Checked {
             self.hidden = 0;
         }
     }
+}
+
+/// They are notes, since no record depends on the file.
+fn mistakes_in_formats(dir: &Path) -> Findings {
+    let file = dir.join(FORMATS_FILE);
+    let name = format!("{}: ", file.display());
+    let mut findings = Findings::default();
+    for mistake in Formats::mistakes_in(dir) {
+        let what = mistake.strip_prefix(&name).unwrap_or(&mistake);
+        findings.push(Finding::damage(&*file, what, Remedy::Nothing).with_severity(Severity::Note));
+    }
+    findings
 }
 
 /// Sorts findings in logs first, because mismatches in indexes, snapshots and checkpoints often follow from them.
@@ -456,6 +470,9 @@ impl Pass {
         }
         if location.is_bucket() && !matches!(target, Target::File { .. }) {
             self.read_other_files(target.path());
+        }
+        if let Some(dir) = target.directory().filter(|_| plan.is_whole && !location.is_bucket()) {
+            checked.add_findings(mistakes_in_formats(dir));
         }
         checked.files += plan.own_files();
         checked.is_whole = plan.is_whole && dirs.is_none();

@@ -230,6 +230,9 @@ fn consume(mut args: Args, output: &mut Output) -> anyhow::Result<Exit> {
         }
         let group_id = args.group.clone().or_else(|| config.group.id.clone());
         let group = joined_group(args, group_id.as_deref(), input.files.is_some())?;
+        if group.is_some() && !args.topics.iter().any(|topic| TopicPattern::is_pattern(topic)) {
+            sink.load_formats(args.topics.iter().map(String::as_str))?;
+        }
         // The audit opens a directory for writing, so usage errors must come first.
         if args.audit.audit.is_some() {
             let ends = match group {

@@ -239,6 +239,8 @@ fn erase(
     sink: &mut Sink,
     output: &mut Output,
 ) -> anyhow::Result<Exit> {
+    sink.load_formats([selection.topic.as_str()])?;
+    sink.seek_key_in(selection.topic.as_str())?;
     let node = Node::open(dirs, args.execute, output.findings())?;
     let mut logs = logs(&node, selection)?;
     let mut places = node.places_of(&selection.topic)?;
@@ -247,7 +249,7 @@ fn erase(
     let bar = output.progress_bytes(bytes, "reading");
     let listing = &mut Listing::new(args, &selection.topic, dirs);
     let mut run = Run { selection, sink, listing, output, bar, partition: 0, limit: None, schema_doubts };
-    if args.decoding.has_files() {
+    if run.sink.has_file_for(selection.topic.as_str()) {
         // A later record's prefix can show that an earlier one is of another type.
         run.for_each(&mut logs, |log, run| log.find_selected(run, &mut |_, _| Ok(())))?;
     }

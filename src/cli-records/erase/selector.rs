@@ -165,6 +165,9 @@ impl Search for Run<'_> {
             return false;
         }
         // A schema turns other bytes into the text that is sought.
+        if self.sink.has_file_for(self.selection.topic.as_str()) {
+            return true;
+        }
         let prefilter = self.sink.prefilter(0);
         prefilter.is_none_or(|it| it.is_opaque.is_some() || it.required.find(bytes).is_some())
     }

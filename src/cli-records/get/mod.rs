@@ -116,10 +116,9 @@ pub(crate) enum KeyEncoding {
     Double,
 }
 
-/// What to look for, and where.
+/// Where to look.
 struct Search {
     topics: TopicSelector,
-    key: Vec<u8>,
     /// Inclusive ranges; none means all.
     ranges: Vec<(i32, i32)>,
     /// Narrows the search to the key's partition.
@@ -142,14 +141,16 @@ pub fn run(args: &Args, output: &mut Output) -> anyhow::Result<Exit> {
     };
     let mut sink = setup.sink(output.is_terminal())?;
     if !args.table {
-        setup.select_key(&mut sink, search.key, matches!(args.key_encoding, KeyEncoding::Text))?;
+        let key = key_of(args.key.as_deref().unwrap_or_default(), args.key_encoding)?;
+        setup.select_key(&mut sink, key, matches!(args.key_encoding, KeyEncoding::Text))?;
     }
-    let search = Search { key: sink.renderer.selection.key.clone().unwrap_or_default(), ..search };
     let mut absences = Vec::new();
     let exit = setup.run(sink, output, |mut config, sink, output| {
         args.connection.timeout.limit_reading(&mut config.client);
         Reader::run(&args.connection, None, config, sink, output, |reader| {
-            for topic in reader.runtime.block_on(reader.source.topics_of(&search.topics))? {
+            let topics = reader.runtime.block_on(reader.source.topics_of(&search.topics))?;
+            reader.sink.load_formats(topics.iter().map(TopicName::as_str))?;
+            for topic in topics {
                 if reader.is_done() {
                     break;
                 }
@@ -179,6 +180,11 @@ fn get(
     is_for_people: bool,
     reader: &mut Reader<'_>,
 ) -> anyhow::Result<Option<String>> {
+    let sought = reader.sink.seek_key_in(topic.as_str());
+    // Some of a pattern's topics may have keys of another type.
+    if search.topics.named().is_some() {
+        sought?;
+    }
     let (partitions, hint) = partitions(search, topic, reader)?;
     let spans = reader.stable_spans(partitions, &Range::default())?;
     let shows_topic = search.topics.named().is_none();
@@ -215,8 +221,7 @@ fn search(args: &Args) -> anyhow::Result<Search> {
     }
     let ranges = own.or(args.partitions.as_deref().map(parse_ranges).transpose().map_err(usage)?);
     let partitioner = args.partitioner.as_deref().map(str::parse).transpose().map_err(usage)?;
-    let key = key_of(args.key.as_deref().unwrap_or_default(), args.key_encoding)?;
-    Ok(Search { topics, key, ranges: ranges.unwrap_or_default(), partitioner })
+    Ok(Search { topics, ranges: ranges.unwrap_or_default(), partitioner })
 }
 
 pub(crate) fn key_of(text: &OsStr, encoding: KeyEncoding) -> anyhow::Result<Vec<u8>> {
@@ -247,7 +252,8 @@ fn partitions(
     topic: &TopicName,
     reader: &Reader<'_>,
 ) -> anyhow::Result<(Vec<TopicPartition>, String)> {
-    let Search { key, ranges, partitioner, .. } = search;
+    let Search { ranges, partitioner, .. } = search;
+    let key = reader.sink.renderer.selection.key.as_deref().unwrap_or_default();
     let mut found = reader.partitions(std::slice::from_ref(topic), ranges)?;
     // Without the metadata log, the number of partitions is unknown.
     let is_count_known =

@@ -1,26 +1,29 @@
-//! Decodes keys and values to JSON: by their schemas, or as the records of an internal topic.
+//! Decodes keys and values to JSON: by their schemas, by their topic's format, or as the records of an internal topic.
+
+use std::sync::Arc;
 
 use klamm_cli_base::exit::usage;
 use klamm_cli_base::internal_topics::InternalTopic;
 use klamm_cli_base::render::LogRecord;
-use klamm_cli_base::schemas::{self, Decoded, Side, Undecodable};
+use klamm_cli_base::schemas::{Decoded, Formats, Side, SoughtKey, TopicDecoders, Undecodable};
 use klamm_client::TopicPattern;
-use klamm_record::RecordRef;
 
 pub(crate) struct Decoder {
-    schemas: Option<schemas::Decoder>,
+    schemas: Option<TopicDecoders>,
     /// `--decode`.
     decodes_internal: bool,
 }
 
 impl Decoder {
-    pub(super) fn of_schemas(schemas: schemas::Decoder) -> Self {
+    pub(super) fn of_schemas(schemas: TopicDecoders) -> Self {
         Self { schemas: Some(schemas), decodes_internal: false }
     }
 
     /// Says that a group or a cursor stores the position, also after a record that is skipped.
     pub(crate) fn store_positions(&mut self) {
-        self.schemas.iter_mut().for_each(|schemas| schemas.stores_positions = true);
+        if let Some(schemas) = &mut self.schemas {
+            schemas.store_positions();
+        }
     }
 
     /// Makes `decoder` decode internal topics too. One of `topics` must be such a topic, or a pattern.
@@ -38,30 +41,46 @@ impl Decoder {
         Ok(Self { schemas: decoder.and_then(|decoder| decoder.schemas), decodes_internal: true })
     }
 
-    /// Whether a file decodes all keys.
-    pub(super) fn has_key_file(&self) -> bool {
-        self.schemas.as_ref().is_some_and(|schemas| schemas.files().of(Side::Key).is_some())
+    /// See [`TopicDecoders::prepare`].
+    pub(super) fn prepare<'t>(&mut self, topics: impl IntoIterator<Item = &'t str>) -> anyhow::Result<()> {
+        self.schemas.as_mut().map_or(Ok(()), |schemas| schemas.prepare(topics))
+    }
+
+    /// See [`TopicDecoders::sought_key`].
+    pub(super) fn sought_key(&mut self, topic: &str, text: &[u8]) -> anyhow::Result<Option<SoughtKey>> {
+        self.schemas.as_mut().map_or(Ok(None), |schemas| schemas.sought_key(topic, text))
+    }
+
+    pub(super) fn formats(&self) -> Option<&Arc<Formats>> {
+        self.schemas.as_ref().map(TopicDecoders::formats)
+    }
+
+    /// Whether a file decodes all keys or all values of `topic`.
+    pub(super) fn has_file(&self, topic: &str, side: Side) -> bool {
+        self.schemas.as_ref().is_some_and(|schemas| schemas.has_file(topic, side))
     }
 
     /// Whether records with a schema ID would be decoded.
     pub(crate) fn expects_ids(&self) -> bool {
-        self.schemas.as_ref().is_some_and(schemas::Decoder::expects_ids)
+        self.schemas.as_ref().is_some_and(|schemas| schemas.plain().expects_ids())
     }
 
-    /// Whether it changes only records that have a schema ID.
+    /// Whether, in topics without a format, it changes only records that have a schema ID.
     pub(super) fn needs_ids(&self) -> bool {
-        !self.decodes_internal && self.schemas.as_ref().is_none_or(|schemas| schemas.files().is_empty())
+        !self.decodes_internal
+            && self.schemas.as_ref().is_none_or(|schemas| schemas.plain().files().is_empty())
     }
 
-    /// Whether it has changed no record yet, and will only change one that has a schema ID.
+    /// Whether it [needs IDs](Self::needs_ids), and has found none yet.
     pub(super) fn is_idle(&self) -> bool {
-        !self.decodes_internal && self.schemas.as_ref().is_none_or(schemas::Decoder::is_idle)
+        !self.decodes_internal && self.schemas.as_ref().is_none_or(|schemas| schemas.plain().is_idle())
     }
 
-    /// Whether [`Self::decode`] can change this record.
+    /// Whether [`Self::decode`] can say anything about this record.
     #[inline]
-    pub(super) fn applies_to(&self, record: &RecordRef<'_>) -> bool {
-        self.decodes_internal || self.schemas.as_ref().is_some_and(|schemas| schemas.applies_to(record))
+    pub(super) fn applies_to(&self, LogRecord { topic, record, .. }: LogRecord<'_>) -> bool {
+        self.decodes_internal
+            || self.schemas.as_ref().is_some_and(|schemas| schemas.applies_to(topic, record))
     }
 
     pub(super) fn decode(

@@ -15,7 +15,9 @@ use klamm_cli_base::render::{
     Conditions, CsvTable, Filter, PatternFlags, Renderer, Selection, TableStyle, View,
 };
 use klamm_cli_base::runtime::Runtime;
-use klamm_cli_base::schemas::{self, DecodingArgs, Queries, RegistryArgs, SchemaFiles};
+use klamm_cli_base::schemas::{
+    DecoderOptions, DecodingArgs, Formats, Queries, RegistryArgs, SchemaFiles, Side, TopicDecoders,
+};
 use klamm_client::{ClientConfig, IsolationLevel};
 use klamm_query::{LineFormat, Query, is_empty_pattern, is_variable};
 
@@ -302,6 +304,7 @@ impl Setup<'_> {
     /// Lets `sink` select only `key`. With `--key-schema`, a key that `is_text` is JSON.
     pub(crate) fn select_key(&self, sink: &mut Sink, key: Vec<u8>, is_text: bool) -> anyhow::Result<()> {
         let sought = if is_text { self.format.decoding.sought_key(&sink.files, &key)? } else { None };
+        sink.key_text = is_text.then(|| key.clone());
         let (stored, json) = sought.map_or_else(|| (key.clone(), key), |it| (it.encoded, it.json));
         sink.renderer.selection.key = Some(stored);
         sink.key_json = json;
@@ -322,14 +325,15 @@ impl Setup<'_> {
         let queries = sink.renderer.queries();
         // A usage error comes before any connection.
         sink.files.check(&queries)?;
+        let formats = self.formats(&sink)?;
         let mut config = self.connection.client_config(output)?;
         if self.is_uncommitted {
             config.consumer.isolation = IsolationLevel::ReadUncommitted;
         }
         // The printing thread fetches schemas between records, on this runtime.
         let registry_runtime = Runtime::new(1)?;
-        sink.decoder =
-            self.decoder(std::mem::take(&mut sink.files), queries, &config, &registry_runtime, output)?;
+        let files = std::mem::take(&mut sink.files);
+        sink.decoder = self.decoder(files, formats, queries, &config, &registry_runtime, output)?;
         let outcome = work(config, &mut sink, output);
         output.when_closed(WhenClosed::Continue);
         let released = sink.renderer.release_output(output);
@@ -340,10 +344,21 @@ impl Setup<'_> {
         Ok(if exit == Exit::Done { Exit::failed_if(sink.skipped > 0) } else { exit })
     }
 
-    /// A decoder for the `files`, and for the registry of the user, the brokers or the directory if the output has a use for one.
+    /// The formats of topics, for the sides that no flag decides, if the command has a use for them.
+    fn formats(&self, sink: &Sink) -> anyhow::Result<Formats> {
+        let mut sides = self.format.decoding.open_sides(&self.filters.lines);
+        if !(self.is_for_people || self.runs_query() || self.registry.asks_for_formats()) {
+            // A key must be found in a script as it is on a terminal.
+            sides.retain(|side| *side == Side::Key && sink.key_text.is_some());
+        }
+        Formats::read(self.connection, &sides)
+    }
+
+    /// A decoder for the `files` and `formats`, and for the registry of the user, the brokers or the directory if the output has a use for one.
     fn decoder(
         &self,
         files: SchemaFiles,
+        formats: Formats,
         queries: Queries,
         config: &ClientConfig,
         runtime: &Runtime,
@@ -353,20 +368,25 @@ impl Setup<'_> {
         let is_useful =
             self.is_for_people || self.runs_query() || self.registry.is_specified(self.connection);
         let registry = if is_useful && !decoding.no_schemas && !files.has_both() {
-            self.registry.for_decoding(self.connection, config, runtime, output)?
+            self.registry.beside(&formats).for_decoding(self.connection, config, runtime, output)?
         } else {
             None
         };
         // `--parse` says that the values are text.
         let reads_lines = self.filters.lines.format()?.is_some();
         let registry = registry.filter(|registry| !(reads_lines && registry.is_unrequested()));
-        if registry.is_none() && files.is_empty() {
+        if registry.is_none() && files.is_empty() && formats.is_empty() {
             return Ok(None);
         }
-        let has_conditions = !self.filters.conditions.is_empty();
-        let mut schemas = schemas::Decoder::new(files, runtime.handle().clone(), decoding, has_conditions);
-        schemas.prepare_for(queries)?;
-        schemas.set_registry(registry);
+        let mut schemas = TopicDecoders::new(DecoderOptions {
+            flags: decoding.clone(),
+            files,
+            queries,
+            has_conditions: !self.filters.conditions.is_empty(),
+            prefers_ids: self.registry.has_url_flag(),
+            runtime: runtime.handle().clone(),
+        })?;
+        schemas.set_sources(formats, registry);
         Ok(Some(Decoder::of_schemas(schemas)))
     }
 }

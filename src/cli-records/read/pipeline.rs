@@ -14,7 +14,7 @@ use std::thread;
 
 use klamm_cli_base::output::Output;
 use klamm_cli_base::render::{LogRecord, Renderer, Totals};
-use klamm_cli_base::schemas::{Decoded, may_have_schema};
+use klamm_cli_base::schemas::{Formats, may_have_schema};
 use klamm_client::{Fetched, ReadState};
 use klamm_record::{BatchError, batches};
 use parking_lot::Mutex;
@@ -93,7 +93,8 @@ impl Pipeline {
 
     /// Returns false if the pipeline is empty and the caller should print `fetched` itself.
     pub(super) fn submit(&mut self, fetched: &Fetched, sink: &Sink) -> bool {
-        if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || !sink.is_stateless()) {
+        let needs_sink = || !sink.is_stateless() || sink.has_file_for(&fetched.topic);
+        if self.is_empty() && (fetched.batches.len() < FETCHED_BYTES_MIN || needs_sink()) {
             return false;
         }
         let threads = self
@@ -200,6 +201,7 @@ struct Worker {
     reading: ReadState,
     /// Whether the sink decodes records with a schema ID.
     expects_ids: bool,
+    formats: Arc<Formats>,
     /// For a merge, the timestamps that can be selected.
     merged_ms: Option<Range<i64>>,
     spare: SpareBuffers,
@@ -224,11 +226,20 @@ impl Worker {
         reading.prefilter = sink.prefilter(is_for_merge.into());
         let merged_ms = if is_for_merge { Some(sink.selectable_ms()) } else { None };
         renderer.speculate();
-        Self { renderer, reading, expects_ids: sink.expects_ids(), merged_ms, spare: Arc::clone(spare) }
+        Self {
+            renderer,
+            reading,
+            expects_ids: sink.expects_ids(),
+            formats: sink.formats(),
+            merged_ms,
+            spare: Arc::clone(spare),
+        }
     }
 
     fn run(&mut self, job: &Fetched, chunks: &SyncSender<Chunk>) {
-        let Self { renderer, reading, expects_ids, merged_ms, spare } = self;
+        let Self { renderer, reading, expects_ids, formats, merged_ms, spare } = self;
+        // Without a chunk, the sink gets the whole job.
+        let Some(decoded) = formats.without_decoder(&job.topic) else { return };
         let empty = |next_offset| {
             let lines = Lines::in_buffer(spare.lock().pop().unwrap_or_default());
             Chunk { lines, printed: 0, totals: Totals::default(), next_offset }
@@ -240,7 +251,7 @@ impl Worker {
             }
             let fetched = LogRecord::of(job, batch, record);
             let is_selected =
-                renderer.render(fetched, Decoded::NONE, 0, &mut chunk.lines.text).map_err(|_| Stopped)?;
+                renderer.render(fetched, &decoded, 0, &mut chunk.lines.text).map_err(|_| Stopped)?;
             if let Some(times_ms) = merged_ms {
                 chunk.lines.note(record.timestamp_ms, is_selected, times_ms);
             }

@@ -9,12 +9,11 @@ use std::time::Duration;
 use klamm_cli_base::format::output::FormatError;
 use klamm_cli_base::output::{Output, message_time};
 use klamm_cli_base::render::{LogRecord, NOT_JSON_REMEDY, Renderer, Role, Selection, Skipped};
-use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Side, Undecodable, may_have_schema};
-use klamm_client::{Fetched, Prefilter, ReadState, Required};
+use klamm_cli_base::schemas::{Cause, Decoded, SchemaFiles, Side, Undecodable};
+use klamm_client::{Fetched, Prefilter, ReadState};
 use klamm_query::QueryError;
 use klamm_record::RecordRef;
 use klamm_types::{Clock as _, MessageLimit, SystemClock, plural};
-use memchr::memmem::Finder;
 use parking_lot::Mutex;
 
 use super::PrintError;
@@ -39,12 +38,16 @@ pub(crate) struct Sink {
     pub(super) files: SchemaFiles,
     /// What the selected key is compared with if a record's key has a schema.
     pub(super) key_json: Vec<u8>,
+    /// The selected key as the user has written it, if that is text, which a topic's format may encode.
+    pub(super) key_text: Option<Vec<u8>>,
     /// Whether a condition reads the key, for [`Self::test`].
     pub(crate) has_key_condition: bool,
     /// Whether a record that cannot be decoded by its ID is taken as it is, with a warning.
     pub(super) is_lenient: bool,
     decoding_warnings: MessageLimit,
     pub(crate) reading: ReadState,
+    /// That of `reading`, while a topic is read to which it does not apply.
+    pub(super) resting_prefilter: Option<Prefilter>,
     /// `-c`.
     count_max: u64,
     /// `-u`.
@@ -81,10 +84,12 @@ impl Sink {
             decoder: None,
             files: SchemaFiles::default(),
             key_json: Vec::new(),
+            key_text: None,
             has_key_condition: false,
             is_lenient: false,
             decoding_warnings: MessageLimit::default(),
             reading: ReadState::default(),
+            resting_prefilter: None,
             count_max,
             is_unbuffered: false,
             tally: None,
@@ -112,36 +117,13 @@ impl Sink {
         self.count_max = self.count_max.min(count as u64);
     }
 
-    /// Lets reads skip most records that can neither match nor be context.
-    pub(crate) fn start_prefilter(&mut self) {
-        // Records of other times are not context, so no number of neighbors would be enough.
-        if self.context.is_some() && self.renderer.selection.times_ms().is_some() {
-            return;
-        }
-        // One more record shows that two groups are apart, and tells a merge how far a partition has come.
-        let margin = self.context.as_ref().map_or(0, |context| context.leading.max(context.trailing)) + 1;
-        self.reading.prefilter = margin.try_into().ok().and_then(|margin| self.prefilter(margin));
-    }
-
-    /// `None` if the bytes of no record show whether it can match.
-    pub(crate) fn prefilter(&self, margin: i32) -> Option<Prefilter> {
-        if self.decoder.as_ref().is_some_and(|decoder| !decoder.needs_ids()) {
-            return None;
-        }
-        let required = match &self.renderer.selection.key {
-            Some(key) if !key.is_empty() => Required::Bytes(Box::new(Finder::new(key).into_owned())),
-            _ => self.renderer.selection.required()?,
-        };
-        Some(Prefilter { required, margin, is_opaque: self.expects_ids().then_some(may_have_schema) })
-    }
-
     /// Whether records with a schema ID would be decoded.
     pub(crate) fn expects_ids(&self) -> bool {
         self.decoder.as_ref().is_some_and(Decoder::expects_ids)
     }
 
     /// Whether the renderer alone produces the output, so that other threads can prepare it. They must leave records
-    /// with a schema ID to the sink.
+    /// with a schema ID, and topics whose format is a schema, to the sink.
     pub(super) fn is_stateless(&self) -> bool {
         self.renderer.is_stateless()
             && self.renderer.selection.key.is_none()
@@ -227,6 +209,7 @@ impl Sink {
         let writer = &mut ChunkedWriter::new(output, pause, self.is_unbuffered);
         let tally = self.tally.clone();
         let mut tally = tally.as_ref().map(|tally| (tally.lock(), now_ms()));
+        self.suit_prefilter(&fetched.topic);
         let mut reading = std::mem::take(&mut self.reading);
         let read = fetched.read(&mut reading, |batch, record| {
             let record = LogRecord::of(fetched, batch, record);
@@ -256,6 +239,7 @@ impl Sink {
         if self.count_max == u64::MAX {
             return Ok(position);
         }
+        self.suit_prefilter(&fetched.topic);
         let Self { renderer: Renderer { selection, .. }, reading, decoder, .. } = self;
         // Restored below, because printing counts these records again.
         let skipped = selection.conditions.skipped.clone();
@@ -285,6 +269,7 @@ impl Sink {
         output: &mut Output,
     ) -> Result<Added, PrintError> {
         let writer = &mut ChunkedWriter::new(output, None, false);
+        self.suit_prefilter(&fetched.topic);
         let mut reading = std::mem::take(&mut self.reading);
         let audits_all = self.tally.is_some() && held.keeps_all();
         let times_ms = if audits_all { None } else { self.renderer.selection.times_ms() };
@@ -304,6 +289,7 @@ impl Sink {
         let writer = &mut ChunkedWriter::new(output, None, false);
         let times_ms = self.selectable_ms();
         let mut lines = Lines::default();
+        self.suit_prefilter(&fetched.topic);
         let mut reading = std::mem::take(&mut self.reading);
         let read = fetched.read(&mut reading, |batch, record| {
             let in_log = LogRecord::of(fetched, batch, record);
@@ -523,15 +509,15 @@ impl Sink {
         if record.record.key == Some(key) {
             return Ok(true);
         }
-        let only_key = RecordRef { value: None, ..*record.record };
-        let Some(decoder) = self.decoder.as_mut().filter(|it| it.applies_to(&only_key)) else {
+        let only_key = LogRecord { record: &RecordRef { value: None, ..*record.record }, ..record };
+        let Some(decoder) = self.decoder.as_mut().filter(|it| it.applies_to(only_key)) else {
             return Ok(false);
         };
         // A key that does not fit the user's file is reported. Any other may just be plain.
-        let decoded = if decoder.has_key_file() {
-            self.decode(LogRecord { record: &only_key, ..record }, writer)?
+        let decoded = if decoder.has_file(record.topic, Side::Key) {
+            self.decode(only_key, writer)?
         } else {
-            decoder.decode(LogRecord { record: &only_key, ..record }).ok()
+            decoder.decode(only_key).ok()
         };
         Ok(decoded.is_some_and(|decoded| decoded.has_key(&self.key_json)))
     }
@@ -558,7 +544,7 @@ impl Sink {
         record: LogRecord<'_>,
         writer: &mut ChunkedWriter<'_>,
     ) -> Result<Option<&'d Decoded>, PrintError> {
-        if !self.decoder.as_ref().is_some_and(|decoder| decoder.applies_to(record.record)) {
+        if !self.decoder.as_ref().is_some_and(|decoder| decoder.applies_to(record)) {
             return Ok(Some(Decoded::NONE));
         }
         *own = self.decode(record, writer)?;
@@ -641,7 +627,7 @@ impl Sink {
 #[inline(always)]
 fn is_rejected_early(decoder: &mut Option<Decoder>, selection: &Selection, record: LogRecord<'_>) -> bool {
     let Some(decoder) = decoder else { return false };
-    if selection.filters.is_empty() || !decoder.applies_to(record.record) {
+    if selection.filters.is_empty() || !decoder.applies_to(record) {
         return false;
     }
     if selection.rejects_metadata(record) {

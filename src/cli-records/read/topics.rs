@@ -140,6 +140,7 @@ fn partitions_of(
             reader.output.warn(no_match(pattern) + if ends { "" } else { "; waiting for one" });
         }
     }
+    reader.sink.load_formats(topics.iter().map(TopicName::as_str))?;
     let mut found = BTreeSet::new();
     for topic in topics {
         // A partition that is named must exist.

@@ -16,7 +16,7 @@ use klamm_record::RecordRef;
 use memchr::memmem::Finder;
 
 use crate::limits::{SMALL_DEPTH_MAX, on_large_stack};
-use crate::{BUFFER, LineFormat, Query, SHORT_QUERY_BYTES, raise};
+use crate::{BUFFER, LineFormat, Origin, Query, SHORT_QUERY_BYTES, raise};
 
 /// Each costs a scan of the record.
 const FIELDS_MAX: usize = 8;
@@ -72,7 +72,7 @@ impl Diagnosis {
     }
 
     /// Costs little once each field has had the type that the condition expects.
-    pub fn observe(&self, record: &RecordRef<'_>) {
+    pub fn observe(&self, record: &RecordRef<'_>, origin: &Origin<'_>) {
         let Some(value) = record.value else { return };
         let mut open = self.probes.iter().filter(|probe| probe.may_learn_from(value)).peekable();
         if open.peek().is_none() {
@@ -80,7 +80,7 @@ impl Diagnosis {
         }
         BUFFER.with_borrow_mut(|buffer| {
             buffer.clear();
-            let json = match &self.lines {
+            let json = match self.lines.as_ref().or(origin.lines) {
                 None => value,
                 Some(format) if format.write_json(value, record.timestamp_ms.into(), None, buffer) => buffer,
                 Some(_) => return,
