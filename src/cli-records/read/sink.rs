@@ -627,7 +627,7 @@ impl Sink {
 #[inline(always)]
 fn is_rejected_early(decoder: &mut Option<Decoder>, selection: &Selection, record: LogRecord<'_>) -> bool {
     let Some(decoder) = decoder else { return false };
-    if selection.filters.is_empty() || !decoder.applies_to(record) {
+    if !selection.tests_content() || !decoder.applies_to(record) {
         return false;
     }
     if selection.rejects_metadata(record) {
