@@ -45,11 +45,10 @@ pub use lines::LineFormat;
 pub use local_time::system_zone;
 pub use mistakes::is_empty_pattern;
 pub use print::{Printed, tsv_cell};
-pub use results::Input;
 use syntax::{Term, Within};
 use times::TimeContext;
 use variables::Variable;
-pub use variables::{Origin, is_variable};
+pub use variables::{Input, Origin, is_variable};
 
 /// A query of at most this length cannot be nested deeply, and is compiled on the caller's stack.
 const SHORT_QUERY_BYTES: usize = 128;

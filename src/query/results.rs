@@ -1,28 +1,12 @@
 //! All results of a query for a record, for `--jq`, `--columns` and `count --by`.
 
 use jaq_json::Val;
-use klamm_record::HeaderRef;
 
 use crate::fast_path::{FastPath, Scalar};
 use crate::{
-    BUFFER, LineFormat, Misorder, Mixing, Origin, Outcome, Printed, Query, QueryError, Results, message,
+    BUFFER, Input, LineFormat, Misorder, Mixing, Outcome, Printed, Query, QueryError, Results, message,
     outcome, print,
 };
-
-/// What a query sees of a record: its value, and the rest through variables.
-#[derive(Debug, Clone, Copy)]
-pub struct Input<'a> {
-    pub topic: &'a str,
-    pub partition: i32,
-    pub offset: i64,
-    pub timestamp_ms: i64,
-    pub key: Option<&'a [u8]>,
-    pub value: Option<&'a [u8]>,
-    /// If a schema has decoded the value: the same with its decimals as numbers, unless it has none.
-    pub with_numbers: Option<&'a [u8]>,
-    pub headers: &'a [HeaderRef<'a>],
-    pub origin: Origin<'a>,
-}
 
 /// The results of one evaluation, which may be repeated on another stack and so cannot pass them on as they come.
 #[derive(Default)]
@@ -161,6 +145,7 @@ impl Query {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Origin;
 
     fn lines(query: &str, value: &str) -> Result<String, String> {
         let value = Some(value.as_bytes());

@@ -1,8 +1,9 @@
-//! The variables that give a query the rest of the record.
+//! What a query sees of a record, and the variables that give it more than the value.
 
 use jaq_json::Val;
+use klamm_record::HeaderRef;
 
-use crate::{Input, LineFormat};
+use crate::LineFormat;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Variable {
@@ -28,6 +29,21 @@ const VARIABLES: [(&str, Variable); 9] = [
     ("$producer", Variable::Producer),
     ("$type", Variable::Type),
 ];
+
+/// What a query sees of a record: its value, and the rest through variables.
+#[derive(Debug, Clone, Copy)]
+pub struct Input<'a> {
+    pub topic: &'a str,
+    pub partition: i32,
+    pub offset: i64,
+    pub timestamp_ms: i64,
+    pub key: Option<&'a [u8]>,
+    pub value: Option<&'a [u8]>,
+    /// If a schema has decoded the value: the same with its decimals as numbers, unless it has none.
+    pub with_numbers: Option<&'a [u8]>,
+    pub headers: &'a [HeaderRef<'a>],
+    pub origin: Origin<'a>,
+}
 
 /// What a record's decoded key and value do not tell.
 #[derive(Debug, Clone, Copy, Default)]
