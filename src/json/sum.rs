@@ -36,6 +36,13 @@ impl Sum {
     }
 
     pub fn add(&mut self, other: &Self) {
+        if self.scale == other.scale
+            && other.large == BigInt::ZERO
+            && let Some(sum) = self.small.checked_add(other.small)
+        {
+            self.small = sum;
+            return;
+        }
         let scale = self.scale.max(other.scale);
         let sum = self.unscaled(scale) + other.unscaled(scale);
         *self = match i128::try_from(&sum) {
@@ -75,6 +82,9 @@ fn long(text: &[u8]) -> Option<Sum> {
 
 impl fmt::Display for Sum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.scale == 0 && self.large == BigInt::ZERO {
+            return write!(f, "{}", self.small);
+        }
         let all = self.unscaled(self.scale);
         let scale = self.scale as usize;
         let digits = format!("{:0>width$}", all.magnitude().to_string(), width = scale + 1);
